@@ -1,10 +1,6 @@
 #include "marble_crc.h"
 
-#include <string.h>
-
-#if defined(__x86_64__)
-#include <nmmintrin.h>
-#elif defined(__aarch64__)
+#if defined(__aarch64__)
 #include <arm_acle.h>
 #if defined(__linux__)
 #include <sys/auxv.h>
@@ -17,11 +13,8 @@
 static uint32_t tables[8][256];
 static int has_instructions;
 
-static uint64_t load_u64(const uint8_t *bytes) {
-    uint64_t word;
-    memcpy(&word, bytes, sizeof word);
-    return word;
-}
+// Eight bytes at any address.
+typedef uint64_t __attribute__((aligned(1), may_alias)) unaligned_word;
 
 // Slicing by 8 (Kounavis and Berry, "A systematic approach to building high performance
 // software-based CRC generators", 2005). All that Swift runs on is little-endian.
@@ -29,7 +22,7 @@ uint32_t marble_crc32c_portable(uint32_t seed, const void *data, size_t count) {
     const uint8_t *bytes = data;
     uint32_t crc = ~seed;
     while (count >= 8) {
-        uint64_t word = load_u64(bytes) ^ crc;
+        uint64_t word = *(const unaligned_word *)bytes ^ crc;
         crc = tables[7][word & 0xFF] ^ tables[6][(word >> 8) & 0xFF] ^
               tables[5][(word >> 16) & 0xFF] ^ tables[4][(word >> 24) & 0xFF] ^
               tables[3][(word >> 32) & 0xFF] ^ tables[2][(word >> 40) & 0xFF] ^
@@ -47,32 +40,9 @@ uint32_t marble_crc32c_portable(uint32_t seed, const void *data, size_t count) {
 
 #if defined(__x86_64__)
 
-#define MARBLE_HAS_FAST_CRC 1
-
-__attribute__((target("sse4.2"))) static uint32_t crc32c_fast(
-    uint32_t seed, const uint8_t *bytes, size_t count) {
-    uint64_t crc = (uint32_t)~seed;
-    while (count >= 32) {
-        crc = _mm_crc32_u64(crc, load_u64(bytes));
-        crc = _mm_crc32_u64(crc, load_u64(bytes + 8));
-        crc = _mm_crc32_u64(crc, load_u64(bytes + 16));
-        crc = _mm_crc32_u64(crc, load_u64(bytes + 24));
-        bytes += 32;
-        count -= 32;
-    }
-    while (count >= 8) {
-        crc = _mm_crc32_u64(crc, load_u64(bytes));
-        bytes += 8;
-        count -= 8;
-    }
-    uint32_t tail = (uint32_t)crc;
-    while (count > 0) {
-        tail = _mm_crc32_u8(tail, *bytes);
-        bytes += 1;
-        count -= 1;
-    }
-    return ~tail;
-}
+#define MARBLE_CRC_TARGET "sse4.2"
+#define MARBLE_CRC_WORD __builtin_ia32_crc32di
+#define MARBLE_CRC_BYTE __builtin_ia32_crc32qi
 
 static int detect_instructions(void) {
     __builtin_cpu_init();
@@ -81,23 +51,9 @@ static int detect_instructions(void) {
 
 #elif defined(__aarch64__)
 
-#define MARBLE_HAS_FAST_CRC 1
-
-__attribute__((target("crc"))) static uint32_t crc32c_fast(
-    uint32_t seed, const uint8_t *bytes, size_t count) {
-    uint32_t crc = ~seed;
-    while (count >= 8) {
-        crc = __crc32cd(crc, load_u64(bytes));
-        bytes += 8;
-        count -= 8;
-    }
-    while (count > 0) {
-        crc = __crc32cb(crc, *bytes);
-        bytes += 1;
-        count -= 1;
-    }
-    return ~crc;
-}
+#define MARBLE_CRC_TARGET "crc"
+#define MARBLE_CRC_WORD(crc, word) __crc32cd((uint32_t)(crc), word)
+#define MARBLE_CRC_BYTE __crc32cb
 
 static int detect_instructions(void) {
 #if defined(__linux__)
@@ -106,6 +62,62 @@ static int detect_instructions(void) {
 #else
     return 1;  // every Apple processor of this architecture has them
 #endif
+}
+
+#endif
+
+#if defined(MARBLE_CRC_TARGET)
+
+// The instruction takes three cycles, and another one can begin in each. So three stripes are
+// summed side by side and then joined (Gopal and others, "Fast CRC computation for iSCSI
+// polynomial using CRC32 instruction", 2011).
+enum { stripe_words = 2048, stripe_bytes = 8 * stripe_words };
+
+// What a stripe of zeros makes of each byte of a sum.
+static uint32_t stripe_tables[4][256];
+
+static uint32_t skip_stripe(uint64_t crc) {
+    return stripe_tables[0][crc & 0xFF] ^ stripe_tables[1][(crc >> 8) & 0xFF] ^
+           stripe_tables[2][(crc >> 16) & 0xFF] ^ stripe_tables[3][(crc >> 24) & 0xFF];
+}
+
+__attribute__((target(MARBLE_CRC_TARGET))) static void prepare_stripe_tables(void) {
+    for (int bit = 0; bit < 32; bit += 1) {
+        uint64_t crc = 1u << bit;
+        for (int word = 0; word < stripe_words; word += 1) {
+            crc = MARBLE_CRC_WORD(crc, 0);
+        }
+        // The sum is linear in its bits.
+        for (int byte = 0; byte < 256; byte += 1) {
+            if (byte & (1 << (bit % 8))) {
+                stripe_tables[bit / 8][byte] ^= (uint32_t)crc;
+            }
+        }
+    }
+}
+
+__attribute__((target(MARBLE_CRC_TARGET))) static uint32_t crc32c_fast(
+    uint32_t seed, const void *data, size_t count) {
+    const unaligned_word *word = data;
+    uint64_t crc = (uint32_t)~seed;
+    for (; count >= 3 * stripe_bytes; count -= 3 * stripe_bytes) {
+        uint64_t second = 0, third = 0;
+        for (const unaligned_word *end = word + stripe_words; word < end; word += 1) {
+            crc = MARBLE_CRC_WORD(crc, word[0]);
+            second = MARBLE_CRC_WORD(second, word[stripe_words]);
+            third = MARBLE_CRC_WORD(third, word[2 * stripe_words]);
+        }
+        crc = skip_stripe(skip_stripe(crc) ^ second) ^ third;
+        word += 2 * stripe_words;
+    }
+    for (; count >= 8; count -= 8, word += 1) {
+        crc = MARBLE_CRC_WORD(crc, *word);
+    }
+    uint32_t tail = (uint32_t)crc;
+    for (const uint8_t *byte = (const uint8_t *)word; count > 0; count -= 1, byte += 1) {
+        tail = MARBLE_CRC_BYTE(tail, *byte);
+    }
+    return ~tail;
 }
 
 #endif
@@ -125,13 +137,16 @@ __attribute__((constructor)) static void prepare(void) {
             tables[slice][byte] = (before >> 8) ^ tables[0][before & 0xFF];
         }
     }
-#if defined(MARBLE_HAS_FAST_CRC)
+#if defined(MARBLE_CRC_TARGET)
     has_instructions = detect_instructions();
+    if (has_instructions) {
+        prepare_stripe_tables();
+    }
 #endif
 }
 
 uint32_t marble_crc32c(uint32_t seed, const void *bytes, size_t count) {
-#if defined(MARBLE_HAS_FAST_CRC)
+#if defined(MARBLE_CRC_TARGET)
     if (has_instructions) {
         return crc32c_fast(seed, bytes, count);
     }

@@ -17,6 +17,22 @@ struct CRC32CTests {
         #expect(CRC32C.checksum(UnsafeRawBufferPointer(start: nil, count: 0), continuing: 5) == 5)
     }
 
+    @Test("of long inputs, which are summed in stripes, is that of one byte after the other")
+    func stripes() {
+        var random = SplitMix64(seed: 2)
+        let bytes = (0..<(400 << 10)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+        bytes.withUnsafeBytes { bytes in
+            for end in stride(from: 4096, to: bytes.count, by: 4096) {
+                for start in 0..<3 {
+                    let part = UnsafeRawBufferPointer(rebasing: bytes[start...end])
+                    let seed = UInt32(truncatingIfNeeded: random.next())
+                    let expected = marble_crc32c_portable(seed, part.baseAddress, part.count)
+                    #expect(CRC32C.checksum(part, continuing: seed) == expected)
+                }
+            }
+        }
+    }
+
     @Test("is the same with and without the processor's instructions, at every length and split")
     func portable() {
         var random = SplitMix64(seed: 1)
