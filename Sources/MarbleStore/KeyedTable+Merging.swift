@@ -85,7 +85,7 @@ extension KeyedTable {
                 staged?.replace(row, of: moved.count, at: target)
             }
         }
-        var level = configuration.level(rowCount: rows.batch.rowCount, byteCount: rows.byteCount)
+        var level = configuration.level(rowCount: rows.rowCount, byteCount: rows.byteCount)
         if level == .incoming { level = .small }
         let chunk = RowChunk(rows, level: level)
         content.withLock { content in

@@ -346,10 +346,10 @@ package final class KeyedTable: TableStore, @unchecked Sendable {
         if unindexed.files.isEmpty { return }
         var (keyCount, passedCount, foundCount) = (0, 0, 0)
         for file in unindexed.files {
-            let passed = file.file.mayHave(sought)
-            keyCount += sought.open.count
-            passedCount += passed.count
             do throws(StoreError) {
+                let passed = try file.file.mayHave(sought)
+                keyCount += sought.open.count
+                passedCount += passed.count
                 let found = try file.file.find(passed, of: sought)
                 foundCount += found.count
                 settle(
@@ -417,7 +417,7 @@ package final class KeyedTable: TableStore, @unchecked Sendable {
         let rows = ChunkRows(batch: batch, keyColumns: keyColumns, keys: batchKeys)
         replaceWhereStaged(rows.keys, at: place)
         let level = configuration.level(
-            rowCount: rows.batch.rowCount, byteCount: rows.byteCount)
+            rowCount: rows.rowCount, byteCount: rows.byteCount)
         let chunk = RowChunk(rows, level: level)
         hollow += content.withLock { content in
             put(chunk, at: place, in: &content)

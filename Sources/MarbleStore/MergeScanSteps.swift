@@ -149,7 +149,7 @@ struct MergeScanSteps {
         else { return false }
         let rows = chunks[chunk].rows
         if let keys = rows.keys, !rows.keyOrder(of: keys).isStored { return false }
-        if let bound, try rows.lastPrefix() >= bound { return false }
+        if let bound, try !rows.end(before: bound) { return false }
         chunks[chunk].forEachLiveRun { steps.append(ScanStep(chunk: chunk, rows: $0)) }
         try goOn(sequence)
         if sequences[sequence].current == nil { open = [] }
@@ -417,10 +417,10 @@ struct MergeScanSteps {
 }
 
 extension ChunkRows {
-    /// The first eight bytes of the last row's key.
-    fileprivate func lastPrefix() throws(StoreError) -> UInt64 {
-        let last = batch.rowCount - 1
-        if let keys { return keys.prefix(last) }
-        return try readKeys(of: [last]).prefix(0)
+    /// Whether the first eight bytes of the last row's key are less than some.
+    fileprivate func end(before prefix: UInt64) throws(StoreError) -> Bool {
+        if let keys { return keys.prefix(rowCount - 1) < prefix }
+        if let prefixes = stored?.file.keyPrefixes, prefixes.upperBound < prefix { return true }
+        return try readKeys(of: [rowCount - 1]).prefix(0) < prefix
     }
 }

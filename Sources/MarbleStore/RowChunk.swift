@@ -24,11 +24,11 @@ struct RowChunk: Sendable {
     init(_ rows: ChunkRows, level: Level) {
         self.rows = rows
         self.level = level
-        liveCount = rows.batch.rowCount
+        liveCount = rows.rowCount
     }
 
     var rowCount: Int {
-        rows.batch.rowCount
+        rows.rowCount
     }
 
     /// Takes a row out of the table; it must live.
@@ -96,13 +96,17 @@ struct RowChunk: Sendable {
 
 /// The immutable part of a chunk, shared by the table and its captures.
 final class ChunkRows: Sendable {
-    let batch: ArrowRecordBatch
+    private enum Source {
+        case memory(ArrowRecordBatch)
+        case file(FileBatch)
+    }
+
+    private let source: Source
+    let rowCount: Int
     /// The positions of the key's columns, in the key's order.
     let keyColumns: [Int]
     /// Kept for rows in memory only.
     let keys: ChunkKeys?
-    /// nil for rows in memory.
-    let stored: FileBatch?
     let byteCount: Int
     private let order = Mutex<KeyOrder?>(nil)
     /// Made by the first who looks for a key among rows in memory.
@@ -112,29 +116,42 @@ final class ChunkRows: Sendable {
     ///
     /// - Parameter keys: nil in a table without a key.
     init(batch: ArrowRecordBatch, keyColumns: [Int] = [], keys: ChunkKeys?) {
-        self.batch = batch
+        source = .memory(batch)
+        rowCount = batch.rowCount
         self.keyColumns = keyColumns
         self.keys = keys
-        stored = nil
         byteCount = batch.byteCount
     }
 
     /// Rows of a file, which lie in the order of their keys.
-    init(batch: ArrowRecordBatch, keyColumns: [Int], stored: FileBatch) {
-        self.batch = batch
+    init(stored: FileBatch, keyColumns: [Int], byteCount: Int) {
+        source = .file(stored)
+        rowCount = stored.rowCount
         self.keyColumns = keyColumns
         keys = nil
-        self.stored = stored
-        byteCount = batch.byteCount
+        self.byteCount = byteCount
+    }
+
+    /// nil for rows in memory.
+    var stored: FileBatch? {
+        if case .file(let stored) = source { stored } else { nil }
+    }
+
+    /// The rows. Those of a file may be read only after `check(columns:oncePerRound:)`.
+    var batch: ArrowRecordBatch {
+        switch source {
+        case .memory(let batch): batch
+        case .file(let stored): stored.batch
+        }
     }
 
     /// Throws `damaged` if a column lies in a file and isn't as it was written.
     ///
     /// - Parameters:
     ///   - columns: positions in the schema; nil for all.
-    ///   - anew: also what was checked a moment ago.
-    func check(columns: [Int]?, anew: Bool = false) throws(StoreError) {
-        try stored?.check(batch, columns: columns, anew: anew)
+    ///   - oncePerRound: leaves out what was checked a moment ago, for single rows.
+    func check(columns: [Int]?, oncePerRound: Bool = false) throws(StoreError) {
+        try stored?.check(columns: columns, oncePerRound: oncePerRound)
     }
 
     /// The keys, read anew for rows of a file.
@@ -151,7 +168,8 @@ final class ChunkRows: Sendable {
             for row in rows { builder.append(keys, row: row) }
             return builder.finish()
         }
-        try check(columns: keyColumns)
+        try check(columns: keyColumns, oncePerRound: true)
+        let batch = batch
         for row in rows {
             for column in keyColumns {
                 batch.columns[column].appendKeyBytes(row, to: &builder.bytes)
@@ -212,6 +230,7 @@ final class ChunkRows: Sendable {
 
     /// The row with a key among rows in the order of their keys.
     func findKey(_ key: UnsafeRawBufferPointer, in rows: Range<Int>) -> Int? {
+        let batch = batch
         if keyColumns.count == 1 { return batch.columns[keyColumns[0]].findKey(key, in: rows) }
         var low = rows.lowerBound
         var high = rows.upperBound

@@ -92,11 +92,12 @@ extension ChunkRows {
         let prefix = ChunkKeys([key]).prefix(0)
         if let prefixes = stored?.file.keyPrefixes {
             if prefixes.lowerBound > prefix { return 0 }
-            if prefixes.upperBound < prefix { return batch.rowCount }
+            if prefixes.upperBound < prefix { return rowCount }
         }
         try check(columns: keyColumns)
+        let batch = batch
         var low = 0
-        var high = batch.rowCount
+        var high = rowCount
         var found: [UInt8] = []
         while low < high {
             let middle = (low + high) / 2

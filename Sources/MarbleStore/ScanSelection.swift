@@ -81,7 +81,7 @@ struct ScanSelection {
     private mutating func look(
         at row: Int, of chunk: RowChunk, _ condition: RowCondition, _ columns: [Int]?
     ) throws(StoreError) -> RowChunk? {
-        try chunk.rows.check(columns: columns.map { $0 + condition.columns })
+        try chunk.rows.check(columns: columns.map { $0 + condition.columns }, oncePerRound: true)
         let batch = chunk.rows.batch.slice(offset: row, length: 1)
         extent.rowCount += 1
         extent.batchCount += 1

@@ -34,10 +34,12 @@ extension TableCapture {
         var sequence = StableHash()
         var sum: UInt64 = 0
         for chunk in chunks {
-            guard let chunk else { continue }
+            // Without damaged rows the hash is another one, as it should be.
+            guard let chunk, (try? chunk.rows.check(columns: nil)) != nil else { continue }
+            let batch = chunk.rows.batch
             chunk.forEachLiveRun { rows in
                 for row in rows {
-                    let hash = Self.rowHash(chunk.rows.batch, row)
+                    let hash = Self.rowHash(batch, row)
                     if isKeyed { sum &+= hash } else { sequence.combine(hash) }
                 }
             }

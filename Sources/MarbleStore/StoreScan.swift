@@ -118,7 +118,7 @@ package struct StoreScan {
                 if skipCount == 0, try appendShortSteps() { continue }
                 let step = dueSteps[dueStep]
                 dueStep += 1
-                if !isChecked[step.chunk] {
+                if !isChecked[step.chunk], skipCount < step.count {
                     try steps.chunk(step.chunk).rows.check(columns: columns)
                     isChecked[step.chunk] = true
                 }
@@ -153,7 +153,7 @@ package struct StoreScan {
             }
         }
         // As of a row that was found by its key.
-        if steps.chunkCount == 1, rows.count == steps.chunk(0).rows.batch.rowCount {
+        if steps.chunkCount == 1, rows.count == steps.chunk(0).rows.rowCount {
             let batch = steps.chunk(0).rows.batch
             let wanted = columns.map { batch.select($0) } ?? batch
             emit(wanted, byteCount: wanted.byteCount, at: nil)
@@ -233,7 +233,7 @@ package struct StoreScan {
         guard error.code == .malformed else { return Self.failure(error) }
         do throws(StoreError) {
             for chunk in sources.indices where sources[chunk] >= 0 {
-                try steps.chunk(chunk).rows.check(columns: columns, anew: true)
+                try steps.chunk(chunk).rows.check(columns: columns)
             }
         } catch {
             return error

@@ -58,7 +58,7 @@ extension TableCapture {
             for case .some(let place) in places {
                 guard let rows = chunks[Int(place.chunk)]?.rows else { continue }
                 let known = sources[place.chunk]
-                if known == nil { try rows.check(columns: nil) }
+                if known == nil { try rows.check(columns: nil, oncePerRound: true) }
                 let source = try known ?? gather.addSource(rows.batch)
                 sources[place.chunk] = source
                 gather.append(source: source, row: Int(place.row))
@@ -163,6 +163,7 @@ extension RowChunk {
     /// The rows that live, as one batch; nil if none does.
     fileprivate func liveRows() throws(StoreError) -> ArrowRecordBatch? {
         guard liveCount > 0 else { return nil }
+        try rows.check(columns: nil)
         guard liveCount < rowCount else { return rows.batch }
         var live: [Int] = []
         forEachLiveRun { live += $0 }

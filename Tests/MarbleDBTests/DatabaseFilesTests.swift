@@ -521,7 +521,7 @@ import Testing
         log.database.runFileJobs()
         #expect(log.database.compactions.last?.state != .done)
         #expect(log.database.storageLoad.damagedFileCount > 0)
-        for _ in 0..<60 { _ = log.database.maintain() }
+        _ = log.database.maintain()
         #expect(Set(log.database.tableFiles.map(\.file.name)) == names)
         #expect(throws: DatabaseError.self) { try log.rows() == rows }
     }

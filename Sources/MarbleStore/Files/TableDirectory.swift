@@ -17,6 +17,8 @@ package final class TableDirectory: Sendable {
         /// Temporary names of files that are being written.
         var written: Set<String> = []
         var writtenCount = 0
+        /// Files that were asked for in this round, and whose index was as it was written.
+        var checked: Set<String> = []
     }
 
     /// Gets a damaged file anew.
@@ -80,7 +82,8 @@ package final class TableDirectory: Sendable {
         do throws(StoreError) {
             file = try TableFile(
                 name: name, mapping: mapping, schema: schema, keyColumns: keyColumns,
-                round: round, markDamaged: { [weak self] in self?.markDamaged(name) })
+                round: round, isIndexChecked: names.checked.remove(name) != nil,
+                markDamaged: { [weak self] in self?.markDamaged(name) })
         } catch {
             markDamaged(name)
             throw error
@@ -89,8 +92,11 @@ package final class TableDirectory: Sendable {
         return file
     }
 
-    /// From now on rows of files are checked once more when they are read.
-    package func beginCheckRound() { round.begin() }
+    /// From now on what single rows are looked up in is checked once more.
+    package func beginCheckRound() {
+        names.withLock { $0.checked = [] }
+        round.begin()
+    }
 
     /// From now on `fetch` is called with the name and byte count of each file that is found to be damaged.
     package func whenDamaged(_ fetch: @escaping @Sendable (String, UInt64) async -> Void) {
@@ -211,14 +217,17 @@ package final class TableDirectory: Sendable {
             defer { opened.close() }
             guard try opened.byteCount() == byteCount else { return false }
             let mapping = try opened.map()
-            return (try? TableFile.verifyIndex(mapping, name: name, byteCount: byteCount)) != nil
+            guard (try? TableFile.verifyIndex(mapping, name: name, byteCount: byteCount)) != nil
+            else { return false }
+            _ = names.withLock { $0.checked.insert(name) }
+            return true
         } catch {
             throw StoreError(error)
         }
     }
 
     /// Reads a whole file and compares all of its checksums. Throws `damaged` if one isn't as it was written.
-    package func verify(_ name: String, byteCount: UInt64) throws(StoreError) {
+    package func verify(_ name: String, byteCount: UInt64? = nil) throws(StoreError) {
         try check(name)
         let mapping: FileMapping
         do throws(FileSystemError) {
@@ -229,7 +238,8 @@ package final class TableDirectory: Sendable {
             throw StoreError(error)
         }
         do throws(StoreError) {
-            try TableFile.verify(mapping, name: name, byteCount: byteCount)
+            try TableFile.verify(
+                mapping, name: name, byteCount: byteCount ?? UInt64(mapping.bytes.count))
         } catch {
             markDamaged(name)
             throw error
@@ -251,6 +261,7 @@ package final class TableDirectory: Sendable {
         guard !isMarked(name) else {
             throw StoreError(.damaged, "the table file \(name) is damaged here, too")
         }
+        if offset == 0 { try verify(name) }
         do throws(FileSystemError) {
             let file = try fileSystem.open(FilePaths.join(path, name), .readOnly)
             defer { file.close() }

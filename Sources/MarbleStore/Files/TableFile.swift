@@ -1,6 +1,7 @@
 import MarbleArrow
 import MarbleEnvironment
 import MarbleQuery
+import Synchronization
 
 /// Rows of a table in an immutable Arrow IPC file, in memory as far as they are looked at: sorted by their keys,
 /// or in the order of the log where there are none.
@@ -12,11 +13,18 @@ package final class TableFile: Sendable {
     package let rowCount: Int
     let chunks: [ChunkRows]
     private let keys: FileKeys?
+    private let shared: FileBatch.File
+    private let indexBytes: ArrowBuffer
+    /// The round in which the index was checked last.
+    private let indexRound: Atomic<UInt32>
 
-    /// Opens a file that `TableFileWriter` has written. Rows are checked when they are first read.
+    /// Opens a file that `TableFileWriter` has written. Rows are checked when they are read.
+    ///
+    /// - Parameter isIndexChecked: whether that was done in this round. Most of an index is needed only to look for keys.
     init(
         name: String, mapping: FileMapping, schema: ArrowSchema, keyColumns: [Int],
-        round: CheckRound = CheckRound(), markDamaged: @escaping @Sendable () -> Void
+        round: CheckRound = CheckRound(), isIndexChecked: Bool = false,
+        markDamaged: @escaping @Sendable () -> Void
     ) throws(StoreError) {
         let bytes = ArrowBuffer(owner: mapping, bytes: mapping.bytes)
         let reader: ArrowFileReader
@@ -32,7 +40,8 @@ package final class TableFile: Sendable {
             offset <= bytes.count, indexByteCount <= bytes.count - offset
         else { throw TableFileIndex.damaged(name) }
         let indexBytes = bytes.slice(offset: offset, count: indexByteCount)
-        guard indexBytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum else {
+        guard isIndexChecked || indexBytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum
+        else {
             throw TableFileIndex.damaged(name)
         }
         let index = try TableFileIndex(indexBytes, file: name)
@@ -41,12 +50,15 @@ package final class TableFile: Sendable {
         byteCount = bytes.count
         let prefixes =
             keyColumns.isEmpty ? nil : try FileKeys.prefixes(index[.keyRange], file: name)
+        self.indexBytes = indexBytes
+        indexRound = Atomic(round.current)
+        shared = FileBatch.File(
+            name: name, keyPrefixes: prefixes, bytes: bytes, schema: schema, round: round,
+            markDamaged: markDamaged)
         let chunks = try Self.chunks(
-            reader, index[.batches], index[.statistics], schema, keyColumns,
-            file: FileBatch.File(
-                name: name, keyPrefixes: prefixes, round: round, markDamaged: markDamaged))
+            reader, index[.batches], index[.statistics], keyColumns, file: shared)
         self.chunks = chunks
-        rowCount = chunks.reduce(0) { $0 + $1.batch.rowCount }
+        rowCount = chunks.reduce(0) { $0 + $1.rowCount }
         if let prefixes {
             keys = try FileKeys(index, prefixes: prefixes, chunks: chunks, file: name)
         } else {
@@ -58,6 +70,12 @@ package final class TableFile: Sendable {
     static func verify(_ mapping: FileMapping, name: String, byteCount: UInt64) throws(StoreError) {
         let file = try opened(mapping, name: name, byteCount: byteCount)
         for chunk in file.chunks { try chunk.check(columns: nil) }
+        // Whoever reads the rows later trusts the checksums, and anybody can compute these.
+        do throws(ArrowError) {
+            _ = try ArrowFileReader(ArrowBuffer(owner: mapping, bytes: mapping.bytes)).batches()
+        } catch {
+            throw StoreError(.damaged, "the table file \(name) is damaged", cause: error)
+        }
     }
 
     /// Throws `damaged` unless the file can be opened. Its rows aren't looked at.
@@ -77,9 +95,10 @@ package final class TableFile: Sendable {
         }
         let schema: ArrowSchema
         do throws(ArrowError) {
+            // No checksum covers the schema, but the file has it twice.
             schema = try ArrowFileReader(
                 ArrowBuffer(owner: mapping, bytes: mapping.bytes), validation: .structure
-            ).schema
+            ).confirmedSchema()
         } catch {
             throw StoreError(.damaged, "the table file \(name) is damaged", cause: error)
         }
@@ -93,9 +112,9 @@ package final class TableFile: Sendable {
 
     private static func chunks(
         _ reader: ArrowFileReader, _ section: ArrowBuffer, _ statisticsSection: ArrowBuffer,
-        _ schema: ArrowSchema, _ keyColumns: [Int], file: FileBatch.File
+        _ keyColumns: [Int], file: FileBatch.File
     ) throws(StoreError) -> [ChunkRows] {
-        let columnCount = schema.fields.count
+        let columnCount = file.schema.fields.count
         guard section.count == reader.batchCount * (1 + columnCount) * 4 else {
             throw TableFileIndex.damaged(file.name)
         }
@@ -104,29 +123,23 @@ package final class TableFile: Sendable {
         var position = 0
         for number in 0..<reader.batchCount {
             let start = number * (1 + columnCount)
-            let batch: ArrowRecordBatch
-            do throws(ArrowError) {
-                batch = try reader.batch(at: number).with(schema: schema)
-            } catch {
-                throw StoreError(
-                    .damaged, "batch \(number) of the table file \(file.name) is damaged",
-                    cause: error)
-            }
-            guard batch.rowCount == Int(section.load(UInt32.self, at: start)), batch.rowCount > 0
-            else { throw TableFileIndex.damaged(file.name) }
-            let checksums = (1...columnCount).map { section.load(UInt32.self, at: start + $0) }
+            let rowCount = Int(section.load(UInt32.self, at: start))
+            guard rowCount > 0 else { throw TableFileIndex.damaged(file.name) }
+            let checksums = (0..<columnCount).map { section.load(UInt32.self, at: start + 1 + $0) }
             var statistics: [ColumnStatistics?] = []
             for _ in 0..<columnCount {
                 let column = ColumnStatistics(
-                    reading: statisticsSection, at: &position, rowCount: batch.rowCount)
+                    reading: statisticsSection, at: &position, rowCount: rowCount)
                 guard let column else { throw TableFileIndex.damaged(file.name) }
                 statistics.append(column)
             }
+            let stored = FileBatch(
+                file: file, number: number, rowCount: rowCount, checksums: checksums,
+                statistics: statistics)
             chunks.append(
                 ChunkRows(
-                    batch: batch, keyColumns: keyColumns,
-                    stored: FileBatch(
-                        file: file, number: number, checksums: checksums, statistics: statistics)))
+                    stored: stored, keyColumns: keyColumns,
+                    byteCount: reader.bodyByteCount(at: number)))
         }
         return chunks
     }
@@ -138,9 +151,10 @@ package final class TableFile: Sendable {
     var keySamples: [UInt64] { keys?.samplePrefixes ?? [] }
 
     /// Which of the open keys the file may have, by their positions: most that it doesn't have aren't among them.
-    func mayHave(_ sought: SoughtKeys) -> [Int] {
+    func mayHave(_ sought: SoughtKeys) throws(StoreError) -> [Int] {
         guard let keys, sought.open.contains(where: { keys.prefixes.contains(sought.prefixes[$0]) })
         else { return [] }
+        try checkIndex()
         return [Int](unsafeUninitializedCapacity: sought.open.count) { passed, count in
             for position in sought.open {
                 // Whether a key passes can't be guessed: it is noted in any case, and overwritten by the next one.
@@ -152,6 +166,16 @@ package final class TableFile: Sendable {
                 count += passes ? 1 : 0
             }
         }
+    }
+
+    /// Filter and samples are read where they lie, so the disk can damage them like rows.
+    private func checkIndex() throws(StoreError) {
+        let round = shared.round.current
+        guard indexRound.load(ordering: .relaxed) != round else { return }
+        guard indexBytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum else {
+            throw shared.damage(in: "the index")
+        }
+        indexRound.store(round, ordering: .relaxed)
     }
 
     /// Where the rows with some keys are, whether they still count or not.
@@ -231,7 +255,7 @@ private final class FileKeys: Sendable {
         for chunk in chunks {
             starts.append(
                 starts[starts.count - 1]
-                    + TableFileFormat.sampleCount(rowCount: chunk.batch.rowCount))
+                    + TableFileFormat.sampleCount(rowCount: chunk.rowCount))
         }
         samples = index[.keySamples]
         sampleStarts = starts
@@ -260,7 +284,7 @@ private final class FileKeys: Sendable {
         var isChecked = [Bool](repeating: false, count: chunks.count)
         for stretch in stretches where !isChecked[stretch.chunk] {
             let rows = chunks[stretch.chunk]
-            try rows.check(columns: rows.keyColumns)
+            try rows.check(columns: rows.keyColumns, oncePerRound: true)
             isChecked[stretch.chunk] = true
         }
         let last = lastRows(of: stretches, sought, in: chunks)
@@ -290,7 +314,8 @@ private final class FileKeys: Sendable {
         func column(_ chunk: Int) -> ArrowArray {
             chunks[chunk].batch.columns[chunks[chunk].keyColumns[0]]
         }
-        guard var search = ArrowKeySearch(column(0).type) else { return nil }
+        guard let first = stretches.first, var search = ArrowKeySearch(column(first.chunk).type)
+        else { return nil }
         for stretch in stretches {
             search.append(
                 column(stretch.chunk), rows: stretch.rows, prefix: sought.prefixes[stretch.position]
@@ -315,7 +340,7 @@ private final class FileKeys: Sendable {
             let endSample = min(high, sampleStarts[chunk + 1]) - sampleStarts[chunk]
             let first = firstSample * TableFileFormat.sampleDistance
             let end = min(
-                endSample * TableFileFormat.sampleDistance, chunks[chunk].batch.rowCount)
+                endSample * TableFileFormat.sampleDistance, chunks[chunk].rowCount)
             if first < end {
                 stretches.append(Stretch(position: position, chunk: chunk, rows: first..<end))
             }

@@ -78,7 +78,7 @@ struct RunWriter {
         _ rows: Range<Int>, of chunk: Int, _ source: ChunkRows
     ) throws(StoreError) {
         if !isChecked[chunk] {
-            try source.check(columns: nil, anew: true)
+            try source.check(columns: nil)
             isChecked[chunk] = true
         }
         var rows = rows
@@ -86,7 +86,7 @@ struct RunWriter {
             let count = min(rows.count, blockRowCount - gather.rowCount)
             let part = rows.lowerBound..<rows.lowerBound + count
             rows = part.upperBound..<rows.upperBound
-            if count == rowsPerBatch, count == source.batch.rowCount, source.stored != nil {
+            if count == rowsPerBatch, count == source.rowCount, source.stored != nil {
                 // A batch of a file, as it lies: a copy would be the same.
                 try add(source.batch)
                 continue

@@ -102,6 +102,22 @@ public struct ArrowFileReader: Sendable {
         return batches
     }
 
+    /// How many bytes the buffers of a batch take in the file, by the footer alone.
+    package func bodyByteCount(at index: Int) -> Int { Int(blocks[index].bodyByteCount) }
+
+    /// The footer's schema. Throws `malformed` unless the file begins with the same one.
+    package func confirmedSchema() throws(ArrowError) -> ArrowSchema {
+        let start = ArrowFileFormat.headByteCount
+        let head = ArrowFileBlock(
+            offset: Int64(start), metadataByteCount: .init(clamping: file.count - start),
+            bodyByteCount: 0)
+        guard case .schema(let first) = try message(of: head), first == schema else {
+            throw ArrowError(
+                .malformed, "the Arrow IPC file begins with another schema than its footer has")
+        }
+        return schema
+    }
+
     /// Blocks were checked to lie in the file when the footer was read.
     private func message(of block: ArrowFileBlock) throws(ArrowError) -> ArrowMessage {
         let bytes = file.slice(
