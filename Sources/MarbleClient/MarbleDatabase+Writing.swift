@@ -167,10 +167,13 @@ extension MarbleDatabase {
                     (try? JSONDecoder().decode(
                         Outcome.self, from: Data(last.appMetadata.readableBytesView))) ?? Outcome()
             } catch {
-                mayBeWritten = mayBeWritten || !error.isUnprocessed
                 guard error.code == .unavailable, ContinuousClock.now + pause < deadline,
                     (try? await Task.sleep(for: pause)) != nil
-                else { throw MarbleDatabaseError(error, table: table, isWrite: mayBeWritten) }
+                else {
+                    let failure = MarbleDatabaseError(error, table: table, isWrite: true)
+                    throw mayBeWritten ? failure.afterUnansweredAttempt : failure
+                }
+                mayBeWritten = mayBeWritten || !error.isUnprocessed
                 pause = min(pause * 2, Self.pauses.last)
             }
         }

@@ -83,6 +83,16 @@ public struct MarbleDatabaseError: Error, Sendable {
         self.init(code, message, table: table, cause: error)
     }
 
+    /// The error of a write's last attempt, where an earlier one got no answer. What keeps a write from the log says
+    /// nothing of that one.
+    var afterUnansweredAttempt: MarbleDatabaseError {
+        guard [.unavailable, .limitExceeded, .accessDenied].contains(code) else { return self }
+        return MarbleDatabaseError(
+            .outcomeUnknown,
+            "the write got no answer, so it may or may not take effect, and can't be repeated: \(message)",
+            table: table, cause: cause)
+    }
+
     init(_ error: ArrowError, table: String?) {
         self.init(
             error.code == .limitExceeded ? .limitExceeded : .invalidArgument, error.message,
