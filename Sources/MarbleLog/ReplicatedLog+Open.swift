@@ -1,6 +1,21 @@
 package import MarbleEnvironment
 
 extension ReplicatedLog {
+    /// Gives the segments of a log that isn't open names that recovery passes over, so that it is empty. The newest goes
+    /// first: a crash leaves the log as it once was.
+    package static func setAside(fileSystem: any FileSystem, directory: String) throws(LogError) {
+        do throws(FileSystemError) {
+            for name in try fileSystem.list(directory).sorted(by: >)
+            where name.hasSuffix(LogFormat.segmentSuffix) {
+                let path = FilePaths.join(directory, name)
+                try fileSystem.rename(path, to: path + LogFormat.setAsideSuffix)
+                try fileSystem.syncDirectory(directory)
+            }
+        } catch {
+            throw LogError(error)
+        }
+    }
+
     /// Opens the log in `configuration.directory`, or begins one where there is none.
     ///
     /// Goes through all that is there. An unfinished write at the end is cut off; what is left is

@@ -74,7 +74,9 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
         advised.damage = nil
         guard !hasPeers else {
             advised.message +=
-                "; remove this node's data directory, and add the node anew: the others fill it"
+                DurableRaftLog.isDamage(self)
+                ? "; start this node again: the others fill its log anew, and it follows without a vote until it is replaced"
+                : "; remove this node's data directory, and add the node anew: the others fill it"
             return advised
         }
         advised.message +=

@@ -36,6 +36,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Flag(.enablePreVote) var enablePreVote: Bool?
     @Flag(.leaseReads) var leaseReads: Bool?
     @Option(.leaderPriority) var leaderPriority: Int?
+    @Option(.transferBytesPerSecond) var transferBytesPerSecond: Int?
     @Option(.messageByteCountMax) var messageByteCountMax: Int?
     @Option(.memoryByteCountMax) var memoryByteCountMax: Int?
     @Option(.changesByteCountMax) var changesByteCountMax: Int?
@@ -70,6 +71,7 @@ struct ServeCommand: AsyncParsableCommand {
         settings.enablePreVote = enablePreVote
         settings.leaseReads = leaseReads
         settings.leaderPriority = leaderPriority
+        settings.transferBytesPerSecond = transferBytesPerSecond
         settings.messageByteCountMax = messageByteCountMax
         settings.memoryByteCountMax = memoryByteCountMax
         settings.changesByteCountMax = changesByteCountMax

@@ -24,6 +24,9 @@ public struct RaftClusterConfig: Sendable, Equatable {
     public var leaseReads = false
     /// A leader hands over to a member that has caught up and has a higher priority. May differ from node to node.
     public var leaderPriority: UInt64 = 0
+    /// How many bytes of snapshots and their files this node sends a second, to all members together; 0 for no limit. May
+    /// differ from node to node.
+    public var transferBytesPerSecond = 0
     /// TLS between the nodes; nil: everything travels in the clear. A transport that was made with TLS of its
     /// own keeps that. One without a service for clients lets nobody in who has no certificate.
     public var tls: RaftTLS?
@@ -108,6 +111,7 @@ extension RaftClusterConfig: Codable {
         case enablePreVote = "enable_pre_vote"
         case leaseReads = "lease_reads"
         case leaderPriority = "leader_priority"
+        case transferBytesPerSecond = "transfer_bytes_per_second"
         case enableSSL = "enable_ssl"
         case tlsCertificatePath = "tls_cert_path"
         case tlsKeyPath = "tls_key_path"
@@ -133,6 +137,8 @@ extension RaftClusterConfig: Codable {
         }
         leaseReads = try values.decodeIfPresent(Bool.self, forKey: .leaseReads) ?? false
         leaderPriority = try values.decodeIfPresent(UInt64.self, forKey: .leaderPriority) ?? 0
+        transferBytesPerSecond =
+            try values.decodeIfPresent(Int.self, forKey: .transferBytesPerSecond) ?? 0
         if try values.decodeIfPresent(Bool.self, forKey: .enableSSL) ?? false {
             func path(_ key: CodingKeys) throws -> String {
                 try values.decodeIfPresent(String.self, forKey: key) ?? ""
@@ -161,6 +167,9 @@ extension RaftClusterConfig: Codable {
         try values.encode(enablePreVote, forKey: .enablePreVote)
         if leaseReads { try values.encode(true, forKey: .leaseReads) }
         if leaderPriority > 0 { try values.encode(leaderPriority, forKey: .leaderPriority) }
+        if transferBytesPerSecond > 0 {
+            try values.encode(transferBytesPerSecond, forKey: .transferBytesPerSecond)
+        }
         try values.encode(tls != nil, forKey: .enableSSL)
         try values.encodeIfPresent(tls?.certificatePath, forKey: .tlsCertificatePath)
         try values.encodeIfPresent(tls?.keyPath, forKey: .tlsKeyPath)

@@ -98,7 +98,7 @@ public struct LostQuorum: Sendable {
         let lock = try OpenedNode.lock(fileSystem, dataDirectory)
         defer { lock.release() }
         let store = try DurableRaftLog(
-            fileSystem: fileSystem, directory: FilePaths.join(dataDirectory, "log"),
+            fileSystem: fileSystem, directory: OpenedNode.logDirectory(dataDirectory),
             identity: identity.incarnation)
         let recovered = try RaftDriver.Recovered.recover(
             store: store, snapshots: OpenedNode.snapshots(fileSystem, dataDirectory),

@@ -5,14 +5,10 @@ internal import MarbleFlight
 /// same ones.
 struct MissingStateFiles: Sendable {
     let download: PeerDownload
-    /// Where the members are reached.
-    let endpoints: [String]
+    /// Where the other members with a state are reached.
+    let peers: [String]
     let stateMachine: any RaftFileStateMachine
     let logger: Logger
-
-    /// How long other nodes are asked, which may just be starting.
-    private static let patience = Duration.seconds(30)
-    private static let pause = Duration.milliseconds(500)
 
     /// What a node's newest snapshot names and its disk lacks.
     func list(for snapshots: SnapshotStore) async throws -> [RaftStateFile] {
@@ -29,38 +25,27 @@ struct MissingStateFiles: Sendable {
         logger.notice(
             "files are missing or damaged: the node starts once the other nodes were asked for them",
             metadata: ["count": "\(files.count)", "first": "\(files.first?.name ?? "")"])
-        let deadline = ContinuousClock.now + Self.patience
+        let deadline = ContinuousClock.now + PeerDownload.patience
         for file in files { await fetch(file, until: deadline) }
     }
 
     /// Fetches a file from the first node that has it.
     func fetch(_ file: RaftStateFile) async {
-        await fetch(file, until: ContinuousClock.now + Self.patience)
+        await fetch(file, until: ContinuousClock.now + PeerDownload.patience)
     }
 
     private func fetch(_ file: RaftStateFile, until deadline: ContinuousClock.Instant) async {
-        var peers = endpoints.filter {
-            $0 != download.transport.localEndpoint
-        }
-        var failure = "this cluster has no other node"
-        while !peers.isEmpty {
-            for peer in peers {
-                do {
-                    try await download.fetch(file, of: stateMachine, from: peer)
-                    logger.notice(
-                        "a missing or damaged file came from another node",
-                        metadata: ["file": "\(file.name)", "peer": "\(peer)"])
-                    return
-                } catch {
-                    failure = "\(peer): \(error)"
-                    if (error as? FlightError)?.code == .notFound { peers.removeAll { $0 == peer } }
-                }
+        do {
+            let peer = try await PeerDownload.firstThatGives(of: peers, until: deadline) { peer in
+                try await download.fetch(file, of: stateMachine, from: peer)
             }
-            guard ContinuousClock.now < deadline, (try? await Task.sleep(for: Self.pause)) != nil
-            else { break }
+            logger.notice(
+                "a missing or damaged file came from another node",
+                metadata: ["file": "\(file.name)", "peer": "\(peer)"])
+        } catch {
+            logger.error(
+                "a file is missing or damaged, and no other node gives it",
+                metadata: ["file": "\(file.name)", "reason": "\(error.message)"])
         }
-        logger.error(
-            "a file is missing or damaged, and no other node gives it",
-            metadata: ["file": "\(file.name)", "reason": "\(failure)"])
     }
 }

@@ -114,6 +114,11 @@ struct NodeIdentity: Sendable, Equatable {
         membership ?? RaftMembers(founding: config.nodeEndpoints)
     }
 
+    /// Whether another member can have what was committed, so that this node isn't the only one to know it.
+    func hasOtherVoters(_ config: RaftClusterConfig) -> Bool {
+        knownMembers(config).membership.voters.contains { $0 != nodeID }
+    }
+
     /// Whether the node is a witness: one from its first start on, or never.
     var isWitness: Bool { membership?[nodeID]?.isWitness == true }
 
@@ -133,7 +138,7 @@ struct NodeIdentity: Sendable, Equatable {
         let bytes: [UInt8]
         do {
             guard try fileSystem.exists(path) else {
-                let log = FilePaths.join(directory, "log")
+                let log = OpenedNode.logDirectory(directory)
                 if try fileSystem.exists(log), try fileSystem.list(log).contains(where: isSegment) {
                     throw RaftError(
                         damaged: .log,

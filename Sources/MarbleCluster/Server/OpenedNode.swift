@@ -15,6 +15,8 @@ package struct OpenedNode: Sendable {
     var uncheckedIndex: RaftIndex
     /// What was cut off at the log's end.
     var cutByteCount: Int
+    /// Why the log was set aside, if it was.
+    var logDamage: RaftError?
     /// Which of the directory's starts this is.
     var start: RaftStart
     /// What the directory shows to have lost since the last start.
@@ -52,6 +54,10 @@ package struct OpenedNode: Sendable {
             fileSystem: fileSystem, directory: FilePaths.join(dataDirectory, "snapshots"))
     }
 
+    static func logDirectory(_ dataDirectory: String) -> String {
+        FilePaths.join(dataDirectory, "log")
+    }
+
     static func open(
         config: RaftClusterConfig, endpoint: String, isJoining: Bool = false,
         fileSystem: any FileSystem,
@@ -66,17 +72,29 @@ package struct OpenedNode: Sendable {
         // A witness keeps entries for others, which nothing else covers.
         let mustCheckAll = identity.isWitness || identity.mustCheckLog
         let covered = mustCheckAll ? nil : try snapshots.newest()?.index
-        let store =
-            if let logStore {
-                logStore
-            } else {
-                try DurableRaftLog(
-                    fileSystem: fileSystem, directory: FilePaths.join(dataDirectory, "log"),
-                    identity: identity.incarnation,
-                    segmentByteCount: identity.isWitness ? witnessSegmentByteCount : 64 << 20,
-                    covered: covered.map { [groupID: $0] } ?? [:],
-                    fillsSegments: true)
+        let logDirectory = logDirectory(dataDirectory)
+        func openLog() throws(RaftError) -> any RaftLogStore {
+            if let logStore { return logStore }
+            return try DurableRaftLog(
+                fileSystem: fileSystem, directory: logDirectory, identity: identity.incarnation,
+                segmentByteCount: identity.isWitness ? witnessSegmentByteCount : 64 << 20,
+                covered: covered.map { [groupID: $0] } ?? [:], fillsSegments: true)
+        }
+        let store: any RaftLogStore
+        var logDamage: RaftError?
+        do {
+            store = try openLog()
+        } catch {
+            guard DurableRaftLog.isDamage(error), identity.hasOtherVoters(config) else {
+                throw error
             }
+            // First, so that the node doesn't vote with what a crash leaves of the log.
+            identity.hasForgotten = true
+            try identity.save(fileSystem: fileSystem, directory: dataDirectory)
+            try DurableRaftLog.setAside(fileSystem: fileSystem, directory: logDirectory)
+            logDamage = error
+            store = try openLog()
+        }
         identity.mustCheckLog = false
         let hasLostLog = try hasLostLog(store, identity: identity, groupID: groupID)
         guard !hasLostLog || known.members.count > 1 || logStore != nil else {
@@ -102,8 +120,10 @@ package struct OpenedNode: Sendable {
             fileSystem: fileSystem, lock: lock, identity: identity, store: store,
             snapshots: snapshots, recovered: recovered,
             members: members, uncheckedIndex: covered ?? 0,
-            cutByteCount: (store as? DurableRaftLog)?.cutByteCount ?? 0, start: start,
-            loss: hasLostLog ? .log : identity.hasForgotten ? .earlier : nil)
+            cutByteCount: (store as? DurableRaftLog)?.cutByteCount ?? 0, logDamage: logDamage,
+            start: start,
+            loss: logDamage != nil
+                ? .damagedLog : hasLostLog ? .log : identity.hasForgotten ? .earlier : nil)
     }
 
     /// Whether the log is another one than the directory's last start left: missing, or an older copy.

@@ -11,8 +11,35 @@ struct PeerDownload: Sendable {
 
     private static let partTimeMin = Duration.seconds(3)
 
+    /// How long other nodes are asked, which may just be starting.
+    static let patience = Duration.seconds(30)
+    private static let pause = Duration.milliseconds(500)
+
+    /// Asks peers in turn until `fetch` succeeds with one, which is returned. One that says `notFound` isn't asked again.
+    static func firstThatGives(
+        of peers: [String], until deadline: ContinuousClock.Instant = .now + patience,
+        _ fetch: (String) async throws -> Void
+    ) async throws(RaftError) -> String {
+        var peers = peers
+        var failure = "this cluster has no other node"
+        while !peers.isEmpty {
+            for peer in peers {
+                do {
+                    try await fetch(peer)
+                    return peer
+                } catch {
+                    failure = "\(peer): \(error)"
+                    if (error as? FlightError)?.code == .notFound { peers.removeAll { $0 == peer } }
+                }
+            }
+            guard ContinuousClock.now < deadline, (try? await Task.sleep(for: pause)) != nil
+            else { break }
+        }
+        throw RaftError(.unavailable, failure)
+    }
+
     /// Hands what a peer sends for a ticket to `take`, part by part, on the thread for files.
-    func receive(
+    private func receive(
         _ ticket: FlightTicket, from endpoint: String,
         _ take: @escaping @Sendable (ByteBuffer) throws -> Void
     ) async throws {
@@ -31,11 +58,12 @@ struct PeerDownload: Sendable {
 
     /// Reads only what a snapshot's file begins with.
     func snapshotHead(
-        _ name: SnapshotStore.Name, _ ticket: FlightTicket, from endpoint: String
+        _ name: SnapshotStore.Name, from endpoint: String
     ) async throws -> SnapshotHead {
         /// Ends the transfer.
         struct Complete: Error { var head: SnapshotHead }
         let bytes = NIOLockedValueBox(ByteBuffer())
+        let ticket = SnapshotTicket(group: RaftServer.groupID, name: name, offset: 0).ticket
         do {
             try await receive(ticket, from: endpoint) { part in
                 let received = bytes.withLockedValue { bytes in
@@ -48,6 +76,52 @@ struct PeerDownload: Sendable {
             return complete.head
         }
         throw RaftError(.malformed, "\(endpoint) has sent only a part of snapshot \(name.index)")
+    }
+
+    /// Fetches a snapshot, from where an earlier try broke off, and the files that it names; then it counts.
+    ///
+    /// - Parameters:
+    ///   - replicas: other nodes that may have the files. They are asked first, as a leader has most to do.
+    ///   - received: is told the byte count of each part.
+    func fetchSnapshot(
+        _ name: SnapshotStore.Name, into snapshots: SnapshotStore,
+        of stateMachine: (any RaftFileStateMachine)?, from endpoint: String,
+        replicas: [String] = [], received: @escaping @Sendable (Int) -> Void = { _ in }
+    ) async throws {
+        let receiver = try await thread.run { SnapshotReceiving(try snapshots.receive(name)) }
+        do {
+            let request = SnapshotTicket(
+                group: RaftServer.groupID, name: name, offset: receiver.value.byteCount)
+            try await receive(request.ticket, from: endpoint) { part in
+                try receiver.value.append(part)
+                received(part.readableBytes)
+            }
+            // Before the snapshot counts, or this node couldn't start with it.
+            if let stateMachine {
+                let files = try await thread.run {
+                    try stateMachine.missingFiles(for: receiver.value.checkedSource())
+                }
+                var replicas = replicas
+                files: for file in files {
+                    for replica in replicas {
+                        do {
+                            try await fetch(
+                                file, of: stateMachine, from: replica, received: received)
+                            continue files
+                        } catch {
+                            // One that doesn't answer isn't waited for with each file.
+                            let answers = (error as? FlightError)?.code == .notFound
+                            if !answers { replicas.removeAll { $0 == replica } }
+                        }
+                    }
+                    try await fetch(file, of: stateMachine, from: endpoint, received: received)
+                }
+            }
+        } catch {
+            try? await thread.run { receiver.value.close() }
+            throw error
+        }
+        try await thread.run { try receiver.value.adopt() }
     }
 
     /// Fetches a file that the state machine lacks, from where an earlier try broke off. Throws `notFound` if the peer
@@ -76,6 +150,12 @@ struct PeerDownload: Sendable {
                 cause: error)
         }
     }
+}
+
+/// Carries a receiver to the transfer thread and back; only that thread, or nobody, uses it at a time.
+private struct SnapshotReceiving: @unchecked Sendable {
+    let value: SnapshotReceiver
+    init(_ value: SnapshotReceiver) { self.value = value }
 }
 
 /// Runs `body`, and cancels it when it hasn't reported progress for `limit`. While a node fetches a

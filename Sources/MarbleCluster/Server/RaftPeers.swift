@@ -249,14 +249,16 @@ final class RaftPeers: @unchecked Sendable {
         return (try? Endpoint(given)) ?? (try? Endpoint(endpoint(of: peer)))
     }
 
-    /// Where clients reach the peers that have a state.
-    var allClientEndpoints: [Endpoint] {
-        state.withLockedValue { state in
-            state.endpoints.keys.sorted().filter {
-                state.identity.membership?[$0]?.isWitness != true
-            }
-        }.compactMap { clientEndpoint(of: $0) }
+    /// The peers that have a state.
+    private var replicas: [RaftNodeID] {
+        state.withLockedValue { $0.endpoints.keys.sorted() }.filter { !isWitness($0) }
     }
+
+    /// Where the peers that have a state are reached.
+    var replicaEndpoints: [String] { replicas.map(endpoint(of:)) }
+
+    /// Where clients reach them.
+    var allClientEndpoints: [Endpoint] { replicas.compactMap(clientEndpoint(of:)) }
 
     /// Whether a member keeps no state.
     func isWitness(_ member: RaftNodeID) -> Bool {
@@ -329,36 +331,17 @@ extension RaftPeers: RaftGroupLink {
         let download = PeerDownload(config: config, transport: transport, thread: thread)
         let endpoint = endpoint(of: peer)
         guard !group.isWitness else {
-            let request = SnapshotTicket(group: group.groupID, name: name, offset: 0)
-            let head = try await download.snapshotHead(name, request.ticket, from: endpoint)
+            let head = try await download.snapshotHead(name, from: endpoint)
             return try await thread.run {
                 try snapshots.write(name, WitnessSnapshot(), members: head.members)
             }
         }
-        let receiver = try await thread.run { SnapshotReceiving(try snapshots.receive(name)) }
-        do {
-            let request = SnapshotTicket(
-                group: group.groupID, name: name, offset: receiver.value.byteCount)
-            try await download.receive(request.ticket, from: endpoint) { part in
-                try receiver.value.append(part)
-                group.fetched(byteCount: part.readableBytes)
-            }
-            // Before the snapshot counts, or this node couldn't start with it.
-            if let stateMachine = group.fileStateMachine {
-                let files = try await thread.run {
-                    try stateMachine.missingFiles(for: receiver.value.checkedSource())
-                }
-                for file in files {
-                    try await download.fetch(file, of: stateMachine, from: endpoint) {
-                        group.fetched(byteCount: $0)
-                    }
-                }
-            }
-        } catch {
-            try? await thread.run { receiver.value.close() }
-            throw error
-        }
-        try await thread.run { try receiver.value.adopt() }
+        let health = state.withLockedValue { $0.health }
+        let others = replicas.filter { $0 != peer && health[$0] == .healthy }
+        try await download.fetchSnapshot(
+            name, into: snapshots, of: group.fileStateMachine, from: endpoint,
+            replicas: others.map(self.endpoint(of:)).shuffled()
+        ) { group.fetched(byteCount: $0) }
     }
 
     func diverged(at index: RaftIndex, from core: RaftCore) {
@@ -423,12 +406,6 @@ extension RaftPeers: RaftGroupLink {
     private func removalNotice(for peer: RaftNodeID) -> FlightError {
         PeerRecords.removalNotice(for: peer, clusterID: config.clusterID)
     }
-}
-
-/// Carries a receiver to the transfer thread and back; only that thread, or nobody, uses it at a time.
-private struct SnapshotReceiving: @unchecked Sendable {
-    let value: SnapshotReceiver
-    init(_ value: SnapshotReceiver) { self.value = value }
 }
 
 extension RaftPeers: PeerLinkOwner {
@@ -639,11 +616,8 @@ extension RaftPeers: RaftTransportReceiver {
         guard let group, groupID == group.groupID else {
             throw FlightError(.notFound, "this node has no group \(groupID)")
         }
-        let snapshots = group.snapshots
         do {
-            return try await group.transferThread.run {
-                try snapshots.read(name, at: offset, byteCountMax: 1 << 20).bytes
-            }
+            return try await group.readSnapshot(name, at: offset)
         } catch let error as RaftError {
             throw FlightError(
                 .notFound, "snapshot \(name.index) isn't here any longer: \(error.message)",

@@ -37,7 +37,7 @@ extension RaftServer: Service {
         guard let error = error as? RaftError, error.damage != nil else { return error }
         let identity = try? NodeIdentity.read(fileSystem: fileSystem, directory: dataDirectory)
         let hasPeers =
-            identity.map { $0.knownMembers(config).members.count > 1 }
+            identity?.hasOtherVoters(config)
             ?? (config.nodeEndpoints.count > 1 || joinedEndpoint != nil)
         return error.advising(hasPeers: hasPeers)
     }
@@ -56,35 +56,18 @@ extension RaftServer: Service {
         }
         let stateMachine = identity.isWitness ? WitnessStateMachine() : stateMachine
         let transferThread = BlockingThread(name: "marble-transfer")
-        if let stateMachine = stateMachine as? any RaftFileStateMachine {
-            let download = PeerDownload(
-                config: config, transport: transport, thread: transferThread)
-            let endpoints = identity.knownMembers(config).members.filter { !$0.isWitness }
-                .map(\.endpoint)
-            let missing = MissingStateFiles(
-                download: download, endpoints: endpoints, stateMachine: stateMachine,
-                logger: logger)
-            let files = try await missing.list(
-                for: OpenedNode.snapshots(fileSystem, dataDirectory))
-            if !files.isEmpty {
-                transport.attach(StateFileSource(stateMachine, thread: transferThread))
-                if !transport.isListening { try await transport.start() }
-                await missing.fetch(files)
-            }
-            stateMachine.whenDamaged { [weak stateMachine, logger] file in
-                guard let stateMachine else { return }
-                await MissingStateFiles(
-                    download: download, endpoints: endpoints, stateMachine: stateMachine,
-                    logger: logger
-                ).fetch(file)
-            }
-        }
+        if !identity.isWitness { try await repairState(identity, on: transferThread) }
         let opened = try await NIOThreadPool.singleton.runIfActive { [self] in
             try OpenedNode.open(
                 config: config, endpoint: transport.localEndpoint,
                 isJoining: joinedEndpoint != nil, fileSystem: fileSystem,
                 dataDirectory: dataDirectory, lock: lock, stateMachine: stateMachine,
                 logStore: logStoreOverride, groupID: Self.groupID)
+        }
+        if let damage = opened.logDamage {
+            logLogger.error(
+                "the log is damaged, and is set aside: the other nodes fill a new one",
+                metadata: ["error": "\(damage.message)"])
         }
         if opened.cutByteCount > 0 {
             logLogger.notice(
@@ -121,6 +104,44 @@ extension RaftServer: Service {
             groupID: Self.groupID, writer: writer, eventLoop: eventLoop,
             through: opened.uncheckedIndex, client: group
         ).run()
+    }
+
+    /// Gets from the other members what the disk has lost of the newest snapshot and its files, and from now on each file
+    /// that is found to be damaged.
+    private func repairState(_ identity: NodeIdentity, on thread: BlockingThread) async throws {
+        let download = PeerDownload(config: config, transport: transport, thread: thread)
+        let snapshots = try OpenedNode.snapshots(fileSystem, dataDirectory)
+        let stateMachine = stateMachine as? any RaftFileStateMachine
+        let known = identity.knownMembers(config).members
+            .filter { !$0.isWitness && $0.nodeID != identity.nodeID }.map(\.endpoint)
+        if !known.isEmpty, logStoreOverride == nil {
+            try await SnapshotRepair(
+                download: download, peers: known, snapshots: snapshots,
+                stateMachine: stateMachine, logger: logger
+            ).run { [fileSystem, dataDirectory] in
+                try DurableRaftLog.baseIndex(
+                    of: Self.groupID, fileSystem: fileSystem,
+                    directory: OpenedNode.logDirectory(dataDirectory),
+                    identity: identity.incarnation)
+            }
+        }
+        guard let stateMachine else { return }
+        let missing = MissingStateFiles(
+            download: download, peers: known, stateMachine: stateMachine, logger: logger)
+        let files = try await missing.list(for: snapshots)
+        if !files.isEmpty {
+            transport.attach(StateFileSource(stateMachine, thread: thread))
+            if !transport.isListening { try await transport.start() }
+            await missing.fetch(files)
+        }
+        stateMachine.whenDamaged { [weak self, weak stateMachine, logger] file in
+            guard let stateMachine else { return }
+            // The members may be others by then.
+            let peers = self?.peers?.replicaEndpoints ?? known
+            await MissingStateFiles(
+                download: download, peers: peers, stateMachine: stateMachine, logger: logger
+            ).fetch(file)
+        }
     }
 
     /// Who this node is: as its data directory says, or by its place in the node list, or a new member of the cluster

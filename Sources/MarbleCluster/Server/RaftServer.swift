@@ -144,13 +144,18 @@ public final class RaftServer: Sendable {
     /// - Parameters:
     ///   - snapshotDistance: how many entries are applied between two snapshots, from the next entries on.
     ///   - leaderPriority: as the other members know it once they have heard of it.
-    package func change(snapshotDistance: UInt64, leaderPriority: UInt64) {
+    ///   - transferBytesPerSecond: also for the files that are being sent.
+    package func change(
+        snapshotDistance: UInt64, leaderPriority: UInt64, transferBytesPerSecond: Int
+    ) {
         currentConfig.withLockedValue {
             $0.snapshotDistance = snapshotDistance
             $0.leaderPriority = leaderPriority
+            $0.transferBytesPerSecond = transferBytesPerSecond
         }
         group?.input { $0.setSnapshotDistance(snapshotDistance) }
         peers?.setLeaderPriority(leaderPriority)
+        transport.transferPace.withLockedValue { $0.bytesPerSecond = transferBytesPerSecond }
     }
 
     // MARK: Writing and reading

@@ -19,6 +19,8 @@ struct VotingEligibility: Sendable {
         case directory
         /// The log is missing, or older than the rest of the directory.
         case log
+        /// The disk has changed the log, which was set aside.
+        case damagedLog
         /// The directory was put back from a copy: peers have seen later starts of it.
         case laterStarts
         /// The leader has acknowledgements for entries that the log doesn't have.
@@ -90,6 +92,8 @@ extension VotingEligibility.Loss: CustomStringConvertible {
             "its data directory is new, but its peers know the node by another one"
         case .log:
             "its log is missing or older than the rest of its data directory"
+        case .damagedLog:
+            "its disk has damaged its log"
         case .laterStarts:
             "its data directory is an old copy: its peers have seen it started later than that"
         case .entries:

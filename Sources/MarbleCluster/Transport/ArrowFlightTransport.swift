@@ -50,6 +50,7 @@ public final class ArrowFlightTransport: RaftTransport {
     private let carrier: MessageCarrier?
     private let inbox = TransportInbox(byteCountMax: 64 << 20)
     private let state = NIOLockedValueBox(State())
+    let transferPace = NIOLockedValueBox(TransferPace())
 
     /// Makes a transport that isn't listening yet; `RaftServer` starts the one that it is given.
     ///
@@ -274,6 +275,7 @@ public final class ArrowFlightTransport: RaftTransport {
     /// Takes over the TLS and the times of a Raft server's configuration. Before ``start()``.
     func adopt(_ config: RaftClusterConfig) {
         state.withLockedValue { $0.config = config }
+        transferPace.withLockedValue { $0.bytesPerSecond = config.transferBytesPerSecond }
     }
 
     func attach(_ receiver: any RaftTransportReceiver) {

@@ -1,5 +1,6 @@
 internal import MarbleFlight
 internal import MarbleRaft
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// What a node's port answers to peers: Raft's streams, messages and files, and new nodes that join.
@@ -101,10 +102,17 @@ struct PeerService: Sendable {
         guard let receiver = transport.receiver else { throw RaftInboundStream.starting }
         var offset = start
         while true {
-            let part = try await read(receiver, offset)
+            var part = try await read(receiver, offset)
             guard part.readableBytes > 0 else { return }
             offset += UInt64(part.readableBytes)
-            try await writer.write(FlightData(dataBody: part))
+            while part.readableBytes > 0 {
+                let (byteCount, wait) = transport.transferPace.withLockedValue {
+                    $0.take(upTo: part.readableBytes, now: .now)
+                }
+                if wait > .zero { try await Task.sleep(for: wait) }
+                guard let body = part.readSlice(length: byteCount) else { break }
+                try await writer.write(FlightData(dataBody: body))
+            }
         }
     }
 }

@@ -14,6 +14,7 @@ enum LogFormat {
     static let lockName = "LOCK"
     static let spareName = "spare"
     static let segmentSuffix = ".segment"
+    static let setAsideSuffix = ".damaged"
     /// Larger than any segment; a larger file isn't read into memory.
     static let segmentByteCountLimit: UInt64 = 16 << 30
 

@@ -185,6 +185,7 @@ extension RaftDriver {
     // MARK: Snapshots
 
     private func considerSnapshot() {
+        if isSnapshotDamaged { return makeSnapshot() }
         let entryCount = appliedIndex - snapshotIndex
         guard
             entryCount >= configuration.snapshotDistance
@@ -230,8 +231,18 @@ extension RaftDriver {
         makeSnapshot()
     }
 
+    /// The disk has changed a snapshot. If it is the newest, another one is made, at the same index if nothing was applied
+    /// since.
+    package func snapshotDamaged(index: RaftIndex, now: RaftInstant) {
+        self.now = now
+        guard index == snapshotIndex else { return }
+        isSnapshotDamaged = true
+        if applying == nil { makeSnapshot() }
+    }
+
     private func makeSnapshot() {
-        guard !isMakingSnapshot, installing == nil, appliedIndex > snapshotIndex,
+        guard !isMakingSnapshot, installing == nil,
+            appliedIndex > snapshotIndex || isSnapshotDamaged,
             snapshotRetryAt.map({ $0 <= now }) ?? true,
             let term = core.term(at: appliedIndex)
         else { return }
@@ -248,6 +259,7 @@ extension RaftDriver {
         isMakingSnapshot = false
         snapshotRetryAt = nil
         snapshotByteCount = byteCount
+        if index >= snapshotIndex { isSnapshotDamaged = false }
         // Much may have been applied meanwhile, and nothing may follow. While a batch is being
         // applied, a capture would come behind it, under a lower index; then its end asks again.
         defer { if applying == nil { considerSnapshot() } }

@@ -135,6 +135,8 @@ package final class RaftDriver {
     // Snapshots.
     var snapshotIndex: RaftIndex
     var isMakingSnapshot = false
+    /// The disk has changed the newest snapshot.
+    var isSnapshotDamaged = false
     /// When the next snapshot may be tried after one that failed.
     var snapshotRetryAt: RaftInstant?
     var snapshotByteCount: UInt64 = 0

@@ -49,6 +49,31 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
         }
     }
 
+    /// The entry after which a group's entries begin in a log that isn't open; 0 for a damaged one, which has none to use.
+    package static func baseIndex(
+        of group: RaftGroupID, fileSystem: any FileSystem, directory: String, identity: UInt64 = 0,
+        segmentByteCount: Int = 64 << 20
+    ) throws(RaftError) -> RaftIndex {
+        do throws(RaftError) {
+            let log = try DurableRaftLog(
+                fileSystem: fileSystem, directory: directory, identity: identity,
+                segmentByteCount: segmentByteCount, covered: [group: .max])
+            let base = try log.recovery(group: group).baseIndex
+            try log.close()
+            return base
+        } catch {
+            guard isDamage(error) else { throw error }
+            return 0
+        }
+    }
+
+    /// Empties a damaged log that isn't open. Its files stay, under other names.
+    package static func setAside(fileSystem: any FileSystem, directory: String) throws(RaftError) {
+        do { try ReplicatedLog.setAside(fileSystem: fileSystem, directory: directory) } catch {
+            throw failure(error)
+        }
+    }
+
     deinit { zeros?.stop() }
 
     private static func makeFiller(

@@ -86,15 +86,19 @@ package struct SnapshotFileEncoder {
 
 /// What a snapshot's file begins with, and all that a witness needs of it.
 package struct SnapshotHead {
+    package let name: SnapshotStore.Name
     /// Who belonged to the group by then; nil for those with which it was founded.
     package let members: RaftMembers?
 
     /// - Returns: nil while more of the file's bytes are needed.
-    package init?(_ bytes: ByteBuffer, of name: SnapshotStore.Name) throws(RaftError) {
+    package init?(_ bytes: ByteBuffer, of wanted: SnapshotStore.Name) throws(RaftError) {
         let end = bytes.readerIndex + SnapshotFile.headerByteCount
         guard
-            let length = bytes.getInteger(at: end - 4, endianness: .little, as: UInt32.self)
+            let length = bytes.getInteger(at: end - 4, endianness: .little, as: UInt32.self),
+            let index = bytes.getInteger(at: end - 24, endianness: .little, as: RaftIndex.self),
+            let term = bytes.getInteger(at: end - 16, endianness: .little, as: RaftTerm.self)
         else { return nil }
+        name = wanted == .newest ? SnapshotStore.Name(index: index, term: term) : wanted
         let isAcceptable = length <= SnapshotFile.membersByteCountMax
         let payload = isAcceptable ? bytes.getSlice(at: end, length: Int(length)) : ByteBuffer()
         guard let payload else { return nil }

@@ -13,6 +13,9 @@ package struct SnapshotStore: Sendable {
             self.index = index
             self.term = term
         }
+
+        /// In a request to a peer: whichever is its newest.
+        package static let newest = Name(index: 0, term: 0)
     }
 
     let fileSystem: any FileSystem
@@ -90,6 +93,16 @@ package struct SnapshotStore: Sendable {
         try SnapshotFileSource(file: open(name), name: name)
     }
 
+    /// Reads a whole snapshot, and says what the disk has changed in it; nil if nothing, or if it can't be read.
+    package func damage(in name: Name) -> RaftError? {
+        do {
+            try source(name).verify()
+            return nil
+        } catch {
+            return error.damage == nil ? nil : error
+        }
+    }
+
     /// A part of a snapshot's file as it is, for shipping. Empty at its end.
     package func read(_ name: Name, at offset: UInt64, byteCountMax: Int) throws(RaftError)
         -> (bytes: ByteBuffer, fileByteCount: UInt64)
@@ -117,10 +130,15 @@ package struct SnapshotStore: Sendable {
     }
 
     /// Removes all snapshots but one.
-    func removeAll(but name: Name) throws(RaftError) {
+    package func removeAll(but name: Name) throws(RaftError) {
         for old in try list().compactMap(Self.parse) where old != name {
             try remove(Self.fileName(old))
         }
+    }
+
+    /// The newest complete snapshot; nothing is changed, so others may be under way.
+    package func current() throws(RaftError) -> Name? {
+        try list().compactMap(Self.parse).max { $0.index < $1.index }
     }
 
     /// - Parameter keepsPrevious: false once nobody is offered an older one any more but that at `offered`.

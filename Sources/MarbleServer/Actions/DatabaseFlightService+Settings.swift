@@ -43,7 +43,8 @@ extension DatabaseFlightService {
             sql.process.change(configuration.sql)
             try? raft().change(
                 snapshotDistance: UInt64(configuration.snapshotDistance),
-                leaderPriority: UInt64(configuration.leaderPriority))
+                leaderPriority: UInt64(configuration.leaderPriority),
+                transferBytesPerSecond: configuration.transferBytesPerSecond)
             return result
         }
     }

@@ -52,6 +52,7 @@ extension NodeConfiguration {
         switch setting {
         case .snapshotDistance: snapshotDistance = try setting.number(text)
         case .leaderPriority: leaderPriority = try setting.number(text)
+        case .transferBytesPerSecond: transferBytesPerSecond = try setting.number(text)
         case .memoryByteCountMax: memoryByteCountMax = try setting.number(text)
         case .changesByteCountMax: changesByteCountMax = try setting.number(text)
         case .logLevel: logLevel = try Logger.Level(name: text, of: setting.rawValue)
@@ -119,6 +120,7 @@ extension NodeConfiguration {
         case .enablePreVote: .bool(enablePreVote)
         case .leaseReads: .bool(leaseReads)
         case .leaderPriority: number(leaderPriority)
+        case .transferBytesPerSecond: number(transferBytesPerSecond)
         case .messageByteCountMax: number(messageByteCountMax)
         case .memoryByteCountMax: number(memoryByteCount)
         case .changesByteCountMax: number(changesByteCountMax)

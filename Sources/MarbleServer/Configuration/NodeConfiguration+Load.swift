@@ -105,6 +105,7 @@ private struct NodeConfigurationLoader {
             throw ServerError(.configuration, "lease_reads needs enable_pre_vote")
         }
         configuration.leaderPriority = try await number(.leaderPriority) ?? 0
+        configuration.transferBytesPerSecond = try await number(.transferBytesPerSecond) ?? 0
         if let byteCount = try await number(.changesByteCountMax) {
             configuration.changesByteCountMax = byteCount
         }

@@ -26,6 +26,8 @@ public struct NodeConfiguration: Sendable {
     public var leaseReads = false
     /// A leader hands over to a node that has a higher one; from 0 to 1000.
     public var leaderPriority = 0
+    /// How many bytes of snapshots and tables' files the node sends a second; 0 for no limit.
+    public var transferBytesPerSecond = 0
     /// A request larger than this is refused.
     public var messageByteCountMax: Int
     /// About how many bytes of rows may be in memory before they are in files; nil for a quarter of the machine's

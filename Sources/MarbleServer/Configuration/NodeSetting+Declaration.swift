@@ -89,6 +89,13 @@ extension NodeSetting {
                 details:
                     "Once that has caught up, and also after `marble members transfer`; up to 1000. May differ from node to node",
                 canChange: true)
+        case .transferBytesPerSecond:
+            Declaration(
+                kind: .number(0...Int.max), placeholder: "BYTES", standard: "0, no limit",
+                text: "How fast this node sends snapshots and tables' files.",
+                details:
+                    "To all nodes that catch up and all backups together. Keep it well above what clients write, or a node never catches up",
+                canChange: true)
         case .messageByteCountMax:
             Declaration(
                 kind: .number(64 << 10...NodeConfiguration.messageByteCountMaxLimit),

@@ -20,6 +20,7 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case enablePreVote = "enable_pre_vote"
     case leaseReads = "lease_reads"
     case leaderPriority = "leader_priority"
+    case transferBytesPerSecond = "transfer_bytes_per_second"
     case messageByteCountMax = "max_message_bytes"
     case memoryByteCountMax = "memory_budget_bytes"
     case changesByteCountMax = "changes_memory_bytes"

@@ -15,6 +15,7 @@ public struct NodeSettings: Sendable {
     public var enablePreVote: Bool?
     public var leaseReads: Bool?
     public var leaderPriority: Int?
+    public var transferBytesPerSecond: Int?
     public var messageByteCountMax: Int?
     public var memoryByteCountMax: Int?
     public var changesByteCountMax: Int?
@@ -59,6 +60,7 @@ public struct NodeSettings: Sendable {
         set(.enablePreVote, enablePreVote.map { .bool($0) })
         set(.leaseReads, leaseReads.map { .bool($0) })
         set(.leaderPriority, leaderPriority.map { .int($0) })
+        set(.transferBytesPerSecond, transferBytesPerSecond.map { .int($0) })
         set(.messageByteCountMax, messageByteCountMax.map { .int($0) })
         set(.memoryByteCountMax, memoryByteCountMax.map { .int($0) })
         set(.changesByteCountMax, changesByteCountMax.map { .int($0) })

@@ -242,6 +242,7 @@ extension NodeConfiguration {
             enablePreVote: enablePreVote)
         config.leaseReads = leaseReads
         config.leaderPriority = UInt64(leaderPriority)
+        config.transferBytesPerSecond = transferBytesPerSecond
         return config
     }
 }

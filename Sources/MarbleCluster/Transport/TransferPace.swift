@@ -1,0 +1,21 @@
+/// Shares a number of bytes a second among all files that a node is sending.
+struct TransferPace: Sendable {
+    /// 0 for no limit.
+    var bytesPerSecond = 0
+    /// When what was allowed so far has had its time.
+    private var busyUntil: ContinuousClock.Instant?
+
+    /// Each receiver must get something often enough, or it takes this node for gone.
+    private static let partsPerSecond = 16
+
+    /// How many of the bytes that are ready may be sent next, and how long to wait before.
+    mutating func take(
+        upTo byteCount: Int, now: ContinuousClock.Instant
+    ) -> (byteCount: Int, wait: Duration) {
+        guard bytesPerSecond > 0 else { return (byteCount, .zero) }
+        let allowed = min(byteCount, max(bytesPerSecond / Self.partsPerSecond, 1))
+        let start = max(busyUntil ?? now, now)
+        busyUntil = start + .seconds(allowed) / bytesPerSecond
+        return (allowed, start - now)
+    }
+}
