@@ -8,6 +8,8 @@ internal import NIOCore
 /// production, and the part of its shell that production does with threads.
 final class NodeProcess {
     static let groupID: RaftGroupID = 1
+    static let logDirectory = "/node/log"
+    static let snapshotDirectory = "/node/snapshots"
 
     let store: DurableRaftLog
     let snapshots: SnapshotStore
@@ -49,9 +51,9 @@ final class NodeProcess {
         configuration: RaftDriver.Configuration, now: RaftInstant
     ) throws(RaftError) {
         machine = NodeStateMachine(disk: disk, sealedRowCount: sealedRowCount)
-        snapshots = try SnapshotStore(fileSystem: disk, directory: "/node/snapshots")
+        snapshots = try SnapshotStore(fileSystem: disk, directory: Self.snapshotDirectory)
         store = try DurableRaftLog(
-            fileSystem: disk, directory: "/node/log", segmentByteCount: segmentByteCount,
+            fileSystem: disk, directory: Self.logDirectory, segmentByteCount: segmentByteCount,
             covered: try snapshots.newest().map { [Self.groupID: $0.index] } ?? [:])
         logRunner = LogJobRunner(store: store)
         recovered = try RaftDriver.Recovered.recover(
@@ -136,7 +138,15 @@ final class NodeProcess {
     ///
     /// - Parameter breaksOff: whether the peer stops answering after the first part.
     func receiveFiles(from peer: NodeProcess?, breaksOff: Bool) -> Bool {
-        guard let receiver, machine.database != nil else { return true }
+        guard let receiver else { return true }
+        return Self.receiveFiles(of: receiver, into: machine, from: peer, breaksOff: breaksOff)
+    }
+
+    static func receiveFiles(
+        of receiver: SnapshotReceiver, into machine: NodeStateMachine, from peer: NodeProcess?,
+        breaksOff: Bool
+    ) -> Bool {
+        guard machine.database != nil else { return true }
         do {
             for file in try machine.missingFiles(for: receiver.checkedSource()) {
                 guard let peer else { return false }

@@ -16,8 +16,12 @@ final class SimulatedNode {
     var incarnationHeard: UInt64 = 0
     /// Nothing happens on the node before then.
     var pausedUntil: VirtualNanoseconds = 0
-    /// False for good once the disk was wiped.
+    /// False for good once the log was lost.
     var mayVote = true
+    /// Its disk has lost or changed what was durable, and may do so again.
+    var hasBadDisk = false
+    /// Whether that explains damage.
+    var hasFlippedBits = false
     /// No write of the log ends before then.
     var diskHangsUntil: VirtualNanoseconds = 0
     /// Something else has taken the disk's space.

@@ -109,7 +109,7 @@ extension Simulation {
         let mustRetry = process.runLog()
         if let error = process.logReports.failure {
             let node = node(id)
-            if !node.hasMetFault {
+            if !node.hasMetFault, !(node.hasFlippedBits && error.damage != nil) {
                 checker.fail(.recovery, "node \(id)'s log fails without a fault: \(error.message)")
             }
             note("node \(id)'s log fails: \(error.message)")

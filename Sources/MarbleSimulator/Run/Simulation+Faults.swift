@@ -73,6 +73,7 @@ extension Simulation {
                 .connectionBroke(
                     node: node.id, incarnation: node.incarnation, peer: peer.id), in: 1)
         case .wipeDisk: wipeDisk(anyNode())
+        case .flipBit: flipBit(faultRandom.chance(1, in: 2) ? leaderOrAny() : anyNode())
         case .changeMembers: changeMembers()
         }
     }
@@ -145,10 +146,10 @@ extension Simulation {
             case 0: break
             case 1: target.learners.append(other.id)
             default:
-                if other.mayVote { target.voters.append(other.id) }
+                if !other.hasBadDisk { target.voters.append(other.id) }
             }
         }
-        target.voters.removeAll { !self.node($0).mayVote }
+        target.voters.removeAll { self.node($0).hasBadDisk }
         target.witnesses = target.members.filter { self.node($0).isWitness }
         let rejection = process.driver.changeMembers(
             to: RaftMembers(target), now: instant(on: node))
@@ -164,20 +165,5 @@ extension Simulation {
             }
         }
         settle(node)
-    }
-
-    /// Disks of less than a majority of the founding members are lost in a run.
-    private func wipeDisk(_ node: SimulatedNode) {
-        guard counts.memberChanges == 0, wipedCount < (nodes.count - 1) / 2, node.mayVote,
-            node.process != nil
-        else { return }
-        wipedCount += 1
-        crash(node)
-        note("node \(node.id) loses its disk")
-        node.disk = VirtualFileSystem()
-        node.isDiskFull = false
-        node.armedOperations = []
-        node.mayVote = false
-        checker.forgets(node.id)
     }
 }

@@ -6,6 +6,7 @@ internal import MarbleReplication
 extension Simulation {
     func start(_ node: SimulatedNode) {
         guard node.process == nil else { return }
+        if node.hasFlippedBits { replaceDamagedSnapshot(node) }
         let process: NodeProcess
         do {
             process = try NodeProcess(
@@ -46,6 +47,7 @@ extension Simulation {
     }
 
     private func startFailed(_ node: SimulatedNode, _ error: RaftError) {
+        if node.hasFlippedBits, error.damage != nil { return repair(node, error) }
         // A fault of the disk that hit while the node started: it starts once more.
         guard node.hasMetFault else {
             return checker.fail(.recovery, "node \(node.id) doesn't start: \(error.message)")

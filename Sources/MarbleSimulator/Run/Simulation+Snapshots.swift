@@ -93,6 +93,12 @@ extension Simulation {
         if network.damage(&part.bytes) { meet(.snapshotDamaged) }
         schedule(
             .snapshotPart(fetch, part.bytes, fileByteCount: part.fileByteCount), in: delay)
+        guard fetch.offset == 0, node(fetch.peer).hasFlippedBits,
+            process.snapshots.damage(in: fetch.name) != nil
+        else { return }
+        meet(.snapshotRemade)
+        process.driver.snapshotDamaged(index: fetch.name.index, now: instant(on: node(fetch.peer)))
+        settle(node(fetch.peer))
     }
 
     func receive(_ fetch: SnapshotFetch, _ bytes: ByteBuffer, fileByteCount: UInt64) {
@@ -133,6 +139,7 @@ extension Simulation {
             return schedule(.snapshotRestore(fetch), in: .microseconds(200))
         }
         guard let members = process.restore(fetch.name) else {
+            if node(fetch.node).hasFlippedBits { return crash(node(fetch.node)) }
             return checker.fail(
                 .recovery, "node \(fetch.node) can't restore snapshot \(fetch.name.index)")
         }

@@ -36,7 +36,6 @@ package final class Simulation {
     /// The node that was the last to lead, by what clients can know.
     var lastLeader: RaftNodeID?
 
-    var wipedCount = 0
     /// The first proposal that is made after everything has healed.
     var healedToken: UInt64?
     /// Where a proposal was committed that was made after everything had healed.

@@ -131,6 +131,8 @@ enum FaultKind: CaseIterable {
     case connectionBreak
     /// A node loses its whole disk, and may never vote again.
     case wipeDisk
+    /// A disk changes a bit of the log, or of the newest snapshot.
+    case flipBit
     /// Members are added, removed, promoted and demoted, several at once.
     case changeMembers
 
@@ -151,6 +153,7 @@ enum FaultKind: CaseIterable {
         case .transferLeadership: 4
         case .connectionBreak: 4
         case .wipeDisk: 1
+        case .flipBit: 6
         case .changeMembers: 14
         }
     }
