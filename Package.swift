@@ -220,8 +220,8 @@ let package = Package(
         .executableTarget(
             name: "marble-bench",
             dependencies: [
-                "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
-                "MarbleReplication", argumentParser, histogram, logging, nioCore,
+                "MarbleArrow", "MarbleArrowNIO", "MarbleClient", "MarbleDB", "MarbleEnvironment",
+                "MarbleFlight", "MarbleReplication", argumentParser, histogram, logging, nioCore,
                 nioPosix,
             ],
             swiftSettings: settings),
@@ -337,7 +337,7 @@ let fuzzed: [Target.Dependency] =
     [
         "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleDB", "MarbleEnvironment",
         "MarbleFlight", "MarbleJSON", "MarbleLog", "MarbleProtobuf", "MarbleReplication",
-        embedded, http1, locks, logging, nioCore,
+        "MarbleStore", embedded, http1, locks, logging, nioCore,
     ] + http2
 let fuzzFiles = ["Corpus", "Findings", "README.md"]
 if Context.environment["MARBLE_FUZZ"] == nil {

@@ -652,6 +652,28 @@ def database():
     write("snapshots", header(1) + table(1, "k", 3, ["id"]) + batch(one) + end(3))
 
 
+def table_files():
+    def section(kind, content):
+        return struct.pack("<IIQ", kind, 0, len(content)) + content + bytes(-len(content) % 8)
+
+    for columns in [
+        {"id": [1, 2, 3], "price": [1.5, None, 3.0]},
+        {"name": ["aaaaaaaa1", "aaaaaaaa2", "bbbbbb"]},
+        {"price": [1.5, 2.5]},
+    ]:
+        batch = pa.record_batch(columns)
+        sink = pa.BufferOutputStream()
+        with pa.ipc.new_file(sink, batch.schema) as writer:
+            writer.write_batch(batch)
+            writer.write_batch(batch)
+        rows = sink.getvalue().to_pybytes()
+        rows = struct.pack("<H", len(rows)) + rows
+        statistics = struct.pack("<IHBH", 0, 1, 0, 0xFFFF) * 2 * len(columns)
+        index = section(1, bytes(8) + b"\xff" * 8) + section(3, struct.pack("<QQ", 0, 1 << 63))
+        write("table-file", rows + index + section(4, b"\xff" * 32) + section(5, statistics))
+        write("table-file", rows + index)
+
+
 def tickets():
     for ticket in [
         {"table": "t"},
@@ -681,4 +703,5 @@ if __name__ == "__main__":
     raft()
     log()
     database()
+    table_files()
     tickets()

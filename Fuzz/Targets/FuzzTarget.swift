@@ -35,6 +35,7 @@ struct FuzzTarget: Sendable, CustomStringConvertible {
         FuzzTarget(name: "log-recovery", run: LogRecoveryTarget.run),
         FuzzTarget(name: "commands", run: CommandsTarget.run),
         FuzzTarget(name: "snapshots", run: SnapshotsTarget.run),
+        FuzzTarget(name: "table-file", run: TableFileTarget.run),
         FuzzTarget(name: "tickets", run: TicketsTarget.run),
     ]
 

@@ -22,8 +22,9 @@ from .faults import KINDS, Faults, Planned, schedule
 from .history import READ, WRITE, Operation, report, save, violation
 from .network import run
 from .nodes import IsolatedCluster, IsolatedNode
+from .swift import SwiftClient
 
-CLIENTS = 5
+CLIENTS = [Client] * 5 + [SwiftClient] * 2
 #: Seconds that the cluster has to recover once everything is mended.
 RECOVERY = 120
 
@@ -72,7 +73,8 @@ class Run:
         self.faults = Faults(self.cluster, self.say)
         consistency = "stale" if options.stale else "linearizable"
         self.clients = [
-            Client(number, self.cluster, options.seed, consistency) for number in range(CLIENTS)
+            kind(number, self.cluster, options.seed, consistency)
+            for number, kind in enumerate(CLIENTS)
         ]
         self.history: list[Operation] = []
 
