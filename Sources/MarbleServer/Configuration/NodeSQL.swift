@@ -1,4 +1,3 @@
-internal import Foundation
 internal import MarbleEnvironment
 
 /// How a node runs SQL: in a process of its own, by DuckDB.
@@ -14,9 +13,9 @@ public struct NodeSQL: Sendable, Equatable {
     /// How many statements run at a time; others wait.
     public var statementCountMax = 16
 
-    /// A quarter of the machine's memory, and four times as much on the disk.
+    /// A quarter of the memory that the process may use, and four times as much on the disk.
     public init() {
-        let memory = Int(clamping: ProcessInfo.processInfo.physicalMemory)
+        let memory = Int(clamping: ProcessMemory.limitByteCount)
         memoryByteCountMax = max(memory / 4, 256 << 20)
         spillByteCountMax = 4 * memoryByteCountMax
     }

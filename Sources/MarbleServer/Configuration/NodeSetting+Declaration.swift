@@ -138,7 +138,7 @@ extension NodeSetting {
         case .sqlMemoryByteCountMax:
             Declaration(
                 kind: .number(128 << 20...Int.max), placeholder: "BYTES",
-                standard: "a quarter of the machine's",
+                standard: "a quarter of the machine's or container's",
                 text: "How much memory all SQL statements together may take.",
                 details:
                     "At least \(128 << 20). A quarter is for those over tables of up to 2 million rows, the rest for larger ones",

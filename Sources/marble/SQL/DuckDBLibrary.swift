@@ -1,4 +1,5 @@
 import Foundation
+import MarbleEnvironment
 import MarbleFlight
 import MarbleSQL
 
@@ -30,7 +31,7 @@ enum DuckDBLibrary {
     static func open() throws(FlightError) -> SQLDatabase {
         let processInfo = ProcessInfo.processInfo
         var limits = SQLLimits(
-            memoryByteCountMax: Int(clamping: processInfo.physicalMemory / 2),
+            memoryByteCountMax: Int(clamping: ProcessMemory.limitByteCount / 2),
             threadCount: processInfo.activeProcessorCount, spillDirectory: nil,
             spillByteCountMax: 0)
         limits.reachesFiles = true
