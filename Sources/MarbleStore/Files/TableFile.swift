@@ -60,7 +60,9 @@ package final class TableFile: Sendable {
         self.chunks = chunks
         rowCount = chunks.reduce(0) { $0 + $1.rowCount }
         if let prefixes {
-            keys = try FileKeys(index, prefixes: prefixes, chunks: chunks, file: name)
+            keys = try FileKeys(
+                index, prefixes: prefixes, chunks: chunks,
+                types: keyColumns.map { schema.fields[$0].type }, file: name)
         } else {
             keys = nil
         }
@@ -236,6 +238,8 @@ private final class FileKeys: Sendable {
     private let samples: ArrowBuffer
     /// Where each batch's samples begin; one more at the end.
     private let sampleStarts: [Int]
+    /// Whether the first eight bytes of a key are a whole number, and all of the key.
+    private let areIntegers: Bool
 
     static func prefixes(
         _ section: ArrowBuffer, file name: String
@@ -248,8 +252,9 @@ private final class FileKeys: Sendable {
 
     init(
         _ index: TableFileIndex, prefixes: ClosedRange<UInt64>, chunks: [ChunkRows],
-        file name: String
+        types: [ArrowType], file name: String
     ) throws(StoreError) {
+        areIntegers = types == [.int64] || types == [.uint64]
         self.prefixes = prefixes
         var starts = [0]
         for chunk in chunks {
@@ -278,9 +283,19 @@ private final class FileKeys: Sendable {
     ) throws(StoreError) -> [FoundKey] {
         var stretches: [Stretch] = []
         stretches.reserveCapacity(positions.count)
+        var found: [FoundKey] = []
+        found.reserveCapacity(positions.count)
         for position in positions {
-            appendStretches(of: sought.prefixes[position], at: position, in: chunks, to: &stretches)
+            let prefix = sought.prefixes[position]
+            let next = partition { $0 < prefix }
+            if let (chunk, row) = place(of: prefix, next: next, in: chunks) {
+                found.append(FoundKey(position: position, chunk: chunk, row: row))
+            } else {
+                appendStretches(of: prefix, next: next, at: position, in: chunks, to: &stretches)
+            }
         }
+        if stretches.isEmpty { return found }
+        let isInOrder = found.isEmpty
         var isChecked = [Bool](repeating: false, count: chunks.count)
         for stretch in stretches where !isChecked[stretch.chunk] {
             let rows = chunks[stretch.chunk]
@@ -288,8 +303,6 @@ private final class FileKeys: Sendable {
             isChecked[stretch.chunk] = true
         }
         let last = lastRows(of: stretches, sought, in: chunks)
-        var found: [FoundKey] = []
-        found.reserveCapacity(positions.count)
         for (index, stretch) in stretches.enumerated() {
             let rows = chunks[stretch.chunk]
             let row = sought.keys.withKey(Int(sought.rows[stretch.position])) { key -> Int? in
@@ -303,7 +316,29 @@ private final class FileKeys: Sendable {
                 found.append(FoundKey(position: stretch.position, chunk: stretch.chunk, row: row))
             }
         }
-        return found
+        return isInOrder ? found : found.sorted { $0.position < $1.position }
+    }
+
+    /// Where a key lies, if the samples around it differ by as much as there are rows between them: then no number is
+    /// missing, as of keys that are counted up. That spares reading the keys, from the disk for a large table.
+    ///
+    /// - Parameter next: the first sample that isn't below the key.
+    private func place(
+        of key: UInt64, next: Int, in chunks: [ChunkRows]
+    ) -> (chunk: Int, row: Int)? {
+        guard areIntegers, next < samples.count / 8 else { return nil }
+        let above = samples.load(UInt64.self, at: next)
+        let sample = above == key ? next : next - 1
+        guard sample >= 0 else { return nil }
+        let below = samples.load(UInt64.self, at: sample)
+        guard above &- below <= TableFileFormat.sampleDistance else { return nil }
+        let chunk = chunkOfSample(sample)
+        let first = (sample - sampleStarts[chunk]) * TableFileFormat.sampleDistance
+        let rowCount = min(TableFileFormat.sampleDistance, chunks[chunk].rowCount - first)
+        guard above == key || above &- below == rowCount, key &- below < rowCount else {
+            return nil
+        }
+        return (chunk, first + Int(key &- below))
     }
 
     /// For each stretch the last row that begins with the key's first eight bytes, or nil; nil for keys of types that
@@ -327,9 +362,9 @@ private final class FileKeys: Sendable {
     /// Samples ascend through the whole file. The row is behind the last one below the key, at most as far as the first
     /// one above it.
     private func appendStretches(
-        of prefix: UInt64, at position: Int, in chunks: [ChunkRows], to stretches: inout [Stretch]
+        of prefix: UInt64, next: Int, at position: Int, in chunks: [ChunkRows],
+        to stretches: inout [Stretch]
     ) {
-        let next = partition { $0 < prefix }
         let low = max(next - 1, 0)
         // The one above is mostly the next; else many keys begin alike.
         let isAbove = next == samples.count / 8 || samples.load(UInt64.self, at: next) > prefix
