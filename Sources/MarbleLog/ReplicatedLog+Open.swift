@@ -42,12 +42,14 @@ extension ReplicatedLog {
         } catch {
             throw LogError(error)
         }
+        let end = names.lazy.compactMap(LogEnd.init(name:)).first
         let recovered = try LogRecoverer(
             fileSystem: fileSystem, configuration: configuration, covered: covered
-        ).recover(numbers: names.compactMap(LogFormat.segmentNumber).sorted())
+        ).recover(numbers: names.compactMap(LogFormat.segmentNumber).sorted(), end: end)
         let log = ReplicatedLog(
             fileSystem: fileSystem, configuration: configuration, lock: lock,
             recovery: recovered.summary, filler: filler)
+        log.files.end = end
         try log.resume(recovered)
         return log
     }
@@ -66,11 +68,13 @@ extension ReplicatedLog {
             // An empty batch marks the end of the durable data, so that later damage to it is recognised.
             beginBatch()
         } else {
+            try files.note(nil)
             try files.makeSpare()
             openSegment(number: 1, previousEnd: 0)
             openBatch()
         }
         try writeBatch()
+        if !recovered.segments.isEmpty { try noteEnd() }
         try? files.makeSpare()
     }
 
@@ -82,6 +86,13 @@ extension ReplicatedLog {
     /// it were synced, or it wouldn't have been begun.
     private func settle(_ last: Segment, _ recovered: LogRecoverer.Result) throws(LogError) {
         let file = try files.openCurrent(last.number)
+        if var end = files.end, end.segment == last.number,
+            recovered.summary.cutByteCount > 0 || last.fileByteCount < end.fileByteCount
+        {
+            // A crash may leave the file as short as it is, or is made now.
+            end.fileByteCount = 0
+            try files.note(end)
+        }
         do throws(FileSystemError) {
             if recovered.summary.cutByteCount > 0 {
                 try file.truncate(byteCount: UInt64(last.byteCount))

@@ -34,6 +34,28 @@ extension ReplicatedLog {
         if batchStart != nil { try writeBatch() }
         beginBatch()
         try writeBatch()
+        try noteEnd()
+    }
+
+    /// Notes how far the log reaches, but for its last batch, which recovery may cut off. A full disk leaves the older note.
+    func noteEnd() throws(LogError) {
+        do {
+            try files.note(LogEnd(segments[segments.count - 1], sequence: sequence - 1))
+        } catch {
+            guard error.code == .noSpace else { throw poison(error) }
+        }
+    }
+
+    /// Throws `.damaged` if a segment was removed while the log is open: what is written to it then is gone with the
+    /// process.
+    package func checkFiles() throws(LogError) {
+        try checkUsable()
+        for segment in segments.dropLast(isOpeningSegment ? 1 : 0) {
+            let path = files.path(segment.number)
+            guard (try? fileSystem.exists(path)) != false else {
+                throw .damaged(path, at: 0, "the file is missing")
+            }
+        }
     }
 
     func writeBatch() throws(LogError) {
@@ -67,10 +89,12 @@ extension ReplicatedLog {
         syncCount += 1
         writtenByteCount += UInt64(buffer.byteCount)
         sequence += 1
+        let hasOpenedSegment = isOpeningSegment
         isOpeningSegment = false
         openingHeader = nil
         batchStart = nil
         buffer.removeAll()
+        if hasOpenedSegment { try noteEnd() }
     }
 
     /// Everything is durable here, so a segment without live entries isn't needed any more: terms, votes

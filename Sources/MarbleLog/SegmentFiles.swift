@@ -12,6 +12,8 @@ struct SegmentFiles {
     /// Why there is no spare.
     private(set) var spareFailure: LogError?
     private var closed: [(number: UInt64, file: any File)] = []
+    /// What the directory says of the log's end.
+    var end: LogEnd?
 
     /// Closed segments that are kept open for reading.
     private static let closedCountMax = 32
@@ -53,11 +55,7 @@ struct SegmentFiles {
             spareFailure = nil
             filler?.setSpare(sparePath, byteCount: segmentByteCount)
         } catch {
-            // Too many open files are treated like a full disk: the log can't go on, and loses nothing by
-            // waiting.
-            let failure =
-                error.code == .tooManyOpenFiles
-                ? LogError(.noSpace, "log: \(error.message)", cause: error) : LogError(error)
+            let failure = Self.failure(error)
             spareFailure = failure
             throw failure
         }
@@ -105,6 +103,35 @@ struct SegmentFiles {
         }
     }
 
+    /// Changes durably what the directory says of the log's end.
+    mutating func note(_ new: LogEnd?) throws(LogError) {
+        let (old, path) = (end.map(path(of:)), new.map(path(of:)))
+        do throws(FileSystemError) {
+            if let old, try fileSystem.exists(old) {
+                if let path {
+                    if path != old { try fileSystem.rename(old, to: path) }
+                } else {
+                    try fileSystem.remove(old)
+                }
+            } else {
+                guard let path else { return }
+                try open(path, .create).close()
+            }
+            end = new
+            try fileSystem.syncDirectory(directory)
+        } catch {
+            throw Self.failure(error)
+        }
+    }
+
+    private func path(of end: LogEnd) -> String { FilePaths.join(directory, end.name) }
+
+    /// Too many open files are treated like a full disk: the log can't go on, and loses nothing by waiting.
+    private static func failure(_ error: FileSystemError) -> LogError {
+        error.code == .tooManyOpenFiles
+            ? LogError(.noSpace, "log: \(error.message)", cause: error) : LogError(error)
+    }
+
     mutating func openCurrent(_ number: UInt64) throws(LogError) -> any File {
         do {
             let file = try open(path(number), .readWrite)
@@ -124,6 +151,9 @@ struct SegmentFiles {
             closed.append((number, file))
             return file
         } catch {
+            if error.code == .notFound {
+                throw .damaged(path(number), at: 0, "the file is missing")
+            }
             throw LogError(error)
         }
     }

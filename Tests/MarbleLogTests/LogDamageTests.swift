@@ -182,6 +182,63 @@ struct LogDamageTests {
         }
     }
 
+    /// Entries in two segments, in a log that is still open.
+    private static func openLog(_ fileSystem: VirtualFileSystem) throws -> ReplicatedLog {
+        let log = try ReplicatedLog.open(fileSystem: fileSystem, configuration: configuration)
+        for index in 1...10 as ClosedRange<UInt64> {
+            try log.append(1, index, term: 3, [UInt8](repeating: UInt8(index), count: 501))
+            try log.sync()
+        }
+        #expect(log.segmentCount == 2)
+        return log
+    }
+
+    @Test(
+        "is refused after a crash when the last segment is missing, or has lost entries with its end"
+    )
+    func lostEnd() throws {
+        let original = VirtualFileSystem()
+        _ = try Self.openLog(original)
+        original.kill()
+        for length in stride(from: 0, through: 4096, by: 8) {
+            let fileSystem = original.copy()
+            try fileSystem.open(Self.path(2), .readWrite).truncate(byteCount: UInt64(length))
+            do throws(LogError) {
+                let log = try ReplicatedLog.open(
+                    fileSystem: fileSystem, configuration: Self.configuration)
+                #expect(log.state(of: 1)?.lastIndex == 10, "length \(length)")
+            } catch {
+                #expect(error.code == .damaged && length < 3500, "length \(length)")
+            }
+        }
+        try original.remove(Self.path(2))
+        #expect(openFailure(original)?.message.contains("\(Self.path(2)) is damaged") == true)
+    }
+
+    @Test("is refused when zeros have taken the place of its end since it was closed")
+    func zeroedEnd() throws {
+        let fileSystem = VirtualFileSystem()
+        try Self.openLog(fileSystem).close()
+        let file = try fileSystem.open(Self.path(2), .readWrite)
+        try file.truncate(byteCount: 1500)
+        try file.truncate(byteCount: 4096)
+        #expect(openFailure(fileSystem)?.code == .damaged)
+    }
+
+    @Test("is found when a segment is removed while it is open")
+    func removedWhileOpen() throws {
+        let fileSystem = VirtualFileSystem()
+        let log = try Self.openLog(fileSystem)
+        try log.checkFiles()
+        try fileSystem.remove(Self.path(1))
+        let finding = #expect(throws: LogError.self) { try log.checkFiles() }
+        #expect(finding?.code == .damaged)
+        let failure = #expect(throws: LogError.self) {
+            try log.read(group: 1, from: 1, through: 1, byteCountMax: .max) { _, _, _, _ in }
+        }
+        #expect(failure?.code == .damaged)
+    }
+
     @Test("is found while reading, too")
     func whileReading() throws {
         let fileSystem = VirtualFileSystem()

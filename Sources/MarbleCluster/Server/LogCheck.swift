@@ -27,6 +27,21 @@ struct LogCheck: Sendable {
         }
     }
 
+    /// Looks again and again whether the log's files are still there, until the node stops.
+    func watchFiles() {
+        eventLoop.scheduleTask(in: Self.delay) {
+            writer?.submit(
+                .call { store in
+                    do throws(RaftError) {
+                        try (store as? DurableRaftLog)?.checkFiles()
+                        watchFiles()
+                    } catch {
+                        if DurableRaftLog.isDamage(error) { client?.logFailed(error) }
+                    }
+                })
+        }
+    }
+
     private func check(from first: RaftIndex, in store: any RaftLogStore) {
         do throws(RaftError) {
             let log = try store.recovery(group: groupID)

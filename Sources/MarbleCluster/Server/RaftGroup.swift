@@ -373,8 +373,7 @@ final class RaftGroup: @unchecked Sendable {
         logFailed(
             RaftError(
                 .storage,
-                "\(failure); start this node again: what its disk has damaged comes from another node",
-                cause: failure))
+                "\(failure); a write has needed it, so start this node again"))
         return true
     }
 

@@ -100,10 +100,11 @@ extension RaftServer: Service {
             throw error
         }
         peers.connect()
-        LogCheck(
+        let check = LogCheck(
             groupID: Self.groupID, writer: writer, eventLoop: eventLoop,
-            through: opened.uncheckedIndex, client: group
-        ).run()
+            through: opened.uncheckedIndex, client: group)
+        check.run()
+        check.watchFiles()
     }
 
     /// Gets from the other members what the disk has lost of the newest snapshot and its files, and from now on each file

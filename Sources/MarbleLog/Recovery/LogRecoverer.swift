@@ -27,8 +27,10 @@ struct LogRecoverer {
         self.covered = covered
     }
 
-    /// - Parameter numbers: the numbers of the existing segments, ascending.
-    func recover(numbers: [UInt64]) throws(LogError) -> Result {
+    /// - Parameters:
+    ///   - numbers: the numbers of the existing segments, ascending.
+    ///   - end: how far the log has reached, where that was noted.
+    func recover(numbers: [UInt64], end: LogEnd?) throws(LogError) -> Result {
         var result = Result()
         guard let first = numbers.first else { return result }
         try checkNumbers(numbers)
@@ -40,6 +42,7 @@ struct LogRecoverer {
             try scan(number, header, next, &replay, &result)
             if let next { header = next }
         }
+        try end?.check(result, directory: configuration.directory)
         result.groups = try replay.finish(firstPath: path(first))
         for (number, group) in result.groups {
             countLive(group, &result.segments)

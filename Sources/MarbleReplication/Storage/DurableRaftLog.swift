@@ -179,6 +179,11 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
         return entries
     }
 
+    /// Throws if one of the log's files isn't there any more.
+    package func checkFiles() throws(RaftError) {
+        do { try log.checkFiles() } catch { throw Self.failure(error) }
+    }
+
     /// Bytes that the log takes on the disk.
     package var byteCount: Int { Int(log.byteCount) }
 

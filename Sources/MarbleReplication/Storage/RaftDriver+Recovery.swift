@@ -28,8 +28,10 @@ extension RaftDriver.Recovered {
         }
         if let snapshot, stateMachine.lastApplied < snapshot.index {
             do {
-                try stateMachine.restore(
-                    from: try snapshots.source(snapshot), index: snapshot.index)
+                let source = try snapshots.source(snapshot)
+                try stateMachine.restore(from: source, index: snapshot.index)
+                // A witness reads none of the chunks, whose checksums cover the members too.
+                try source.verify()
             } catch {
                 var failure = RaftError(
                     .storage, "the snapshot at index \(snapshot.index) can't be restored: \(error)",
