@@ -26,7 +26,7 @@ extension Database {
             ends.append(buffer.writerIndex)
             setLastApplied(entry.index)
         }
-        changeFeed.publish(through: lastApplied)
+        if failure == nil { changeFeed.publish(through: lastApplied) }
         releasePins()
         files?.slowDown(
             afterApplying: entries.reduce(0) { $0 + $1.payload.readableBytes })
@@ -55,6 +55,10 @@ extension Database {
             case .redefineTable(let command): return try redefine(command, entry)
             }
         } catch {
+            // That is no outcome: the other nodes, whose files are good, carry the command out.
+            if let cause = error.cause as? StoreError, cause.code == .damaged {
+                storageFailure.withLock { $0 = cause }
+            }
             return AppliedOutcome(index: entry.index, term: entry.term, error: error)
         }
     }

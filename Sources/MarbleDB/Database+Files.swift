@@ -89,7 +89,9 @@ extension Database: RaftFileStateMachine {
 
     package func close() { files?.jobs.close() }
 
-    package var failure: (any Error)? { storageFailure.withLock { $0 } }
+    package var failure: (any Error)? {
+        storageFailure.withLock { $0 } ?? files?.directory.lookups.failure
+    }
 
     // MARK: Jobs
 

@@ -30,7 +30,13 @@ extension Database {
             return (maintenance.count, isQuiet)
         }
         // Disks can damage what they gave before.
-        if count % DatabaseMaintenance.checkInterval == 0 { files.directory.beginCheckRound() }
+        let isCheckDue = count % DatabaseMaintenance.checkInterval == 0
+        if isCheckDue { files.directory.beginCheckRound() }
+        if isCheckDue || isQuiet { files.confirmLookups() }
+        // What fails is tried again the next time.
+        if count % DatabaseMaintenance.removalInterval == 0 {
+            try? files.directory.restoreRemoved()
+        }
         if hasEndedPins || count % DatabaseMaintenance.removalInterval == 0 { files.removeUnused() }
         guard isQuiet else { return false }
         let isTidy = files.namedFiles.isSubset(of: tableFiles.map(\.file.name))

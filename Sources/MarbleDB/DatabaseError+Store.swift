@@ -18,7 +18,9 @@ extension DatabaseError {
         case .gather, .noSpace, .inputOutput:
             self.init(.internalError, "table \"\(table)\": \(error.message)", cause: error)
         case .damaged:
-            self.init(.dataLoss, "table \"\(table)\": \(error.message)", cause: error)
+            self.init(
+                .dataLoss, "table \"\(table)\": \(error.message); try again, or ask another node",
+                cause: error)
         }
     }
 }

@@ -350,7 +350,8 @@ package final class KeyedTable: TableStore, @unchecked Sendable {
                 let passed = try file.file.mayHave(sought)
                 keyCount += sought.open.count
                 passedCount += passed.count
-                let found = try file.file.find(passed, of: sought)
+                let found = try file.file.find(
+                    passed, of: sought, noting: configuration.files?.directory.lookups)
                 foundCount += found.count
                 settle(
                     found.map { ($0.position, Place(chunk: file.places[$0.chunk], row: $0.row)) })

@@ -526,6 +526,45 @@ import Testing
         #expect(throws: DatabaseError.self) { try log.rows() == rows }
     }
 
+    @Test
+    func `no snapshot keeps what a write has made of keys that were damaged after their check`()
+        throws
+    {
+        let directory = NSTemporaryDirectory() + "marble-\(UUID())"
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        let log = LoggedDatabase(
+            Database(
+                configuration: DatabaseConfiguration(), fileSystem: PosixFileSystem(),
+                directory: directory, sealedRowCount: 500, hasThreads: false))
+        try log.create(primaryKey: ["id"])
+        try log.write((0..<1000).map { Row(id: $0 * 1001) })
+        while log.database.runFileJobs() {}
+        try log.write([Row(id: 1001)])
+        _ = try SnapshotChunks(of: log.database)
+
+        let path = try "\(directory)/\(#require(log.database.tableFiles.first).file.name)"
+        let key = withUnsafeBytes(of: Int64(500_500)) { Array($0) }
+        let place = try #require(try PosixFileSystem().readAll(path).firstRange(of: key))
+        let file = try PosixFileSystem().open(path, .readWrite)
+        try withUnsafeBytes(of: Int64(500_501)) { try file.write($0, at: UInt64(place.lowerBound)) }
+        try log.write([Row(id: 500_500)])
+        #expect(throws: (any Error).self) { try SnapshotChunks(of: log.database) }
+        #expect(log.database.failure != nil)
+    }
+
+    @Test func `a file that is removed while it is in use is written again`() throws {
+        let disk = VirtualFileSystem()
+        let log = LoggedDatabase(Self.database(disk, hasThreads: false))
+        try log.create(primaryKey: ["id"])
+        try log.write((0..<1000).map { Row(id: $0) })
+        while log.database.runFileJobs() {}
+        let path = "data/tables/" + (try #require(try Self.files(disk).first))
+        let bytes = try disk.readAll(path)
+        try disk.remove(path)
+        for _ in 0..<10 { _ = log.database.maintain() }
+        #expect(try disk.readAll(path) == bytes)
+    }
+
     @Test func `a merge that needs a damaged file doesn't hold up those of other tables`() throws {
         let directory = NSTemporaryDirectory() + "marble-\(UUID())"
         defer { try? FileManager.default.removeItem(atPath: directory) }

@@ -50,7 +50,7 @@ extension Table {
 
     /// The table with other types, its rows included.
     ///
-    /// What it throws depends on the rows alone, not on how they lie, so that all nodes agree.
+    /// What it throws depends on the rows alone, not on how they lie, so that all nodes agree; but for damage.
     func altered(
         _ schemaMessage: ByteBuffer, at index: UInt64, limit: ScanBatchLimit,
         store configuration: StoreConfiguration
@@ -79,6 +79,8 @@ extension Table {
             }
         } catch let error as ArrowError {
             throw DatabaseError(error, in: "table \"\(name)\"")
+        } catch let error as StoreError {
+            throw DatabaseError(error, table: name)
         } catch {
             throw DatabaseError(.internalError, "table \"\(name)\" can't be rewritten: \(error)")
         }

@@ -25,6 +25,8 @@ final class DatabaseFiles: Sendable {
     private let expected = Mutex<Set<String>>([])
     let jobs: FileJobs
     private let sleep: @Sendable (Duration) -> Void
+    /// For checks that take too long for the thread that applies; nil without threads.
+    private let checks: DispatchQueue?
 
     /// - Parameters:
     ///   - memoryByteCountMax: how many bytes of sealed rows may wait for their files.
@@ -36,6 +38,7 @@ final class DatabaseFiles: Sendable {
         }
         self.jobs = jobs
         self.sleep = sleep
+        checks = hasThreads ? DispatchQueue(label: "marble-check") : nil
         directory = TableDirectory(fileSystem: fileSystem, path: path) { [weak jobs] step in
             // The log has the disk for half of the time, unless writers would have to wait for the files.
             if jobs?.isKeepingUp == true { sleep(step) }
@@ -46,6 +49,13 @@ final class DatabaseFiles: Sendable {
     func slowDown(afterApplying byteCount: Int) {
         let pause = jobs.pause(afterApplying: byteCount)
         if pause > .zero { sleep(pause) }
+    }
+
+    /// Begins to check what writes have looked their keys up in. What it finds becomes the database's failure.
+    func confirmLookups() {
+        let lookups = directory.lookups
+        if lookups.isEmpty { return }
+        if let checks { checks.async { try? lookups.confirm() } } else { try? lookups.confirm() }
     }
 
     /// Notes which files a snapshot names, before that is on the disk.

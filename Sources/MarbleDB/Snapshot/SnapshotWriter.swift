@@ -41,6 +41,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
             named += runs.flatMap(\.parts).flatMap(\.files)
             rowCount += table.rows.rowCount
         }
+        try files?.directory.lookups.confirm()
         // Before the snapshot counts: from then on its files are needed.
         if keepsFiles { files?.name(named, snapshot: index) }
         try writeSessions(to: sink)

@@ -31,6 +31,7 @@ package final class TableDirectory: Sendable {
     /// Called after each step of writing, with the time that it took: leaves the disk to others for a while.
     let pause: @Sendable (Duration) -> Void
     package let counters = StorageCounters()
+    package let lookups = KeyLookups()
     private let names = Mutex(Names())
     /// Files that are damaged and not yet replaced. Marked also under the lock of `names`.
     private let damaged = Mutex<Set<String>>([])
@@ -151,6 +152,18 @@ package final class TableDirectory: Sendable {
             } catch {
                 throw StoreError(error)
             }
+        }
+    }
+
+    /// Writes files again that somebody has removed while they are mapped, which keeps their bytes until the process ends.
+    package func restoreRemoved() throws(StoreError) {
+        for file in names.withLock({ $0.open.values.compactMap(\.file) })
+        where (try? fileSystem.exists(FilePaths.join(path, file.name))) == false {
+            _ = try receivedByteCount(of: file.name)
+            try file.bytes.withUnsafeBytes { (bytes) throws(StoreError) in
+                try receive(bytes, of: file.name, at: 0)
+            }
+            try finishReceiving(file.name, byteCount: UInt64(file.byteCount))
         }
     }
 
@@ -325,9 +338,12 @@ package final class TableDirectory: Sendable {
             try? fileSystem.remove(partPath(name))
             throw error
         }
+        // Afterwards nothing shows that a write has read damaged keys; the failure stays with them.
+        if isMarked(name) { try? lookups.confirm() }
         try names.withLock { (names) throws(StoreError) in
             do throws(FileSystemError) {
-                if names.open[name]?.file != nil {
+                if names.open[name]?.file != nil, try fileSystem.exists(FilePaths.join(path, name))
+                {
                     try overwrite(name, with: mapping)
                     try fileSystem.remove(partPath(name))
                 } else {

@@ -156,7 +156,7 @@ package final class TableFile: Sendable {
     func mayHave(_ sought: SoughtKeys) throws(StoreError) -> [Int] {
         guard let keys, sought.open.contains(where: { keys.prefixes.contains(sought.prefixes[$0]) })
         else { return [] }
-        try checkIndex()
+        if indexRound.load(ordering: .relaxed) != shared.round.current { try checkIndex() }
         return [Int](unsafeUninitializedCapacity: sought.open.count) { passed, count in
             for position in sought.open {
                 // Whether a key passes can't be guessed: it is noted in any case, and overwritten by the next one.
@@ -173,8 +173,8 @@ package final class TableFile: Sendable {
     /// Filter and samples are read where they lie, so the disk can damage them like rows.
     private func checkIndex() throws(StoreError) {
         let round = shared.round.current
-        guard indexRound.load(ordering: .relaxed) != round else { return }
         guard indexBytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum else {
+            indexRound.store(0, ordering: .relaxed)
             throw shared.damage(in: "the index")
         }
         indexRound.store(round, ordering: .relaxed)
@@ -182,11 +182,26 @@ package final class TableFile: Sendable {
 
     /// Where the rows with some keys are, whether they still count or not.
     ///
-    /// - Parameter positions: which of the keys to look for, as `mayHave` returns them.
-    func find(_ positions: [Int], of sought: SoughtKeys) throws(StoreError) -> [FoundKey] {
+    /// - Parameters:
+    ///   - positions: which of the keys to look for, as `mayHave` returns them.
+    ///   - lookups: is told what was read, for a write.
+    func find(
+        _ positions: [Int], of sought: SoughtKeys, noting lookups: KeyLookups? = nil
+    ) throws(StoreError) -> [FoundKey] {
+        var read: [Int] = []
+        defer { lookups?.note(self, batches: read) }
         guard let keys, !positions.isEmpty else { return [] }
-        return try keys.find(positions, of: sought, in: chunks)
+        return try keys.find(positions, of: sought, in: chunks, read: &read)
     }
+
+    /// Throws `damaged` unless the index, and the keys of some batches, are as they were written.
+    func checkKeys(of batches: Set<Int>) throws(StoreError) {
+        try checkIndex()
+        for batch in batches.sorted() { try chunks[batch].check(columns: chunks[batch].keyColumns) }
+    }
+
+    /// All of the file, as it is mapped.
+    var bytes: ArrowBuffer { shared.bytes }
 }
 
 /// Keys that are looked for in files.
@@ -278,8 +293,10 @@ private final class FileKeys: Sendable {
     }
 
     /// In the order of the positions, each of which has one row at most.
+    ///
+    /// - Parameter read: gets the batches whose keys were read.
     func find(
-        _ positions: [Int], of sought: SoughtKeys, in chunks: [ChunkRows]
+        _ positions: [Int], of sought: SoughtKeys, in chunks: [ChunkRows], read: inout [Int]
     ) throws(StoreError) -> [FoundKey] {
         var stretches: [Stretch] = []
         stretches.reserveCapacity(positions.count)
@@ -301,6 +318,7 @@ private final class FileKeys: Sendable {
             let rows = chunks[stretch.chunk]
             try rows.check(columns: rows.keyColumns, oncePerRound: true)
             isChecked[stretch.chunk] = true
+            read.append(stretch.chunk)
         }
         let last = lastRows(of: stretches, sought, in: chunks)
         for (index, stretch) in stretches.enumerated() {

@@ -6,6 +6,8 @@ import MarbleQuery
 struct TableFileWriter {
     /// Synced in steps, so that the log's syncs never wait for one large flush.
     private static let syncByteCount = 1 << 20
+    /// What an Arrow IPC file has ahead of its stream.
+    private static let magicByteCount = 8
 
     private let directory: TableDirectory
     private let name: String
@@ -14,6 +16,8 @@ struct TableFileWriter {
     private let file: any File
     private let part: String
     private var writer: ArrowFileWriter
+    /// Checksums are of what a reader finds: writing may lay a column out anew.
+    private var reader = ArrowStreamReader(bodyByteCountMax: .max, validation: .structure)
     private var offset: UInt64 = 0
     private var unsyncedByteCount = 0
     private(set) var rowCount = 0
@@ -41,17 +45,30 @@ struct TableFileWriter {
 
     /// Adds rows, which come behind those before: by their keys, if the table has one.
     mutating func append(_ batch: ArrowRecordBatch) throws(StoreError) {
-        batches.append(littleEndian: UInt32(batch.rowCount))
-        for column in batch.columns {
-            batches.append(littleEndian: column.checksum)
-            ColumnStatistics(of: column).append(to: &statistics)
-        }
-        rowCount += batch.rowCount
-        if !keyColumns.isEmpty { note(ChunkKeys(of: batch, columns: keyColumns)) }
-        do throws(ArrowError) { try writer.write(batch) } catch {
+        let (bytes, written): (ArrowBuffer, ArrowRecordBatch)
+        do throws(ArrowError) {
+            try writer.write(batch)
+            bytes = writer.takeBytes()
+            written = try readBack(bytes)
+        } catch {
             throw StoreError(.gather, "rows can't be written to \(name)", cause: error)
         }
-        try write(writer.takeBytes())
+        batches.append(littleEndian: UInt32(batch.rowCount))
+        for column in written.columns { batches.append(littleEndian: column.checksum) }
+        for column in batch.columns { ColumnStatistics(of: column).append(to: &statistics) }
+        rowCount += batch.rowCount
+        if !keyColumns.isEmpty { note(ChunkKeys(of: batch, columns: keyColumns)) }
+        try write(bytes)
+    }
+
+    /// The batch in the file's next bytes.
+    private mutating func readBack(_ bytes: ArrowBuffer) throws(ArrowError) -> ArrowRecordBatch {
+        let start = offset == 0 ? Self.magicByteCount : 0
+        reader.append(bytes.slice(offset: start, count: bytes.count - start))
+        while let event = try reader.next() {
+            if case .recordBatch(let batch) = event { return batch }
+        }
+        preconditionFailure("a batch was written to \(name), and isn't there")
     }
 
     private mutating func note(_ keys: ChunkKeys) {
