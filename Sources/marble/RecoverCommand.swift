@@ -1,5 +1,6 @@
 import ArgumentParser
 import MarbleCluster
+import MarbleDB
 import MarbleServer
 
 struct RecoverCommand: ParsableCommand {
@@ -27,6 +28,14 @@ struct RecoverCommand: ParsableCommand {
                 : LostQuorum.inspect(dataDirectory: directory)
         } catch {
             throw ServerError(.dataDirectory, error.message, cause: error)
+        }
+        // It fails where there is no snapshot; a damaged one was refused above.
+        let flaws = (try? StoredDatabase.verify(dataDirectory: directory))?.flaws ?? []
+        for flaw in flaws { try StandardOutput.line("damaged: \(flaw)") }
+        if !flaws.isEmpty {
+            try StandardOutput.line(
+                "a node that is alone can't fetch these files: copy them from the folder tables of another node before it starts"
+            )
         }
         for line in found.lines(isRecovered: yes) { try StandardOutput.line(line) }
     }

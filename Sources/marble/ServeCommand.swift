@@ -112,6 +112,7 @@ struct ServeCommand: AsyncParsableCommand {
         let node = try MarbleNode(
             configuration: configuration, logging: logging, metrics: metrics)
         let service = NodeService(node: node, configuration: configuration, logger: logger)
+        Self.endOnUnreadablePages()
         if stopsWithInput { Self.stopWithInput() }
         do {
             try await ServiceGroup(
@@ -122,6 +123,20 @@ struct ServeCommand: AsyncParsableCommand {
             throw error
         } catch {
             throw ServerError(.node, "the node ended: \(error)", cause: error)
+        }
+    }
+
+    /// A page of a mapped file that can't be read raises SIGBUS. While a backtrace of that is made, for up to a minute,
+    /// clients and peers would wait for a node that seems to be there.
+    private static func endOnUnreadablePages() {
+        signal(SIGBUS) { _ in
+            let message: StaticString = """
+                marble: error: a table file was cut short, or the disk can't read it; start this node again, which \
+                fetches a short file from another one. If it ends again, replace the node and its disk
+
+                """
+            _ = write(STDERR_FILENO, message.utf8Start, message.utf8CodeUnitCount)
+            _exit(1)
         }
     }
 

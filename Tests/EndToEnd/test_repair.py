@@ -1,5 +1,7 @@
 """A node whose disk has damaged its log, its snapshot or its files gets them from the others."""
 
+import json
+import os
 import subprocess
 
 import pyarrow as pa
@@ -17,6 +19,17 @@ def ids(first, end):
     return pa.table({"id": range(first, end)}, schema=SCHEMA)
 
 
+def marble(*arguments):
+    command = [binary("marble"), *arguments]
+    return subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
+
+
+def last_words(node):
+    wait_until(lambda: not node.running, 60, "the node ends")
+    assert node.process.child.returncode == 1
+    return node.process.output()
+
+
 def group(node):
     return status_of(node)["groups"][0]
 
@@ -26,13 +39,13 @@ def kind(cluster, node):
     return next(each["kind"] for each in members if each["node_id"] == node.number)
 
 
-def fill(cluster):
+def fill(cluster, schema=SCHEMA):
     """Rows that lie in a file, which the snapshots name; no log has them any more."""
     leader = cluster.leader()
     running = [node for node in cluster.nodes if node.running]
-    create_table(leader, "rows", SCHEMA, ["id"])
+    create_table(leader, "rows", schema, ["id"])
     create_table(leader, "others", SCHEMA, ["id"])
-    write(leader, "rows", ids(0, ROWS))
+    write(leader, "rows", pa.Table.from_pylist(ids(0, ROWS).to_pylist(), schema))
     act(leader, "compact", {"table": "rows"})
     wait_until(lambda: all(len(read_system(node, "sstables")) for node in running), 60, "files")
     index = group(leader)["last_index"]
@@ -65,7 +78,7 @@ def damage(node, pattern, offset=None):
 def wait_for_rows(node):
     def has_rows():
         try:
-            rows = read(node, "rows")
+            rows = read(node, "rows", columns=["id"])
         except pa.ArrowException:
             return False
         assert rows.equals(ids(0, ROWS))
@@ -174,5 +187,81 @@ def test_files_are_sent_no_faster_than_the_setting_says(make_cluster):
 
     assert wait_until(received, 60, "the first bytes of the file") < ROWS * 8
     setting = ["transfer_bytes_per_second", "0", "--endpoint", cluster.nodes[0].endpoint]
-    subprocess.run([binary("marble"), "config", "set", *setting], check=True, timeout=60)
+    assert marble("config", "set", *setting).returncode == 0
     wait_for_rows(node)
+
+
+def test_a_voter_that_is_being_filled_is_not_one_that_may_fail(make_cluster):
+    cluster, away = without_a_follower(make_cluster)
+    for node in cluster.nodes:
+        if node is not away:
+            marble("config", "set", "transfer_bytes_per_second", "1600", "--endpoint", node.endpoint)
+    away.start()
+    wait_until(lambda: "catching up" in json.dumps(act(away, "health")), 60, "it is catching up")
+    assert "2 of 3 voters work" in marble("status", "--endpoint", cluster.leader().endpoint).stdout
+
+
+@pytest.mark.parametrize("by_sql", [False, True])
+def test_a_node_that_cannot_read_a_table_does_not_skip_its_new_columns(make_cluster, by_sql):
+    cluster = make_cluster(flags=FLAGS)
+    fill(cluster, SCHEMA.append(pa.field("note", pa.null())))
+    leader, node = cluster.leader(), cluster.followers()[0]
+    damage(node, "tables/*.arrow")
+    if by_sql:
+        with connected(leader) as client:
+            client.do_get(flight.Ticket('{"sql": "alter table rows add column more int"}')).read_all()
+    else:
+        write(leader, "rows", pa.table({"id": [0], "note": ["typed"]}))
+    assert "start this node again" in last_words(node)
+    node.start()
+    wait_for_rows(node)
+    assert read(node, "rows").equals(read(leader, "rows"))
+
+
+def test_a_file_that_is_cut_short_under_a_node_ends_it_with_what_helps(make_cluster):
+    cluster = make_cluster(flags=FLAGS)
+    fill(cluster)
+    node = cluster.followers()[0]
+    (path,) = node.data_directory.glob("tables/*.arrow")
+    os.truncate(path, 4096)
+    with pytest.raises(pa.ArrowException):
+        read(node, "rows", consistency="stale")
+    assert "a table file was cut short" in last_words(node)
+    node.start()
+    wait_for_rows(node)
+
+
+def test_a_node_whose_log_is_removed_under_it_ends(make_cluster):
+    node = make_cluster(flags=FLAGS).followers()[0]
+    (path,) = node.data_directory.glob("log/*.segment")
+    path.unlink()
+    assert f"{path} is damaged" in last_words(node)
+
+
+def test_recover_names_damage(make_cluster):
+    cluster = make_cluster(size=1, flags=FLAGS)
+    fill(cluster)
+    (node,) = cluster.nodes
+    node.terminate()
+    damage(node, "tables/*.arrow")
+    assert "copy them from" in marble("recover", node.data_directory).stdout
+    damage(node, "snapshots/*[0-9]")
+    assert "a checksum doesn't fit" in marble("recover", node.data_directory, "--yes").stderr
+
+
+def test_a_column_that_is_laid_out_anew_in_its_file_is_not_taken_for_damaged(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    lists = pa.array([[1], [2, 3], [1]], pa.list_view(pa.int64()))
+    runs = pa.RunEndEncodedArray.from_arrays(pa.array([2, 4, 6], pa.int32()), lists)
+    rows = pa.table({"id": [1, 2, 4, 0, 5, 3], "runs": runs})
+    create_table(node, "rows", rows.schema, ["id"])
+    for part in (rows, rows.slice(1, 3)):
+        write(node, "rows", part)
+        act(node, "compact", {"table": "rows"})
+
+    def is_merged():
+        files = read_system(node, "sstables")
+        return files["rows"].to_pylist() == files["live_rows"].to_pylist() == [6]
+
+    wait_until(is_merged, 30, "one file")
+    assert read(node, "rows").to_pylist() == sorted(rows.to_pylist(), key=lambda row: row["id"])

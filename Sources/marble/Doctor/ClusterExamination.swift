@@ -168,8 +168,9 @@ struct ClusterExamination: Sendable {
             findings.append(
                 .problem(
                     subject,
-                    "its disk has damaged files of tables, and no other node has good ones",
-                    "start all nodes; marble store verify DATA_DIR names the files"))
+                    "its disk has damaged files of tables, and good ones haven't come from another node yet",
+                    "if that lasts, start all nodes, and see whether transfer_bytes_per_second holds them back; marble store verify DATA_DIR names the files"
+                ))
         }
         if (metrics.total("credentials_reload_failures_total") ?? 0) > 0 {
             findings.append(

@@ -91,11 +91,12 @@ struct ClusterOverview: Sendable {
         return leader != nil && wellCount > voters.count / 2
     }
 
-    /// The voters that answer, vote, and can write their logs.
+    /// The voters that answer, vote, can write their logs, and aren't catching up.
     private var workingCount: Int {
         voters.count { node in
             guard node.kind == "voter", let status = node.status else { return false }
-            return isOwn(status, node.member) && !status.problems.contains { $0.component == "log" }
+            return isOwn(status, node.member)
+                && !status.problems.contains { ["log", "state"].contains($0.component) }
         }
     }
 
@@ -148,7 +149,7 @@ struct ClusterOverview: Sendable {
             problems.append(
                 ableCount > voters.count / 2
                     ? "no node leads: a majority of the nodes must run and reach each other; if so many are lost for good, see marble recover --help"
-                    : "no node leads, and none can: only \(ableCount) of \(voters.count) nodes vote"
+                    : "no node leads, and none can: only \(ableCount) of \(voters.count) nodes vote; see marble recover --help"
             )
         } else {
             problems += voters.filter { $0.kind != "voter" }.map {
