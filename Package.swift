@@ -237,6 +237,9 @@ let package = Package(
         .target(
             name: "TestCertificates", path: "Tests/TestCertificates", swiftSettings: settings),
         .target(
+            name: "TestPorts", dependencies: [nioCore, nioPosix], path: "Tests/TestPorts",
+            swiftSettings: settings),
+        .target(
             name: "TestLog", dependencies: [locks, logging], path: "Tests/TestLog",
             swiftSettings: settings),
         .executableTarget(
@@ -301,7 +304,7 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleEnvironment",
                 "MarbleFlight", "MarbleProtobuf", "MarbleRaft", "MarbleReplication",
-                "TestCertificates", lifecycle, locks, logging, nioCore, nioPosix,
+                "TestCertificates", "TestPorts", lifecycle, locks, logging, nioCore, nioPosix,
             ],
             swiftSettings: testSettings),
         .testTarget(
@@ -314,15 +317,15 @@ let package = Package(
         .testTarget(
             name: "MarbleEmbeddedTests",
             dependencies: [
-                "MarbleClient", "MarbleEmbedded", "MarbleEnvironment", "MarbleFlight", nioCore,
-                nioPosix,
+                "MarbleClient", "MarbleEmbedded", "MarbleEnvironment", "MarbleFlight", "TestPorts",
+                nioCore, nioPosix,
             ],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleServerTests",
             dependencies: [
                 "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleFlight", "MarbleJSON",
-                "MarbleRaft", "MarbleServer", locks, logging, nioCore, nioPosix,
+                "MarbleRaft", "MarbleServer", "TestPorts", locks, logging, nioCore, nioPosix,
             ],
             swiftSettings: testSettings),
         .testTarget(

@@ -1,6 +1,9 @@
 """Child processes: started in a session of their own, logged to a file, watched through /proc."""
 
+import errno
+import itertools
 import os
+import random
 import signal
 import socket
 import subprocess
@@ -11,6 +14,9 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 # Where Scripts/duckdb.sh has put DuckDB's library, which nodes need for SQL.
 os.environ.setdefault("MARBLE_SQL_LIBRARY_PATH", str(ROOT / ".build/duckdb/libduckdb.so"))
+# Below those that kernels give away: one of these could go to another socket while a node is down.
+_PORTS = range(11_000, 20_000)
+_unused_ports = itertools.cycle(random.SystemRandom().sample(_PORTS, len(_PORTS)))
 
 
 def build_folder():
@@ -27,15 +33,19 @@ def binary(name):
 
 
 def free_ports(count):
-    """Ports that nothing listens on, all different; taken from the kernel, then let go."""
-    sockets = [socket.socket() for _ in range(count)]
-    try:
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
-    finally:
-        for each in sockets:
-            each.close()
+    """Ports that nothing listens on, and that weren't handed out before."""
+    return list(itertools.islice(filter(_is_free, _unused_ports), count))
+
+
+def _is_free(port):
+    with socket.socket() as probe:
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+            return False
+    return True
 
 
 def wait_until(condition, seconds, what):

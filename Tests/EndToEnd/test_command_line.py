@@ -308,7 +308,7 @@ def consecutive_ports(count):
             return False
         return True
 
-    first = free_ports(1)[0] % 20_000 + 20_000
+    first = free_ports(1)[0]
     while not all(free(first + i) for i in range(count)):
         first += count
     return first

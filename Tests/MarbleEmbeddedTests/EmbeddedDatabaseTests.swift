@@ -5,6 +5,7 @@ import MarbleFlight
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestPorts
 import Testing
 
 @testable import MarbleClient
@@ -74,15 +75,6 @@ private final class ForgetfulCalls: DatabaseCalls {
             }
             await db.close()
         }
-    }
-
-    /// An endpoint that nothing listens on.
-    private func freeEndpoint() async throws -> String {
-        let channel = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .bind(host: "127.0.0.1", port: 0).get()
-        let port = try #require(channel.localAddress?.port)
-        try await channel.close()
-        return "127.0.0.1:\(port)"
     }
 
     @Test func `rows come back as values and as batches, by a condition`() async throws {
@@ -342,7 +334,7 @@ private final class ForgetfulCalls: DatabaseCalls {
     }
 
     @Test func `a database with a port is the same from elsewhere`() async throws {
-        let endpoint = try await freeEndpoint()
+        let endpoint = try freeEndpoint()
         try await withDirectory { directory in
             let db = try await MarbleDatabase.open(directory, endpoint: endpoint)
             let remote = try await MarbleDatabase.connect(to: endpoint)
@@ -371,7 +363,7 @@ private final class ForgetfulCalls: DatabaseCalls {
             if: marbleProgram.map(FileManager.default.isExecutableFile(atPath:)) ?? false
                 && FileManager.default.fileExists(atPath: duckDB)))
     func `SQL runs in the program marble`() async throws {
-        let endpoint = try await freeEndpoint()
+        let endpoint = try freeEndpoint()
         try await withDirectory { directory in
             try FileManager.default.createDirectory(
                 atPath: directory, withIntermediateDirectories: true)

@@ -3,6 +3,7 @@ import MarbleCluster
 import MarbleEnvironment
 import MarbleRaft
 import NIOCore
+import TestPorts
 import Testing
 
 @Suite("RaftServer in trouble", .serialized, .timeLimit(.minutes(5)))
@@ -16,7 +17,7 @@ struct RaftServerFailureTests {
 
         var config = cluster.config
         config.clusterID = "foreign"
-        let own = "127.0.0.1:\(try TestCluster.freePorts(1)[0])"
+        let own = try freeEndpoint()
         config.nodeEndpoints[2] = own
         var logger = Logger(label: "foreign")
         logger.logLevel = .critical

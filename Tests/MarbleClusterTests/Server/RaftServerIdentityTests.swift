@@ -1,6 +1,7 @@
 import Foundation
 import MarbleCluster
 import MarbleRaft
+import TestPorts
 import Testing
 
 @Suite("RaftServer: who is a member, and who has forgotten", .serialized, .timeLimit(.minutes(5)))
@@ -29,7 +30,7 @@ struct RaftServerIdentityTests {
         let cluster = try await filledCluster(5)
         for node in 0..<3 { await cluster.stop(node) }
         var moved = cluster.config
-        moved.nodeEndpoints = try TestCluster.freePorts(3).map { "127.0.0.1:\($0)" }
+        moved.nodeEndpoints = try (0..<3).map { _ in try freeEndpoint() }
         try await cluster.startAll(config: moved)
         try await cluster.write("after")
         let leader = try await cluster.leader()
@@ -42,7 +43,7 @@ struct RaftServerIdentityTests {
         let cluster = try await filledCluster(5)
         await cluster.stop(0)
         var moved = cluster.config
-        moved.nodeEndpoints[0] = "127.0.0.1:\(try TestCluster.freePorts(1)[0])"
+        moved.nodeEndpoints[0] = try freeEndpoint()
         try await cluster.start(0, config: moved)
         try await cluster.write("after")
         _ = try await eventually("the node that moved has everything") {

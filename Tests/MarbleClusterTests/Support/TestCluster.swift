@@ -5,6 +5,7 @@ import MarbleEnvironment
 import MarbleRaft
 import NIOCore
 import NIOPosix
+import TestPorts
 import Testing
 
 /// Nodes in this process, over real sockets and, unless a test has its own file systems, real files.
@@ -20,9 +21,9 @@ final class TestCluster {
         electionTimeout: Duration = .milliseconds(300), fileSystems: [any FileSystem] = []
     ) throws {
         self.fileSystems = fileSystems
-        let ports = try Self.freePorts(count)
+        let endpoints = try (0..<count).map { _ in try freeEndpoint() }
         config = RaftClusterConfig(
-            clusterID: "test", nodeEndpoints: ports.map { "127.0.0.1:\($0)" },
+            clusterID: "test", nodeEndpoints: endpoints,
             electionTimeout: electionTimeout, heartbeatInterval: .milliseconds(50),
             snapshotDistance: snapshotDistance)
         root = NSTemporaryDirectory() + "marble-cluster-\(UUID().uuidString)"
@@ -100,16 +101,6 @@ final class TestCluster {
             }
             return (try? await leader.propose(ByteBuffer(string: text))) == nil ? nil : true
         }
-    }
-
-    static func freePorts(_ count: Int) throws -> [Int] {
-        let group = MultiThreadedEventLoopGroup.singleton
-        let channels = try (0..<count).map { _ in
-            try ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).wait()
-        }
-        let ports = channels.compactMap { $0.localAddress?.port }
-        for channel in channels { try channel.close().wait() }
-        return ports
     }
 }
 

@@ -1,6 +1,7 @@
 import Logging
 import MarbleFlight
 import NIOCore
+import TestPorts
 import Testing
 
 @testable import MarbleCluster
@@ -14,8 +15,8 @@ struct ArrowFlightTransportTests {
     ) async throws {
         var logger = Logger(label: "transport")
         logger.logLevel = .critical
-        let transports = try TestCluster.freePorts(count).map {
-            ArrowFlightTransport(localEndpoint: "127.0.0.1:\($0)", logger: logger)
+        let transports = try (0..<count).map { _ in
+            ArrowFlightTransport(localEndpoint: try freeEndpoint(), logger: logger)
         }
         for transport in transports { try await transport.start() }
         let result: Result<Void, any Error>
@@ -75,7 +76,7 @@ struct ArrowFlightTransportTests {
 
     @Test func `a peer that isn't there is named with the cause`() async throws {
         try await with(1) { transports in
-            let nobody = "127.0.0.1:\(try TestCluster.freePorts(1)[0])"
+            let nobody = try freeEndpoint()
             let connecting = await #expect(throws: RaftError.self) {
                 try await transports[0].connect(to: nobody)
             }

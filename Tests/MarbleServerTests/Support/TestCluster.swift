@@ -5,6 +5,7 @@ import MarbleCluster
 import MarbleFlight
 import NIOCore
 import NIOPosix
+import TestPorts
 import Testing
 
 @testable import MarbleServer
@@ -42,9 +43,7 @@ final class TestCluster: Sendable {
     private static func start(nodeCount: Int) async throws -> TestCluster {
         let directory = FileManager.default.temporaryDirectory
             .appendingPathComponent("marble-test-\(UUID().uuidString)").path
-        let endpoints = try await freePorts(nodeCount).map {
-            try Endpoint("127.0.0.1:\($0)")
-        }
+        let endpoints = try (0..<nodeCount).map { _ in try Endpoint(freeEndpoint()) }
         var nodes: [MarbleNode] = []
         for (index, endpoint) in endpoints.enumerated() {
             let configuration = try NodeConfiguration(
@@ -66,18 +65,6 @@ final class TestCluster: Sendable {
             for node in nodes { tasks.addTask { await node.stop() } }
         }
         try? FileManager.default.removeItem(atPath: directory)
-    }
-
-    private static func freePorts(_ count: Int) async throws -> [Int] {
-        var channels: [any Channel] = []
-        for _ in 0..<count {
-            channels.append(
-                try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                    .bind(host: "127.0.0.1", port: 0).get())
-        }
-        let ports = channels.compactMap { $0.localAddress?.port }
-        for channel in channels { try await channel.close() }
-        return ports
     }
 
     /// The numbers, from 0, of the leader and of one follower.
