@@ -13,6 +13,8 @@ struct MergeScanSteps {
         var prefix: UInt64
         var chunk: UInt32
         var row: UInt32
+
+        var step: ScanStep { ScanStep(source: Int32(chunk), start: Int32(row), count: 1) }
     }
 
     /// Chunks whose rows follow each other: those of one file, or a single one in memory.
@@ -30,6 +32,7 @@ struct MergeScanSteps {
         var isAsStored = false
 
         var hasItems: Bool { position < items.count }
+        var hasEnded: Bool { !hasItems && current == nil }
     }
 
     private(set) var chunks: [RowChunk]
@@ -115,6 +118,7 @@ struct MergeScanSteps {
             }
             let bound = waiting.last.map { sequences[$0].bound }
             if open.count == 1, try appendWhole(open[0], before: bound, &steps) { continue }
+            if try mergeIntoWhole(before: bound, &steps, skipping: &skipCount) { continue }
             try merge(before: bound, &steps, skipping: &skipCount)
         }
     }
@@ -125,6 +129,15 @@ struct MergeScanSteps {
     private mutating func enter(_ sequence: Int) throws(StoreError) {
         try goOn(sequence)
         if sequences[sequence].current != nil { open.append(sequence) }
+    }
+
+    /// Closes the sequences that have no rows left, and gives back their memory: a large table has thousands.
+    private mutating func closeEnded() {
+        for sequence in open where sequences[sequence].hasEnded {
+            forgetUsedItems(of: sequence)
+            sequences[sequence].items = []
+        }
+        open.removeAll { sequences[$0].hasEnded }
     }
 
     /// Goes to a sequence's next chunk that has rows which are wanted.
@@ -148,11 +161,11 @@ struct MergeScanSteps {
         guard !descending, !sequences[sequence].hasItems, let chunk = sequences[sequence].current
         else { return false }
         let rows = chunks[chunk].rows
-        if let keys = rows.keys, !rows.keyOrder(of: keys).isStored { return false }
+        guard rows.isInKeyOrder else { return false }
         if let bound, try !rows.end(before: bound) { return false }
         chunks[chunk].forEachLiveRun { steps.append(ScanStep(chunk: chunk, rows: $0)) }
         try goOn(sequence)
-        if sequences[sequence].current == nil { open = [] }
+        closeEnded()
         return true
     }
 
@@ -198,27 +211,46 @@ struct MergeScanSteps {
 
     // MARK: Merging
 
+    /// Merges a few items into the next chunk of the only sequence that has none, without making items of its rows: so it
+    /// is where some rows of a table were overwritten.
+    private mutating func mergeIntoWhole(
+        before bound: UInt64?, _ steps: inout [ScanStep], skipping skipCount: inout Int
+    ) throws(StoreError) -> Bool {
+        let usedUp = open.filter { !sequences[$0].hasItems }
+        guard !descending, usedUp.count == 1, let index = sequences[usedUp[0]].current
+        else { return false }
+        let chunk = chunks[index]
+        guard chunk.rows.isInKeyOrder else { return false }
+        let lastKey = try chunk.rows.readKeys(of: [chunk.rowCount - 1])
+        let last = lastKey.prefix(0)
+        guard lastKey.havePrefixOnly, last < fence(before: bound) ?? .max else { return false }
+        let parts = parts(before: last + 1)
+        let itemCount = parts.reduce(0) { $0 + $1.items.count }
+        guard itemCount <= chunk.liveCount / 2 else { return false }
+        if chunk.liveCount + itemCount <= skipCount {
+            skipCount -= chunk.liveCount + itemCount
+        } else {
+            let chunkKeys = try chunk.rows.readKeys()
+            guard chunkKeys.havePrefixOnly else { return false }
+            append(merged(parts), amid: index, chunkKeys, to: &steps)
+        }
+        pass(parts)
+        try goOn(usedUp[0])
+        closeEnded()
+        return true
+    }
+
     /// Merges the rows that come before all that isn't loaded yet; loads more if there are none.
     private mutating func merge(
         before bound: UInt64?, _ steps: inout [ScanStep], skipping skipCount: inout Int
     ) throws(StoreError) {
         for sequence in open where !sequences[sequence].hasItems { try load(sequence) }
-        open.removeAll { !sequences[$0].hasItems }
-        let unloaded = open.filter { sequences[$0].current != nil }
-        let last = unloaded.compactMap { leastPrefix(behind: sequences[$0].items.last) }.min()
-        let fence = [last, bound].compactMap { $0 }.min()
-        var parts: [Part] = []
-        for sequence in open {
-            let items = sequences[sequence].items[sequences[sequence].position...]
-            let end = fence.map { fence in Self.end(of: items, before: fence) } ?? items.endIndex
-            if end > items.startIndex {
-                parts.append(
-                    Part(items: items[..<end], isAsStored: sequences[sequence].isAsStored))
-            }
-            sequences[sequence].position = end
-        }
-        if !parts.isEmpty {
-            let rowCount = parts.reduce(0) { $0 + $1.items.count }
+        closeEnded()
+        let fence = fence(before: bound)
+        let parts = parts(before: fence)
+        let rowCount = parts.reduce(0) { $0 + $1.items.count }
+        if rowCount > 0 {
+            pass(parts)
             guard rowCount <= skipCount else { return appendMerged(parts, to: &steps) }
             skipCount -= rowCount
             return
@@ -226,29 +258,41 @@ struct MergeScanSteps {
         if let bound, bound == fence, let next = waiting.popLast() {
             try enter(next)
         } else {
-            for sequence in unloaded
-            where leastPrefix(behind: sequences[sequence].items.last) == fence {
+            for sequence in open where leastUnloadedPrefix(of: sequence) == fence {
                 try load(sequence)
             }
         }
     }
 
-    /// The least prefix that rows can have which come behind the last one that is loaded.
-    private func leastPrefix(behind last: Item?) -> UInt64? {
-        guard let last else { return nil }
-        let isExact = keys[Int(last.chunk)]?.havePrefixOnly == true && last.prefix < .max
-        return isExact ? last.prefix + 1 : last.prefix
+    /// The least prefix that rows can have which aren't loaded, of the sequences that have items and those that wait.
+    private func fence(before bound: UInt64?) -> UInt64? {
+        (open.map(leastUnloadedPrefix) + [bound]).compactMap { $0 }.min()
     }
 
-    /// Where the items end whose prefixes are less than some.
-    private static func end(of items: ArraySlice<Item>, before prefix: UInt64) -> Int {
-        var low = items.startIndex
-        var high = items.endIndex
-        while low < high {
-            let middle = (low + high) / 2
-            if items[middle].prefix < prefix { low = middle + 1 } else { high = middle }
+    /// Of each open sequence the items whose prefixes are less than some; all for nil.
+    private func parts(before fence: UInt64?) -> [Part] {
+        open.map { sequence in
+            let items = sequences[sequence].items[sequences[sequence].position...]
+            var end = items.endIndex
+            if let fence { end = items.indices.firstNearStart { items[$0].prefix >= fence } }
+            return Part(items: items[..<end], isAsStored: sequences[sequence].isAsStored)
         }
-        return low
+    }
+
+    /// Goes behind the items that `parts(before:)` has returned.
+    private mutating func pass(_ parts: [Part]) {
+        for (sequence, part) in zip(open, parts) {
+            sequences[sequence].position = part.items.endIndex
+        }
+    }
+
+    /// The least prefix that rows can have which come behind a sequence's items; nil without such rows, or without items.
+    private func leastUnloadedPrefix(of sequence: Int) -> UInt64? {
+        guard sequences[sequence].current != nil, sequences[sequence].hasItems,
+            let last = sequences[sequence].items.last
+        else { return nil }
+        let isExact = keys[Int(last.chunk)]?.havePrefixOnly == true && last.prefix < .max
+        return isExact ? last.prefix + 1 : last.prefix
     }
 
     /// Forgets the rows of a sequence that were handed out, and the keys of chunks that have no others.
@@ -262,29 +306,59 @@ struct MergeScanSteps {
         }
     }
 
-    /// Items of one sequence, or of several that were merged.
+    /// Items of one sequence.
     private struct Part {
         var items: ArraySlice<Item>
-        /// Whether they are of one sequence, in which rows of one chunk follow each other as they lie.
-        var isAsStored = false
-
-        /// Whether it is worth it to look up the places of another part's items in this one, instead of comparing all.
-        func isMuchLonger(than other: Part) -> Bool { items.count / 4 >= other.items.count }
+        /// Whether rows of one chunk follow each other as they lie.
+        var isAsStored: Bool
     }
 
-    /// Merges the two shortest parts until there is one, or a short one beside a long one.
+    /// Where one part is much longer than the others, their items are looked up in it, instead of comparing all.
     private func appendMerged(_ parts: [Part], to steps: inout [ScanStep]) {
-        var parts = parts.sorted { $0.items.count > $1.items.count }
-        while parts.count > 1 {
-            if parts.count == 2, parts[0].isMuchLonger(than: parts[1]) {
-                return append(parts[1].items, amid: parts[0], to: &steps)
-            }
-            let (one, other) = (parts.removeLast(), parts.removeLast())
-            let merged = merge(one.items, other.items)
-            let place = parts.firstIndex { $0.items.count <= merged.count } ?? parts.count
-            parts.insert(Part(items: merged[...]), at: place)
+        var others = parts.sorted { $0.items.count < $1.items.count }
+        let longest = others.removeLast()
+        if others.reduce(0, { $0 + $1.items.count }) <= longest.items.count / 4 {
+            append(merged(others), amid: longest, to: &steps)
+        } else {
+            append(merged(parts), to: &steps)
         }
-        append(parts[0].items, to: &steps)
+    }
+
+    /// Merges the two shortest parts until there is one.
+    private func merged(_ parts: [Part]) -> ArraySlice<Item> {
+        var parts = parts.map(\.items).filter { !$0.isEmpty }.sorted { $0.count > $1.count }
+        while parts.count > 1 {
+            let merged = merge(parts.removeLast(), parts.removeLast())
+            let place = parts.firstIndex { $0.count <= merged.count } ?? parts.count
+            parts.insert(merged[...], at: place)
+        }
+        return parts.first ?? []
+    }
+
+    /// Appends a chunk's live rows, and a few items between them. One that has replaced a row belongs where a range of
+    /// live rows ends, and needs no search.
+    private func append(
+        _ few: ArraySlice<Item>, amid chunk: Int, _ keys: ChunkKeys, to steps: inout [ScanStep]
+    ) {
+        few.withUnsafeBufferPointer { few in
+            var next = 0
+            chunks[chunk].forEachLiveRun { run in
+                var rows = run
+                let last = keys.prefix(run.upperBound - 1)
+                while next < few.count, few[next].prefix < last {
+                    let item = few[next]
+                    if keys.prefix(rows.lowerBound) < item.prefix {
+                        let end = rows.firstNearStart { keys.prefix($0) >= item.prefix }
+                        steps.append(ScanStep(chunk: chunk, rows: rows.lowerBound..<end))
+                        rows = end..<run.upperBound
+                    }
+                    steps.append(item.step)
+                    next += 1
+                }
+                steps.append(ScanStep(chunk: chunk, rows: rows))
+            }
+            append(few[next...], to: &steps)
+        }
     }
 
     /// Appends a few items, each behind those of a longer part that come before it.
@@ -297,8 +371,7 @@ struct MergeScanSteps {
             for item in few {
                 let end = place(of: item, in: many, from: position)
                 append(many, position..<end, isAsStored: part.isAsStored, to: &steps)
-                steps.append(
-                    ScanStep(source: Int32(item.chunk), start: Int32(item.row), count: 1))
+                steps.append(item.step)
                 position = end
             }
             append(many, position..<many.count, isAsStored: part.isAsStored, to: &steps)
@@ -309,19 +382,7 @@ struct MergeScanSteps {
     private func place(
         of item: Item, in items: UnsafeBufferPointer<Item>, from start: Int
     ) -> Int {
-        var low = start
-        var count = 16
-        while low + count <= items.count, items[low + count - 1].prefix < item.prefix {
-            low += count
-            count *= 2
-        }
-        count = min(count, items.count - low)
-        // Without a branch that the processor would have to guess.
-        while count > 0 {
-            let half = (count + 1) / 2
-            low += items[low + half - 1].prefix < item.prefix ? half : 0
-            count -= half
-        }
+        var low = (start..<items.count).firstNearStart { items[$0].prefix >= item.prefix }
         while low < items.count, items[low].prefix == item.prefix, comesFirst(items[low], item) {
             low += 1
         }
@@ -416,7 +477,30 @@ struct MergeScanSteps {
     }
 }
 
+extension Range<Int> {
+    /// The first position that fulfils a condition which holds for the last ones only, or the end: quickly if that isn't far.
+    @inline(__always)
+    fileprivate func firstNearStart(where holds: (Int) -> Bool) -> Int {
+        var low = lowerBound
+        var count = 16
+        while low + count <= upperBound, !holds(low + count - 1) {
+            low += count
+            count *= 2
+        }
+        count = Swift.min(count, upperBound - low)
+        // Without a branch that the processor would have to guess.
+        while count > 0 {
+            let half = (count + 1) / 2
+            low += holds(low + half - 1) ? 0 : half
+            count -= half
+        }
+        return low
+    }
+}
+
 extension ChunkRows {
+    fileprivate var isInKeyOrder: Bool { keys.map { keyOrder(of: $0).isStored } ?? true }
+
     /// Whether the first eight bytes of the last row's key are less than some.
     fileprivate func end(before prefix: UInt64) throws(StoreError) -> Bool {
         if let keys { return keys.prefix(rowCount - 1) < prefix }

@@ -90,6 +90,43 @@ import Testing
         #expect(values == (0..<1000).map { Int64($0) })
     }
 
+    @Test(arguments: [false, true])
+    func `changed rows come out amid a file of several batches`(areSealed: Bool) throws {
+        var random = SeededGenerator(seed: 3)
+        func row(_ number: Int, _ value: Int64) -> Row {
+            Row(key: "\(number + 100_000)", value: value)
+        }
+        let table = FiledTable(
+            configuration: StoreFixtures.filedConfiguration(
+                VirtualFileSystem(), sealedRowCount: 1 << 20), seed: 3)
+        var model: [Int64?] = (0..<420_000).map { $0 % 2 == 0 && $0 < 410_000 ? 0 : nil }
+        func rows() -> [Row] { model.indices.compactMap { key in model[key].map { row(key, $0) } } }
+        table.upsert(StoreFixtures.batch(rows()), version: 1)
+        table.seal()
+        for version in 2...4 as ClosedRange<Int64> {
+            let atBatchEnds = (1...3).flatMap { ($0 << 17) - 3...($0 << 17) + 1 }
+            let keys =
+                atBatchEnds + (0..<3000).map { _ in Int.random(in: model.indices, using: &random) }
+            table.upsert(
+                StoreFixtures.batch(keys.map { row($0, version) }), version: UInt64(version))
+            for key in keys { model[key] = version }
+        }
+        let gone = (0..<2000).map { _ in Int.random(in: model.indices, using: &random) }
+        _ = try table.delete(
+            StoreFixtures.keys(gone.map { row($0, 0).key }), keyColumns: [0], version: 5)
+        for key in gone { model[key] = nil }
+        if areSealed { table.seal() }
+        try table.settle()
+        let expected = rows()
+        let limit = ScanBatchLimit(rowCount: 65536, byteCount: 1 << 20)
+        for offset in [0, 100_000, 150_000, 205_000] {
+            let found = try StoreFixtures.rows(
+                table.capture(), order: .keyAscending, offset: offset, limit: limit)
+            let isEqual = found[...] == expected[offset...]
+            #expect(isEqual, "from row \(offset) on")
+        }
+    }
+
     /// Keys that differ in their first eight bytes, and keys that don't.
     @Test(arguments: ["", "all keys begin alike "], [0, 1, 2] as [UInt64])
     func `a few rows come out amid those of a much longer file`(start: String, seed: UInt64) throws

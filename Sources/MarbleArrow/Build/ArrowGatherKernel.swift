@@ -10,6 +10,7 @@ struct ArrowGatherKernel {
         let values: UnsafeRawPointer
         let valuesByteCount: Int
         let offset: Int
+        let length: Int
 
         @inline(__always)
         init(_ array: ArrowArray) {
@@ -19,6 +20,7 @@ struct ArrowGatherKernel {
             values = array.valuesBase
             valuesByteCount = array.valuesByteCount
             offset = array.offset
+            length = array.length
         }
 
         @inline(__always)
@@ -151,7 +153,7 @@ struct ArrowGatherKernel {
     }
 
     @inline(__always)
-    private func variable<Offset: FixedWidthInteger & BitwiseCopyable>(
+    private func variable<Offset: FixedWidthInteger & BitwiseCopyable & SIMDScalar>(
         _ type: Offset.Type, _ name: String
     ) throws(ArrowError) -> (offsets: ArrowBuffer, values: ArrowBuffer) {
         var total = 0
@@ -175,7 +177,8 @@ struct ArrowGatherKernel {
                     + "address; gather fewer rows, or make it large_string or large_binary")
         }
         let values = ArrowMemory(capacity: total + ShortCopy.byteCount)
-        let offsets = ArrowMemory(capacity: (rowCount + 1) * MemoryLayout<Offset>.size)
+        let offsets = ArrowMemory(
+            capacity: (rowCount + 1 + ShortCopy.offsetCount) * MemoryLayout<Offset>.size)
         offsets.append(Offset(0))
         var nextOffset = offsets.base + MemoryLayout<Offset>.size
         var valueCount = 0
@@ -193,11 +196,10 @@ struct ArrowGatherKernel {
                 let start = column.offset(type, firstRow)
                 // Offsets move together with their run; only the distance is new.
                 let shift = valueCount - start
-                for row in firstRow + 1...endRow {
-                    let offset = Offset(truncatingIfNeeded: column.offset(type, row) &+ shift)
-                    nextOffset.storeBytes(of: offset.littleEndian, as: type)
-                    nextOffset += MemoryLayout<Offset>.size
-                }
+                ShortCopy.copyEnds(
+                    firstRow..<endRow, of: column, adding: Offset(truncatingIfNeeded: shift),
+                    to: nextOffset)
+                nextOffset += Int(run.count) * MemoryLayout<Offset>.size
                 let byteCount = column.offset(type, endRow) - start
                 ShortCopy.copy(
                     column.values + start, to: values.base + valueCount, byteCount: byteCount,
@@ -228,6 +230,32 @@ private enum ShortCopy {
     static func fetchEarly(_ source: UnsafeRawPointer) {
         marble_fetch_early(source)
         marble_fetch_early(source + 64)
+    }
+
+    /// So many offsets behind the last one that is copied must be writable.
+    static let offsetCount = 16
+
+    /// Copies the offsets at which some rows end.
+    @inline(__always)
+    static func copyEnds<Offset: FixedWidthInteger & BitwiseCopyable & SIMDScalar>(
+        _ rows: Range<Int>, of column: ArrowGatherKernel.Column, adding shift: Offset,
+        to target: UnsafeMutableRawPointer
+    ) {
+        let size = MemoryLayout<Offset>.size
+        let source = column.offsets + (column.offset + rows.lowerBound + 1) * size
+        var done = 0
+        #if _endian(little)
+            while done < rows.count, rows.lowerBound + done + offsetCount <= column.length {
+                let ends = (source + done * size).loadUnaligned(as: SIMD16<Offset>.self)
+                (target + done * size).storeBytes(of: ends &+ shift, as: SIMD16<Offset>.self)
+                done += offsetCount
+            }
+        #endif
+        while done < rows.count {
+            let end = Offset(littleEndian: (source + done * size).loadUnaligned(as: Offset.self))
+            (target + done * size).storeBytes(of: (end &+ shift).littleEndian, as: Offset.self)
+            done += 1
+        }
     }
 
     /// - Parameter readable: how many bytes there are from `source` on.
