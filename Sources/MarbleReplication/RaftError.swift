@@ -48,6 +48,8 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
     /// A part of a node's data directory.
     package enum Damage: Sendable {
         case log, snapshot
+        /// No snapshot has the entries before the log.
+        case missingSnapshot
     }
 
     /// Makes an error.

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 
 import pyarrow as pa
@@ -128,7 +129,8 @@ def test_a_node_without_others_keeps_its_damaged_log(make_cluster):
     assert not list(node.data_directory.glob("log/*.damaged"))
 
 
-def test_damaged_snapshots_come_from_the_last_good_node_and_cost_no_vote(make_cluster):
+@pytest.mark.parametrize("removed", [[], ["snapshots"], ["snapshots", "tables"]], ids="-".join)
+def test_snapshots_come_from_the_last_good_node_and_cost_no_vote(make_cluster, removed):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)
     for node in cluster.nodes:
@@ -140,6 +142,8 @@ def test_damaged_snapshots_come_from_the_last_good_node_and_cost_no_vote(make_cl
     *damaged, good = sorted(cluster.nodes, key=newest)
     for node in damaged:
         damage(node, "snapshots/*[0-9]")
+        for name in removed:
+            shutil.rmtree(node.data_directory / name)
     cluster.start()
     good.terminate()
     for node in damaged:

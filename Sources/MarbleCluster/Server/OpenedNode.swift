@@ -103,8 +103,15 @@ package struct OpenedNode: Sendable {
                 "the log in \(dataDirectory) is missing or older than the rest of the directory, and a cluster of one node has nobody who could fill it again; put back the whole directory, or go on with what the snapshots have by removing \(NodeIdentity.fileName) and log"
             )
         }
-        let recovered = try RaftDriver.Recovered.recover(
-            store: store, snapshots: snapshots, stateMachine: stateMachine, groupID: groupID)
+        let recovered: RaftDriver.Recovered
+        do {
+            recovered = try .recover(
+                store: store, snapshots: snapshots, stateMachine: stateMachine, groupID: groupID)
+        } catch {
+            // It is opened again after a repair.
+            if logStore == nil { try? store.close() }
+            throw error
+        }
         let start = try countStart(store, &identity)
         identity.honorsLeases = identity.honorsLeases || config.leaseReads
         do throws(RaftError) {

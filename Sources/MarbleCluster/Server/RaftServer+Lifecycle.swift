@@ -56,13 +56,24 @@ extension RaftServer: Service {
         }
         let stateMachine = identity.isWitness ? WitnessStateMachine() : stateMachine
         let transferThread = BlockingThread(name: "marble-transfer")
-        if !identity.isWitness { try await repairState(identity, on: transferThread) }
-        let opened = try await NIOThreadPool.singleton.runIfActive { [self] in
-            try OpenedNode.open(
-                config: config, endpoint: transport.localEndpoint,
-                isJoining: joinedEndpoint != nil, fileSystem: fileSystem,
-                dataDirectory: dataDirectory, lock: lock, stateMachine: stateMachine,
-                logStore: logStoreOverride, groupID: Self.groupID)
+        func repairAndOpen(loss: RaftError?) async throws -> OpenedNode {
+            if !identity.isWitness {
+                try await repairState(identity, loss: loss, on: transferThread)
+            }
+            return try await NIOThreadPool.singleton.runIfActive { [self] in
+                try OpenedNode.open(
+                    config: config, endpoint: transport.localEndpoint,
+                    isJoining: joinedEndpoint != nil, fileSystem: fileSystem,
+                    dataDirectory: dataDirectory, lock: lock, stateMachine: stateMachine,
+                    logStore: logStoreOverride, groupID: Self.groupID)
+            }
+        }
+        let opened: OpenedNode
+        do {
+            opened = try await repairAndOpen(loss: nil)
+        } catch let error as RaftError where error.damage == .missingSnapshot {
+            // Only the log tells that there was one.
+            opened = try await repairAndOpen(loss: error)
         }
         if let damage = opened.logDamage {
             logLogger.error(
@@ -109,7 +120,9 @@ extension RaftServer: Service {
 
     /// Gets from the other members what the disk has lost of the newest snapshot and its files, and from now on each file
     /// that is found to be damaged.
-    private func repairState(_ identity: NodeIdentity, on thread: BlockingThread) async throws {
+    private func repairState(
+        _ identity: NodeIdentity, loss: RaftError?, on thread: BlockingThread
+    ) async throws {
         let download = PeerDownload(config: config, transport: transport, thread: thread)
         let snapshots = try OpenedNode.snapshots(fileSystem, dataDirectory)
         let stateMachine = stateMachine as? any RaftFileStateMachine
@@ -119,7 +132,7 @@ extension RaftServer: Service {
             try await SnapshotRepair(
                 download: download, peers: known, snapshots: snapshots,
                 stateMachine: stateMachine, logger: logger
-            ).run { [fileSystem, dataDirectory] in
+            ).run(loss: loss) { [fileSystem, dataDirectory] in
                 try DurableRaftLog.baseIndex(
                     of: Self.groupID, fileSystem: fileSystem,
                     directory: OpenedNode.logDirectory(dataDirectory),

@@ -2,7 +2,7 @@ internal import Logging
 internal import MarbleFlight
 internal import MarbleRaft
 
-/// Gets a peer's newest snapshot in the place of one that this node's disk has damaged, before the node starts.
+/// Gets a peer's newest snapshot in the place of one that this node's disk has damaged or lost, before the node starts.
 ///
 /// Any member's will do if the log goes on from it, as snapshots have only what is committed. Votes and entries are in the
 /// log, so the node has forgotten no promise.
@@ -16,14 +16,16 @@ struct SnapshotRepair: Sendable {
 
     /// Does nothing if the newest snapshot is as it was written. Throws its damage if no peer gives another one.
     ///
-    /// - Parameter logBase: the entry after which the log begins. Blocking.
-    func run(logBase: @escaping @Sendable () throws -> RaftIndex) async throws {
+    /// - Parameters:
+    ///   - loss: what is known to be wrong with the snapshots.
+    ///   - logBase: the entry after which the log begins. Blocking.
+    func run(loss: RaftError?, logBase: @escaping @Sendable () throws -> RaftIndex) async throws {
         let damage = try await download.thread.run {
-            try snapshots.newest().flatMap(snapshots.damage(in:))
+            try loss ?? snapshots.newest().flatMap(snapshots.damage(in:))
         }
         guard var damage else { return }
         logger.error(
-            "the snapshot is damaged: the node starts once another node has given it one",
+            "the snapshot is \(loss == nil ? "damaged" : "missing"): the node starts once another node has given it one",
             metadata: ["error": "\(damage.message)"])
         let base = try await download.thread.run(logBase)
         do {

@@ -12,7 +12,7 @@ extension RaftDriver.Recovered {
         let covered = snapshot?.index ?? 0
         guard covered >= log.baseIndex else {
             throw RaftError(
-                damaged: .log,
+                damaged: .missingSnapshot,
                 "the log begins after entry \(log.baseIndex), but the newest snapshot (in \(snapshots.directory)) covers only \(covered): entries are missing"
             )
         }
