@@ -151,6 +151,19 @@ def test_snapshots_come_from_the_last_good_node_and_cost_no_vote(make_cluster, r
         wait_for_rows(node)
 
 
+def test_a_node_that_gets_no_snapshot_names_all_that_it_has_asked(make_cluster):
+    cluster = make_cluster(flags=FLAGS)
+    fill(cluster)
+    for node in cluster.nodes:
+        node.kill()
+    node, *others = cluster.nodes
+    shutil.rmtree(node.data_directory / "snapshots")
+    node.start(wait=False)
+    advice = last_words(node).partition("no other node gives a snapshot")[2]
+    assert all(other.endpoint in advice for other in others)
+    assert "marble restore" in advice
+
+
 @pytest.mark.parametrize("pattern", ["snapshots/*[0-9]", "tables/*.arrow"])
 def test_a_node_catches_up_though_the_leaders_disk_has_damaged_what_it_needs(make_cluster, pattern):
     cluster, away = without_a_follower(make_cluster)

@@ -20,22 +20,27 @@ struct PeerDownload: Sendable {
         of peers: [String], until deadline: ContinuousClock.Instant = .now + patience,
         _ fetch: (String) async throws -> Void
     ) async throws(RaftError) -> String {
-        var peers = peers
-        var failure = "this cluster has no other node"
-        while !peers.isEmpty {
-            for peer in peers {
+        guard !peers.isEmpty else {
+            throw RaftError(.unavailable, "this cluster has no other node")
+        }
+        var asked = peers
+        var failures: [String: String] = [:]
+        while !asked.isEmpty {
+            for peer in asked {
                 do {
                     try await fetch(peer)
                     return peer
+                } catch let error as FlightError {
+                    failures[peer] = "\(peer): \(error.message)"
+                    if error.code == .notFound { asked.removeAll { $0 == peer } }
                 } catch {
-                    failure = "\(peer): \(error)"
-                    if (error as? FlightError)?.code == .notFound { peers.removeAll { $0 == peer } }
+                    failures[peer] = "\(peer): \((error as? RaftError)?.message ?? "\(error)")"
                 }
             }
             guard ContinuousClock.now < deadline, (try? await Task.sleep(for: pause)) != nil
             else { break }
         }
-        throw RaftError(.unavailable, failure)
+        throw RaftError(.unavailable, peers.compactMap { failures[$0] }.joined(separator: " / "))
     }
 
     /// Hands what a peer sends for a ticket to `take`, part by part, on the thread for files.

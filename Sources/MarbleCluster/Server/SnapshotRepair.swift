@@ -37,7 +37,9 @@ struct SnapshotRepair: Sendable {
             damage.message +=
                 ", and no other node gives a snapshot (\(error.message)); start those that don't run, then this one"
             damage.message +=
-                "; if they all run, replace this node by one with an empty data directory"
+                "; if they all serve, replace this node by one with an empty data directory"
+            damage.message +=
+                "; if they all end like this one, keep their directories, and make a new cluster of a backup (marble restore)"
             damage.damage = nil
             throw damage
         }
