@@ -50,6 +50,8 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
         case log, snapshot
         /// No snapshot has the entries before the log.
         case missingSnapshot
+        /// What a state machine keeps by itself.
+        case state
     }
 
     /// Makes an error.

@@ -100,9 +100,11 @@ public struct LostQuorum: Sendable {
         let store = try DurableRaftLog(
             fileSystem: fileSystem, directory: OpenedNode.logDirectory(dataDirectory),
             identity: identity.incarnation)
+        let snapshots = try OpenedNode.snapshots(fileSystem, dataDirectory)
         let recovered = try RaftDriver.Recovered.recover(
-            store: store, snapshots: OpenedNode.snapshots(fileSystem, dataDirectory),
-            stateMachine: Unread(), groupID: groupID)
+            store: store, snapshots: snapshots,
+            stateMachine: Unread(lastApplied: snapshots.newestCheckpoint()?.name.index ?? 0),
+            groupID: groupID)
         let log = recovered.log
         let result = try body(
             Opened(
@@ -120,7 +122,8 @@ public struct LostQuorum: Sendable {
 
 /// Log and snapshots are brought together without reading what the snapshots hold.
 private final class Unread: RaftStateMachine {
-    let lastApplied: RaftIndex = 0
+    let lastApplied: RaftIndex
+    init(lastApplied: RaftIndex) { self.lastApplied = lastApplied }
     func apply(_ entries: [RaftEntry]) -> [ByteBuffer] { [] }
     func snapshot() throws -> any RaftSnapshotCapture {
         throw RaftError(.storage, "there is no state to write")

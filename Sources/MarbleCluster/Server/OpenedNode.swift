@@ -71,7 +71,7 @@ package struct OpenedNode: Sendable {
         let snapshots = try snapshots(fileSystem, dataDirectory)
         // A witness keeps entries for others, which nothing else covers.
         let mustCheckAll = identity.isWitness || identity.mustCheckLog
-        let covered = mustCheckAll ? nil : try snapshots.newest()?.index
+        let covered = mustCheckAll ? nil : try snapshots.coveredIndex()
         let logDirectory = logDirectory(dataDirectory)
         func openLog() throws(RaftError) -> any RaftLogStore {
             if let logStore { return logStore }

@@ -51,6 +51,7 @@ final class RaftGroup: @unchecked Sendable {
     private(set) var driver: RaftDriver!
     let promptStateMachine: (any RaftPromptStateMachine)?
     let fileStateMachine: (any RaftFileStateMachine)?
+    private let durableStateMachine: (any RaftDurableStateMachine)?
     private let forwardingStateMachine: (any ForwardingStateMachine)?
     /// Jobs that the apply thread has in hand.
     var applyJobCount = 0
@@ -93,6 +94,7 @@ final class RaftGroup: @unchecked Sendable {
         self.stateMachine = stateMachine
         promptStateMachine = stateMachine as? any RaftPromptStateMachine
         fileStateMachine = stateMachine as? any RaftFileStateMachine
+        durableStateMachine = stateMachine as? any RaftDurableStateMachine
         forwardingStateMachine = stateMachine as? any ForwardingStateMachine
         self.transferThread = transferThread
         self.link = link
@@ -128,7 +130,7 @@ final class RaftGroup: @unchecked Sendable {
         }
         groupMetrics.roleChanged(.follower, term: recovered.hardState.term, hasLeader: false)
         groupMetrics.applied(recovered.appliedIndex)
-        if fileStateMachine != nil {
+        if fileStateMachine != nil || durableStateMachine != nil {
             maintenance = eventLoop.scheduleRepeatedTask(
                 initialDelay: Self.maintenanceInterval, delay: Self.maintenanceInterval
             ) { _ in self.maintain() }
@@ -316,6 +318,7 @@ final class RaftGroup: @unchecked Sendable {
                 group.applyJobCount -= 1
                 group.didApply(outcomes)
             }
+            group.reportDurableIndex()
         case .capture(let name, let members, let offered, let group):
             defer { group.eventLoop.execute { group.applyJobCount -= 1 } }
             do {
@@ -348,6 +351,7 @@ final class RaftGroup: @unchecked Sendable {
         case .maintain(let group):
             let wantsSnapshot = group.fileStateMachine?.maintain() ?? false
             guard !group.hasFailed() else { return }
+            group.reportDurableIndex()
             group.eventLoop.execute {
                 group.applyJobCount -= 1
                 group.isMaintaining = false
@@ -357,6 +361,12 @@ final class RaftGroup: @unchecked Sendable {
                 }
             }
         }
+    }
+
+    /// On the apply thread.
+    private func reportDurableIndex() {
+        guard let index = durableStateMachine?.durableIndex else { return }
+        input { $0.stateIsDurable(through: index, now: Self.now()) }
     }
 
     private func tellKept() throws(RaftError) {
@@ -411,6 +421,20 @@ final class RaftGroup: @unchecked Sendable {
             driver.snapshotFailed(now: Self.now())
         }
         flush()
+    }
+
+    func makeCheckpoint(_ checkpoint: RaftCheckpoint) {
+        snapshotWorker.submit {
+            do {
+                try self.snapshots.write(checkpoint)
+                self.input { driver in
+                    driver.checkpointMade(index: checkpoint.name.index, now: Self.now())
+                    self.removeOldSnapshots(checkpoint.name)
+                }
+            } catch {
+                self.eventLoop.execute { self.didMakeSnapshot(checkpoint.name, .failure(error)) }
+            }
+        }
     }
 
     /// What only an older snapshot names may go, once the driver offers the newest one.

@@ -333,7 +333,7 @@ extension RaftPeers: RaftGroupLink {
         guard !group.isWitness else {
             let head = try await download.snapshotHead(name, from: endpoint)
             return try await thread.run {
-                try snapshots.write(name, WitnessSnapshot(), members: head.members)
+                try snapshots.write(name, EmptySnapshot(), members: head.members)
             }
         }
         let health = state.withLockedValue { $0.health }

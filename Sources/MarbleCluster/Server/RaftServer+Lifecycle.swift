@@ -211,6 +211,8 @@ extension RaftServer: Service {
         }
         configuration.entryByteCountMax = 60 << 20
         configuration.storageName = storageName
+        configuration.isStateDurable =
+            stateMachine is any RaftDurableStateMachine && !core.isWitness
         if let stateMachine = stateMachine as? any RaftEvolvingStateMachine {
             configuration.isIncompatible = type(of: stateMachine).isIncompatible
         }

@@ -19,6 +19,22 @@ extension RaftCore {
         }
     }
 
+    /// Says what stands for the entries up to `snapshotIndex`: a snapshot, or only a checkpoint of a state machine that is
+    /// durable by itself. While it is a checkpoint, peers that need a snapshot wait for one (`needsSnapshot`).
+    package mutating func setCheckpointed(_ isCheckpointed: Bool) {
+        self.isCheckpointed = isCheckpointed
+        guard role == .leader, !isCheckpointed else { return }
+        for position in peers.indices where peers[position].awaitsSnapshot {
+            offerSnapshot(to: position)
+        }
+    }
+
+    /// Whether a peer that answers waits for a snapshot, and there is only a checkpoint.
+    package var needsSnapshot: Bool {
+        isCheckpointed && role == .leader
+            && peers.contains { $0.awaitsSnapshot && $0.lastHeard != nil }
+    }
+
     /// The driver has made the snapshot at (`index`, `term`) durable, has given it to the state
     /// machine, and has replaced its whole log by it: the log is empty and begins after `index`.
     /// Commit and applied index are `index` from now on. A snapshot that isn't beyond what is
@@ -45,6 +61,7 @@ extension RaftCore {
         output.leaderNoop = nil
         snapshotIndex = index
         snapshotTerm = term
+        isCheckpointed = false
         commitIndex = index
         appliedIndex = index
         verifiedIndex = index
@@ -89,11 +106,13 @@ extension RaftCore {
         if peers[peer].state != .snapshot { peers[peer].becomeSnapshot() }
         // A witness has no state to give.
         guard !configuration.isWitness else { return }
-        var offer = peers[peer].offeredSnapshot ?? (snapshotIndex, snapshotTerm, 0)
-        if offer.index < log.baseIndex || offer.failureCount >= RaftPeer.snapshotFailureCountMax {
-            offer = (snapshotIndex, snapshotTerm, 0)
+        let isStillGood = peers[peer].offeredSnapshot.map {
+            $0.index >= log.baseIndex && $0.failureCount < RaftPeer.snapshotFailureCountMax
         }
-        peers[peer].offeredSnapshot = offer
+        if isStillGood != true {
+            peers[peer].offeredSnapshot = isCheckpointed ? nil : (snapshotIndex, snapshotTerm, 0)
+        }
+        guard let offer = peers[peer].offeredSnapshot else { return }
         if peers[peer].isWitness { droppedIndex = max(droppedIndex, offer.index) }
         send(.snapshotOffer(index: offer.index, term: offer.term), to: peers[peer].id)
     }

@@ -22,6 +22,8 @@ public struct RaftCore: Sendable {
     public internal(set) var snapshotIndex: RaftIndex
     /// The term of the entry at `snapshotIndex`; 0 for none.
     public internal(set) var snapshotTerm: RaftTerm
+    /// Whether `snapshotIndex` is that of a checkpoint: the state is durable so far, but there is no snapshot to offer.
+    var isCheckpointed = false
     /// Whether this node campaigns, votes and counts.
     public internal(set) var mayVote: Bool
     /// Whether this node leads only when no other member can; see `setImpaired(_:now:)`.

@@ -44,6 +44,9 @@ struct RaftPeer: Sendable {
 
     var isElector: Bool { isVoter || isOutgoingVoter }
 
+    /// Whether the peer needs a snapshot, and hasn't been offered one.
+    var awaitsSnapshot: Bool { state == .snapshot && offeredSnapshot == nil }
+
     init(id: RaftNodeID) {
         self.id = id
     }

@@ -103,19 +103,20 @@ extension RaftDriver {
     // MARK: Apply
 
     func startApply() {
+        // A state that survives a crash mustn't have what the log may lose in it.
+        let last = min(core.commitIndex, configuration.isStateDurable ? core.persistedIndex : .max)
         guard applying == nil, !isReadingToApply, installing == nil, readRetryAt == nil,
-            core.commitIndex > appliedIndex, mayApplyUnpersisted
+            last > appliedIndex, mayApplyUnpersisted
         else { return }
         var entries: [RaftEntry] = []
         let copied = tail.copy(
-            appliedIndex + 1, through: core.commitIndex,
-            byteCountMax: configuration.applyByteCountMax, into: &entries)
+            appliedIndex + 1, through: last, byteCountMax: configuration.applyByteCountMax,
+            into: &entries)
         if copied != nil { return apply(entries) }
         isReadingToApply = true
         ports.read(
             RaftLogRead(
-                purpose: .apply, first: appliedIndex + 1,
-                last: min(core.commitIndex, tail.firstIndex - 1),
+                purpose: .apply, first: appliedIndex + 1, last: min(last, tail.firstIndex - 1),
                 byteCountMax: configuration.applyByteCountMax))
     }
 
@@ -151,6 +152,7 @@ extension RaftDriver {
         core.applied(through: batch.through)
         proposals.applied(batch.entries, outcomes: outcomes, through: batch.through)
         reads.complete(applied: appliedIndex, now: now)
+        if batch.entries.last?.index == batch.through { considerCheckpoint() }
         considerSnapshot()
         startApply()
     }
@@ -184,16 +186,18 @@ extension RaftDriver {
 
     // MARK: Snapshots
 
+    private var isSnapshotDue: Bool {
+        appliedIndex - snapshotIndex >= configuration.snapshotDistance
+            || byteCountSinceSnapshot >= configuration.snapshotByteDistance
+    }
+
     private func considerSnapshot() {
-        if isSnapshotDamaged { return makeSnapshot() }
-        let entryCount = appliedIndex - snapshotIndex
-        guard
-            entryCount >= configuration.snapshotDistance
-                || byteCountSinceSnapshot >= configuration.snapshotByteDistance
-        else { return }
+        if isSnapshotDamaged || core.needsSnapshot { return makeSnapshot() }
+        if configuration.isStateDurable { return makeCheckpoint() }
+        guard isSnapshotDue else { return }
         let isWorthIt =
             if let byteCount = ports.snapshotByteCount {
-                isWorthIt(namingFiles: UInt64(byteCount), entryCount: entryCount)
+                isWorthIt(namingFiles: UInt64(byteCount), entryCount: appliedIndex - snapshotIndex)
             } else {
                 snapshotByteCount <= configuration.snapshotByteCountSmall
                     || byteCountSinceSnapshot >= snapshotByteCount
@@ -224,7 +228,7 @@ extension RaftDriver {
         self.now = now
         let isQuiet = appliedIndex == maintainedIndex
         maintainedIndex = appliedIndex
-        guard isQuiet, applying == nil, offeredIndex == nil,
+        guard isQuiet, applying == nil, offeredIndex == nil, !configuration.isStateDurable,
             byteCountSinceSnapshot >= configuration.quietSnapshotByteDistance,
             byteCountSinceSnapshot >= UInt64(ports.snapshotByteCount ?? 0) / 2
         else { return }
@@ -240,10 +244,13 @@ extension RaftDriver {
         if applying == nil { makeSnapshot() }
     }
 
-    private func makeSnapshot() {
-        guard !isMakingSnapshot, installing == nil,
-            appliedIndex > snapshotIndex || isSnapshotDamaged,
-            snapshotRetryAt.map({ $0 <= now }) ?? true,
+    private var mayMakeSnapshot: Bool {
+        !isMakingSnapshot && installing == nil && snapshotRetryAt.map { $0 <= now } ?? true
+    }
+
+    func makeSnapshot() {
+        guard mayMakeSnapshot,
+            appliedIndex > snapshotIndex || isSnapshotDamaged || core.needsSnapshot,
             let term = core.term(at: appliedIndex)
         else { return }
         isMakingSnapshot = true
@@ -255,14 +262,21 @@ extension RaftDriver {
     /// A snapshot of this node's state machine, of `byteCount` bytes, is durable: the log's prefix
     /// may go.
     package func snapshotMade(index: RaftIndex, byteCount: UInt64 = 0, now: RaftInstant) {
+        snapshotByteCount = byteCount
+        cover(through: index, isCheckpoint: false, now: now)
+    }
+
+    /// A snapshot or a checkpoint now stands for the entries up to `index`.
+    private func cover(through index: RaftIndex, isCheckpoint: Bool, now: RaftInstant) {
         self.now = now
         isMakingSnapshot = false
         snapshotRetryAt = nil
-        snapshotByteCount = byteCount
-        if index >= snapshotIndex { isSnapshotDamaged = false }
         // Much may have been applied meanwhile, and nothing may follow. While a batch is being
         // applied, a capture would come behind it, under a lower index; then its end asks again.
         defer { if applying == nil { considerSnapshot() } }
+        guard index >= snapshotIndex else { return }
+        isSnapshotDamaged = false
+        defer { core.setCheckpointed(isCheckpoint) }
         guard index > snapshotIndex else { return }
         snapshotIndex = index
         let needed = min(offeredIndex ?? index, index)
@@ -344,5 +358,41 @@ extension RaftDriver {
         guard installing != nil else { return }
         installing = nil
         core.snapshotInstallFailed(now: now)
+    }
+
+    // MARK: Checkpoints
+
+    /// Chooses the last applied entry for the next checkpoint, if one is due. It must be a command's: the state machine
+    /// hears of no others.
+    private func considerCheckpoint() {
+        guard configuration.isStateDurable, nextCheckpoint == nil, !isMakingSnapshot, isSnapshotDue,
+            let term = core.term(at: appliedIndex)
+        else { return }
+        byteCountSinceSnapshot = 0
+        nextCheckpoint = RaftCheckpoint(
+            name: SnapshotStore.Name(index: appliedIndex, term: term), members: appliedMembers)
+    }
+
+    /// No crash can take the effect of the entries up to `index` from the state machine.
+    package func stateIsDurable(through index: RaftIndex, now: RaftInstant) {
+        self.now = now
+        durableIndex = index
+        makeCheckpoint()
+    }
+
+    private func makeCheckpoint() {
+        // A snapshot may have overtaken it.
+        if nextCheckpoint.map({ $0.name.index <= snapshotIndex }) == true { nextCheckpoint = nil }
+        guard let checkpoint = nextCheckpoint, checkpoint.name.index <= durableIndex,
+            mayMakeSnapshot, !core.needsSnapshot
+        else { return }
+        isMakingSnapshot = true
+        ports.makeCheckpoint(checkpoint)
+    }
+
+    /// A checkpoint is durable: the log's prefix may go, and so may older snapshots but that at `offeredIndex`.
+    package func checkpointMade(index: RaftIndex, now: RaftInstant) {
+        nextCheckpoint = nil
+        cover(through: index, isCheckpoint: true, now: now)
     }
 }

@@ -47,6 +47,8 @@ package final class RaftDriver {
         package var unpersistedByteCountMax: Int = 64 << 20
         /// How long the driver leaves a log alone that couldn't read an entry to apply.
         package var readRetryInterval: Duration = .seconds(1)
+        /// Whether the state machine is a `RaftDurableStateMachine`: checkpoints then take the place of regular snapshots.
+        package var isStateDurable = false
         /// Whether there are releases that don't know a command (`RaftEvolvingStateMachine`).
         package var isIncompatible: @Sendable (ByteBuffer) -> Bool = { _ in false }
         /// Where this node keeps its log, for messages about a full disk.
@@ -72,8 +74,9 @@ package final class RaftDriver {
     package struct Recovered: Sendable {
         package var hardState: RaftHardState
         package var log: RaftLogSummary
-        /// The newest durable snapshot, which the state machine has been restored from.
+        /// The newest durable snapshot, which the state machine has been restored from, or checkpoint.
         package var snapshotIndex: RaftIndex
+        package var isCheckpointed = false
         package var appliedIndex: RaftIndex
         /// What the snapshot and the log's entries say of the members, in the order of the log.
         package var members: [MembersEntry] = []
@@ -133,8 +136,14 @@ package final class RaftDriver {
     var installing: RaftIndex?
 
     // Snapshots.
+    /// Of the newest snapshot or checkpoint.
     var snapshotIndex: RaftIndex
+    /// Or a checkpoint.
     var isMakingSnapshot = false
+    /// How far the state machine is durable by itself.
+    var durableIndex: RaftIndex = 0
+    /// The checkpoint that is made once the state machine is durable so far.
+    var nextCheckpoint: RaftCheckpoint?
     /// The disk has changed the newest snapshot.
     var isSnapshotDamaged = false
     /// When the next snapshot may be tried after one that failed.
@@ -179,6 +188,7 @@ package final class RaftDriver {
         core = RaftCore(
             configuration: configuration.core, hardState: recovered.hardState, log: log, now: now)
         core.restored(snapshotIndex: recovered.snapshotIndex, appliedIndex: recovered.appliedIndex)
+        core.setCheckpointed(recovered.isCheckpointed)
         tail = recovered.tail ?? EntryTail(after: recovered.log.lastIndex)
         appliedIndex = recovered.appliedIndex
         snapshotIndex = recovered.snapshotIndex
@@ -321,6 +331,7 @@ package final class RaftDriver {
             outboxes[peer] = RaftBatch()
             _ = ports.send(batch, to: peer)
         }
+        if core.needsSnapshot, applying == nil { makeSnapshot() }
         startApply()
         evictTail()
     }

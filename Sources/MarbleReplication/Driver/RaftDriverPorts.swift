@@ -38,6 +38,13 @@ package struct RaftBatch: Sendable {
     }
 }
 
+/// A command's entry up to which a state machine is durable by itself, and what a start has to know of the log before it.
+package struct RaftCheckpoint: Sendable {
+    package var name: SnapshotStore.Name
+    /// Who belongs to the group by then; nil for those with which it was founded.
+    package var members: RaftMembers?
+}
+
 /// What a `RaftDriver` needs done: the shell of production does it with threads, files and sockets,
 /// the simulator with a virtual disk and network. All are called from where the driver runs.
 package protocol RaftDriverPorts: AnyObject {
@@ -52,6 +59,8 @@ package protocol RaftDriverPorts: AnyObject {
     /// Capture the state machine at its applied index (= `index`) and make it durable; answered by
     /// `snapshotMade` or `snapshotFailed`.
     func makeSnapshot(index: RaftIndex, term: RaftTerm)
+    /// Make it durable; answered by `checkpointMade` or `snapshotFailed`.
+    func makeCheckpoint(_ checkpoint: RaftCheckpoint)
     /// Pull the snapshot from the peer, make it durable, restore it; answered by
     /// `snapshotInstalled` or `snapshotInstallFailed`.
     func installSnapshot(from peer: RaftNodeID, index: RaftIndex, term: RaftTerm)
@@ -62,6 +71,8 @@ package protocol RaftDriverPorts: AnyObject {
 
 extension RaftDriverPorts {
     package var snapshotByteCount: Int? { nil }
+
+    package func makeCheckpoint(_ checkpoint: RaftCheckpoint) {}
 
     package func membersChanged(_ members: RaftMembers, isSettled: Bool) {}
 }

@@ -8,7 +8,8 @@ public import NIOCore
 /// state on every node, whatever the machine, the time, or the version.
 public protocol RaftStateMachine: AnyObject, Sendable {
     /// Index of the last entry whose effect is part of this state; 0 for a state that starts empty
-    /// with the process. The server restores a snapshot and replays the log from here.
+    /// with the process. The server restores a snapshot and replays the log from here. A state that outlives its
+    /// process must be a ``RaftDurableStateMachine``.
     var lastApplied: RaftIndex { get }
 
     /// Applies committed commands in log order.

@@ -18,7 +18,7 @@ package final class WitnessStateMachine: RaftPromptStateMachine {
         return entries.map { _ in ByteBuffer() }
     }
 
-    package func snapshot() -> any RaftSnapshotCapture { WitnessSnapshot() }
+    package func snapshot() -> any RaftSnapshotCapture { EmptySnapshot() }
 
     package func restore(from snapshot: any RaftSnapshotSource, index: RaftIndex) {
         applied.store(index, ordering: .releasing)
@@ -26,7 +26,7 @@ package final class WitnessStateMachine: RaftPromptStateMachine {
 }
 
 /// A snapshot's file without chunks: it says at which entry it was made, and who the members were.
-package struct WitnessSnapshot: RaftSnapshotCapture {
+package struct EmptySnapshot: RaftSnapshotCapture {
     package init() {}
 
     package func write(to sink: (ByteBuffer) throws -> Void) {}

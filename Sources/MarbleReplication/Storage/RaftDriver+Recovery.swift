@@ -1,15 +1,23 @@
 internal import MarbleRaft
 
 extension RaftDriver.Recovered {
-    /// Restores the state machine from the newest snapshot, and makes the log fit that snapshot. After a
-    /// crash between any two steps of making or installing a snapshot, it may not.
+    /// Restores the state machine from the newest snapshot, unless it is as far by itself, and makes the log fit that
+    /// snapshot. After a crash between any two steps of making or installing a snapshot, it may not.
     package static func recover(
         store: any RaftLogStore, snapshots: SnapshotStore, stateMachine: any RaftStateMachine,
         groupID: RaftGroupID
     ) throws(RaftError) -> Self {
         var log = try store.recovery(group: groupID)
-        let snapshot = try snapshots.newest()
-        let covered = snapshot?.index ?? 0
+        let newest = try snapshots.newest()
+        let checkpoint = try snapshots.newestCheckpoint()
+        let snapshot = checkpoint == nil ? newest : nil
+        let covered = (checkpoint?.name ?? snapshot)?.index ?? 0
+        if checkpoint != nil, stateMachine.lastApplied < covered {
+            throw RaftError(
+                damaged: .state,
+                "the state machine starts with entry \(stateMachine.lastApplied), though it has said that it was durable up to entry \(covered): its own data was lost, is an old copy, or lies elsewhere"
+            )
+        }
         guard covered >= log.baseIndex else {
             throw RaftError(
                 damaged: .missingSnapshot,
@@ -45,12 +53,14 @@ extension RaftDriver.Recovered {
             if let snapshot { try snapshots.removeAll(but: snapshot) }
             stateMachine.snapshotsKept(try snapshots.indices())
         }
-        let (members, tail) = try members(in: store, groupID, log, snapshots, snapshot)
+        var coveredMembers = checkpoint?.members
+        if let snapshot { coveredMembers = try snapshots.source(snapshot).members }
+        let (members, tail) = try members(in: store, groupID, log, after: covered, coveredMembers)
         let applied = max(stateMachine.lastApplied, covered)
         guard applied <= log.lastIndex else {
             throw RaftError(
                 damaged: .log,
-                "the state machine has applied entry \(applied), but the log ends at \(log.lastIndex): the log was lost"
+                "the state machine has applied entry \(applied), but the log ends at \(log.lastIndex): the log was lost, or the state machine's own data belongs to another data directory, with which it has to go"
             )
         }
         let lastTerm = log.term(at: log.lastIndex) ?? 0
@@ -62,6 +72,7 @@ extension RaftDriver.Recovered {
                 snapshotIndex: log.baseIndex, snapshotTerm: log.baseTerm,
                 termRuns: log.termRuns, lastIndex: log.lastIndex),
             snapshotIndex: covered, appliedIndex: applied)
+        recovered.isCheckpointed = checkpoint != nil
         recovered.members = members
         recovered.tail = tail
         return recovered
@@ -70,17 +81,14 @@ extension RaftDriver.Recovered {
     /// So many bytes of the entries after the snapshot stay in memory, from where they are applied again.
     private static let tailByteCountMax = 64 << 20
 
-    /// Who belongs to the group by the snapshot, and by the log's entries after it; empty where neither says so. And the
-    /// newest of these entries.
+    /// Who belongs to the group by the snapshot or checkpoint, and by the log's entries after it; empty where neither says
+    /// so. And the newest of these entries.
     private static func members(
         in store: any RaftLogStore, _ groupID: RaftGroupID, _ log: RaftLogRecovery,
-        _ snapshots: SnapshotStore, _ snapshot: SnapshotStore.Name?
+        after covered: RaftIndex, _ coveredMembers: RaftMembers?
     ) throws(RaftError) -> ([MembersEntry], EntryTail) {
-        var found: [MembersEntry] = []
-        if let snapshot, let members = try snapshots.source(snapshot).members {
-            found.append(MembersEntry(index: snapshot.index, members: members))
-        }
-        var next = max(snapshot?.index ?? 0, log.baseIndex) + 1
+        var found = coveredMembers.map { [MembersEntry(index: covered, members: $0)] } ?? []
+        var next = covered + 1
         var tail = EntryTail(after: next - 1)
         while next <= log.lastIndex {
             let entries = try store.entries(

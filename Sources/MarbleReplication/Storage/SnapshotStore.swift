@@ -152,6 +152,37 @@ package struct SnapshotStore: Sendable {
         }
     }
 
+    // MARK: Checkpoints
+
+    private var checkpointDirectory: String { path("checkpoints") }
+
+    /// Makes a checkpoint durable: as a snapshot without chunks, in a directory from which no peer is served.
+    package func write(_ checkpoint: RaftCheckpoint) throws {
+        try SnapshotStore(fileSystem: fileSystem, directory: checkpointDirectory)
+            .write(checkpoint.name, EmptySnapshot(), members: checkpoint.members)
+    }
+
+    /// The newest checkpoint, if it is newer than all snapshots.
+    package func newestCheckpoint() throws(RaftError) -> RaftCheckpoint? {
+        let exists: Bool
+        do { exists = try fileSystem.exists(checkpointDirectory) } catch {
+            throw Self.failure(error)
+        }
+        guard exists else { return nil }
+        let checkpoints = try SnapshotStore(fileSystem: fileSystem, directory: checkpointDirectory)
+        guard let name = try checkpoints.newest(), name.index > (try current()?.index ?? 0)
+        else { return nil }
+        let source = try checkpoints.source(name)
+        try source.verify()
+        return RaftCheckpoint(name: name, members: source.members)
+    }
+
+    /// The last entry that a snapshot or a checkpoint stands for; nil if there is neither.
+    package func coveredIndex() throws(RaftError) -> RaftIndex? {
+        if let checkpoint = try newestCheckpoint() { return checkpoint.name.index }
+        return try newest()?.index
+    }
+
     // MARK: Files
 
     static let partSuffix = ".part"

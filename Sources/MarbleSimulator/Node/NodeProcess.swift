@@ -10,10 +10,13 @@ final class NodeProcess {
     static let groupID: RaftGroupID = 1
     static let logDirectory = "/node/log"
     static let snapshotDirectory = "/node/snapshots"
+    private static let stateDirectory = "/node/state"
 
     let store: DurableRaftLog
     let snapshots: SnapshotStore
     let machine: NodeStateMachine
+    /// Where the state machine keeps its state by itself; nil if it doesn't.
+    private let ownStates: SnapshotStore?
     let ports = RecordingPorts()
     let driver: RaftDriver
     let recovered: RaftDriver.Recovered
@@ -39,6 +42,7 @@ final class NodeProcess {
     // Snapshots.
     var capture:
         (name: SnapshotStore.Name, capture: any RaftSnapshotCapture, members: RaftMembers?)?
+    var checkpoint: RaftCheckpoint?
     var receiver: SnapshotReceiver?
     var fetchAttempt: UInt64 = 0
 
@@ -51,10 +55,11 @@ final class NodeProcess {
         configuration: RaftDriver.Configuration, now: RaftInstant
     ) throws(RaftError) {
         machine = NodeStateMachine(disk: disk, sealedRowCount: sealedRowCount)
+        ownStates = configuration.isStateDurable ? try Self.loadState(machine, from: disk) : nil
         snapshots = try SnapshotStore(fileSystem: disk, directory: Self.snapshotDirectory)
         store = try DurableRaftLog(
             fileSystem: disk, directory: Self.logDirectory, segmentByteCount: segmentByteCount,
-            covered: try snapshots.newest().map { [Self.groupID: $0.index] } ?? [:])
+            covered: try snapshots.coveredIndex().map { [Self.groupID: $0] } ?? [:])
         logRunner = LogJobRunner(store: store)
         recovered = try RaftDriver.Recovered.recover(
             store: store, snapshots: snapshots, stateMachine: machine, groupID: Self.groupID)
@@ -72,6 +77,34 @@ final class NodeProcess {
             group: groupID, from: found.baseIndex + 1, through: found.lastIndex, byteCountMax: .max)
         for entry in entries { log.append(ShadowEntry(entry)) }
         return log
+    }
+
+    // MARK: A state that is durable by itself
+
+    private static func loadState(
+        _ machine: NodeStateMachine, from disk: VirtualFileSystem
+    ) throws(RaftError) -> SnapshotStore {
+        let states = try SnapshotStore(fileSystem: disk, directory: stateDirectory)
+        guard let name = try states.newest() else { return states }
+        do { try machine.restore(from: states.source(name), index: name.index) } catch {
+            throw RaftError(.storage, "the state can't be read: \(error)")
+        }
+        return states
+    }
+
+    /// Returns how far the state is durable now; nil if the disk fails.
+    func saveState() -> RaftIndex? {
+        let name = SnapshotStore.Name(index: machine.lastApplied, term: 0)
+        guard name.index > 0, (try? ownStates?.write(name, machine.snapshot())) != nil
+        else { return nil }
+        return name.index
+    }
+
+    /// Makes the checkpoint durable; nil when that failed.
+    func writeCheckpoint() -> SnapshotStore.Name? {
+        defer { checkpoint = nil }
+        guard let checkpoint, (try? snapshots.write(checkpoint)) != nil else { return nil }
+        return checkpoint.name
     }
 
     // MARK: Log thread
@@ -100,7 +133,6 @@ final class NodeProcess {
 
     /// What only an older snapshot names may go, once the driver offers the newest one.
     func removeOldSnapshots(_ newest: SnapshotStore.Name) {
-        guard machine.database != nil else { return }
         do {
             try snapshots.removeOlder(
                 than: newest, keeping: driver.offeredIndex, keepsPrevious: false)

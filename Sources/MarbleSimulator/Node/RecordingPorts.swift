@@ -10,6 +10,7 @@ final class RecordingPorts: RaftDriverPorts {
         case send(RaftBatch, to: RaftNodeID)
         case apply([RaftEntry], through: RaftIndex)
         case makeSnapshot(SnapshotStore.Name)
+        case makeCheckpoint(RaftCheckpoint)
         case installSnapshot(SnapshotStore.Name, from: RaftNodeID)
         case roleChanged(RaftRole, term: RaftTerm, leader: RaftNodeID?)
         /// The group's members have changed, and that is committed.
@@ -38,6 +39,10 @@ final class RecordingPorts: RaftDriverPorts {
 
     func makeSnapshot(index: RaftIndex, term: RaftTerm) {
         requests.append(.makeSnapshot(SnapshotStore.Name(index: index, term: term)))
+    }
+
+    func makeCheckpoint(_ checkpoint: RaftCheckpoint) {
+        requests.append(.makeCheckpoint(checkpoint))
     }
 
     func installSnapshot(from peer: RaftNodeID, index: RaftIndex, term: RaftTerm) {

@@ -13,6 +13,8 @@ package enum RareSituation: String, CaseIterable, Sendable {
     case logSetAside = "a damaged log set aside"
     case snapshotReplaced = "a damaged snapshot replaced by a peer's"
     case snapshotRemade = "a damaged snapshot made anew for a peer"
+    case startFromCheckpoint = "a start with a state that is durable by itself"
+    case snapshotOnDemand = "a snapshot of such a state made for a peer"
     case messageRefused = "a message that was cut short refused"
     case readForwarded = "a follower's read"
     case changeInherited = "a leader finds a joint membership"

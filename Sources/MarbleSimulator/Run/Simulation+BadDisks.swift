@@ -63,7 +63,9 @@ extension Simulation {
     func repair(_ node: SimulatedNode, _ damage: RaftError) {
         note("node \(node.id) finds damage: \(damage.message)")
         guard DurableRaftLog.isDamage(damage) else {
-            if damage.damage != .snapshot { checker.fail(.recovery, damage.message) }
+            // A state that is durable by itself is ahead of a log that was set aside.
+            let isAhead = profile.isStateDurable && damage.damage == .log && !node.mayVote
+            if damage.damage != .snapshot, !isAhead { checker.fail(.recovery, damage.message) }
             crash(node)
             return replaceDisk(node)
         }

@@ -19,6 +19,7 @@ extension Simulation {
         node.process = process
         process.driver.setLeaseReads(profile.leaseReads)
         note("node \(node.id) runs from index \(process.recovered.log.lastIndex)")
+        if process.recovered.isCheckpointed { meet(.startFromCheckpoint) }
         let state = process.recovered.hardState
         checker.recovers(
             node.id, hardState: state, log: process.recoveredLog,
@@ -77,6 +78,7 @@ extension Simulation {
             core: core, snapshotDistance: profile.snapshotDistance,
             trailingEntryCount: profile.trailingEntryCount)
         driver.quietSnapshotByteDistance = profile.quietSnapshotByteDistance
+        driver.isStateDurable = profile.isStateDurable && !node.isWitness
         driver.sendByteCountMax = profile.sendByteCountMax
         driver.tailByteCountMax = profile.tailByteCountMax
         driver.unpersistedByteCountMax = profile.unpersistedByteCountMax
@@ -176,6 +178,8 @@ extension Simulation {
                 in: diskRandom.next(below: profile.applyDelayMax) + 1)
         case .makeSnapshot(let name):
             makeSnapshot(name, node, process)
+        case .makeCheckpoint(let checkpoint):
+            makeCheckpoint(checkpoint, node, process)
         case .installSnapshot(let name, let peer):
             beginFetch(name, from: peer, node, process)
         case .membersSettled(let members):

@@ -20,6 +20,18 @@ extension Simulation {
         checker.snapshots(node.id, process.driver.appliedMembers, at: name.index)
         guard let capture = try? process.machine.snapshot() else { return }
         process.capture = (name, capture, process.driver.appliedMembers)
+        if process.driver.configuration.isStateDurable { meet(.snapshotOnDemand) }
+        scheduleSnapshotWrite(node)
+    }
+
+    func makeCheckpoint(_ checkpoint: RaftCheckpoint, _ node: SimulatedNode, _ process: NodeProcess)
+    {
+        checker.snapshots(node.id, checkpoint.members, at: checkpoint.name.index)
+        process.checkpoint = checkpoint
+        scheduleSnapshotWrite(node)
+    }
+
+    private func scheduleSnapshotWrite(_ node: SimulatedNode) {
         schedule(
             .snapshotWrite(node: node.id, incarnation: node.incarnation),
             in: diskRandom.next(below: profile.diskDelayMax) + 1)
@@ -27,13 +39,20 @@ extension Simulation {
 
     func writeSnapshot(_ id: RaftNodeID, _ incarnation: UInt64) {
         guard let process = process(id, incarnation) else { return }
-        let name = process.writeSnapshot()
+        let isCheckpoint = process.checkpoint != nil
+        let name = isCheckpoint ? process.writeCheckpoint() : process.writeSnapshot()
         if node(id).disk.isStopped { return crash(node(id)) }
         if let name {
-            counts.snapshotsMade += 1
-            note("node \(id) has a snapshot at index \(name.index)")
-            process.driver.snapshotMade(index: name.index, now: instant(on: node(id)))
-            process.removeOldSnapshots(name)
+            note(
+                "node \(id) has a \(isCheckpoint ? "checkpoint" : "snapshot") at index \(name.index)"
+            )
+            if isCheckpoint {
+                process.driver.checkpointMade(index: name.index, now: instant(on: node(id)))
+            } else {
+                counts.snapshotsMade += 1
+                process.driver.snapshotMade(index: name.index, now: instant(on: node(id)))
+            }
+            if isCheckpoint || process.machine.database != nil { process.removeOldSnapshots(name) }
             if node(id).disk.isStopped { return crash(node(id)) }
         } else {
             process.driver.snapshotFailed(now: instant(on: node(id)))

@@ -48,6 +48,9 @@ struct FaultProfile {
     /// After so many changed rows tables are sealed; nil for a run without a database.
     var sealedRowCount: Int?
 
+    /// Whether nodes keep their state on their disks by themselves; never beside a database.
+    var isStateDurable: Bool
+
     // Clients.
     var clientCount: Int
     var thinkTimeMax: VirtualNanoseconds
@@ -99,6 +102,7 @@ struct FaultProfile {
         damagePerMille = pick([0, 0, 50, 200])
         hasWitness = random.chance(1, in: 3)
         quietSnapshotByteDistance = pick([.max, .max, 1000, 1])
+        isStateDurable = random.chance(1, in: 4) && sealedRowCount == nil
     }
 }
 

@@ -14,6 +14,7 @@ final class DriverFixture {
         var sent: [(message: RaftMessage, entries: [RaftEntry])] = []
         var applying: [RaftEntry]?
         var snapshots: [RaftIndex] = []
+        var checkpoints: [RaftIndex] = []
 
         func write(_ write: RaftLogWrite) { writes.append(write) }
         func read(_ read: RaftLogRead) { reads.append(read) }
@@ -23,6 +24,9 @@ final class DriverFixture {
         }
         func apply(_ entries: [RaftEntry], through: RaftIndex) { applying = entries }
         func makeSnapshot(index: RaftIndex, term: RaftTerm) { snapshots.append(index) }
+        func makeCheckpoint(_ checkpoint: RaftCheckpoint) {
+            checkpoints.append(checkpoint.name.index)
+        }
         func installSnapshot(from peer: RaftNodeID, index: RaftIndex, term: RaftTerm) {}
         func roleChanged(role: RaftRole, term: RaftTerm, leader: RaftNodeID?) {}
     }

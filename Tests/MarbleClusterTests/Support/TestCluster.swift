@@ -15,6 +15,8 @@ final class TestCluster {
     private(set) var servers: [RaftServer?]
     private(set) var tallies: [Tally]
     private let fileSystems: [any FileSystem]
+    /// What a node applies its log to, by its number and its tally.
+    var stateMachine: (Int, Tally) -> any RaftStateMachine = { $1 }
 
     init(
         count: Int, snapshotDistance: UInt64 = 10_000,
@@ -44,7 +46,7 @@ final class TestCluster {
             config: other ?? config,
             transport: ArrowFlightTransport(
                 localEndpoint: (other ?? config).nodeEndpoints[node], logger: logger),
-            stateMachine: tallies[node],
+            stateMachine: stateMachine(node, tallies[node]),
             fileSystem: fileSystems.isEmpty ? PosixFileSystem() : fileSystems[node],
             dataDirectory: directory(node), logStore: logStore, logger: logger)
     }

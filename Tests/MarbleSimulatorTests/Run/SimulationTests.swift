@@ -41,6 +41,7 @@ import Testing
         #expect(counts.snapshotsInstalled > 0)
         #expect(counts.fullDisks > 0)
         #expect(counts.rare[.messageRefused] != nil)
+        #expect(counts.rare[.startFromCheckpoint] != nil)
     }
 
     @Test func `databases hold what their models say, whatever fails`() async {
