@@ -138,13 +138,107 @@ def test_a_cluster_goes_on_from_one_of_three_disks(make_cluster):
     kept.start()
     assert ids(kept) == list(range(500))
     fill(kept, 500, 10)
+    cluster.last_number += 100
     for _ in lost:
         new = cluster.add()
         wait_until(lambda new=new: command(kept, "promote", new.number).returncode == 0, 30, "")
-    assert members(kept) == {1: "voter", 4: "voter", 5: "voter"}
+    assert members(kept) == {1: "voter", 104: "voter", 105: "voter"}
     kept.kill()
     fill(cluster.nodes[1], 510, 10)
     assert ids(cluster.nodes[2]) == list(range(520))
+
+
+def test_a_member_that_a_recovered_node_never_heard_of_is_refused(make_cluster):
+    cluster = make_cluster(flags=FAST)
+    fill(cluster.nodes[0], 0, 5)
+    cluster.wait_applied()
+    kept, *lost = cluster.nodes
+    kept.kill()
+    unheard = cluster.add(through=lost[0])
+    fill(unheard, 5, 5)
+    cluster.stop()
+    assert recover(kept, "--yes").returncode == 0
+    kept.start()
+    new = cluster.add(through=kept)
+    assert status_of(new)["node_id"] != unheard.number
+    unheard.start(wait=False)
+    assert unheard.process.wait(60) == 1
+    assert "was removed" in unheard.process.output()
+    assert "the node is no member" in recover(unheard).stdout
+    assert ids(kept) == ids(new) == list(range(5))
+
+
+def grown_from_one(make_cluster):
+    """Three voters that are all stopped, of which the first began alone."""
+    cluster = make_cluster(size=1, flags=FAST)
+    (first,) = cluster.nodes
+    fill(first, 0, 20)
+    for new in (cluster.add(), cluster.add()):
+        wait_until(lambda new=new: command(first, "promote", new.number).returncode == 0, 30, "")
+    cluster.wait_applied()
+    cluster.stop()
+    return cluster
+
+
+@pytest.mark.parametrize("has_learner", [False, True])
+def test_a_first_node_that_has_lost_its_directory_does_not_mix_two_clusters(
+    make_cluster, has_learner
+):
+    cluster = grown_from_one(make_cluster)
+    first, second, third = cluster.nodes
+    first.wipe()
+    first.start()
+    fill(first, 100, 3)
+    if has_learner:
+        act(first, "add_member", {"endpoint": f"127.0.0.1:{free_ports(1)[0]}"})
+    second.start()
+    third.start()
+    for _ in range(2):
+        assert first.process.wait(60) == 1
+        assert "there are two clusters" in first.process.output()
+        first.start(wait=False)
+    first.process.wait(60)
+    assert ids(second) == ids(third) == list(range(20))
+
+    # As the message says.
+    assert command(second, "remove", first.number).returncode == 0
+    first.wipe()
+    first.joined = second
+    assert ids(first.start()) == list(range(20))
+
+
+def test_of_two_clusters_of_one_name_the_later_one_can_go_on(make_cluster):
+    first, second, _ = grown_from_one(make_cluster).nodes
+    first.start()
+    assert "would begin another cluster" in first.process.output()
+    first.kill()
+    first.wipe()
+    fill(first.start(), 100, 3)
+    second.start()
+    assert first.process.wait(60) == 1
+    assert recover(first, "--yes").returncode == 0
+    first.start()
+    assert second.process.wait(60) == 1
+    assert ids(first) == [100, 101, 102]
+
+
+def test_a_dry_run_says_what_a_change_leads_to_and_changes_nothing(make_cluster):
+    cluster = make_cluster(flags=FAST)
+    leader, asked = cluster.leader(), cluster.followers()[0]
+    new = cluster.add()
+    cluster.wait_applied()
+    before = members(leader)
+
+    def voters(action, **body):
+        answer = act(asked, action, {**body, "dry_run": True})
+        return {each["node_id"] for each in answer["members"] if each["kind"] == "voter"}
+
+    assert voters("promote_member", node_id=new.number) == {1, 2, 3, 4}
+    assert voters("remove_member", node_id=leader.number) == {1, 2, 3} - {leader.number}
+    assert voters("replace_member", node_id=1, by=new.number) == {2, 3, 4}
+    with pytest.raises(Exception, match="node 9"):
+        voters("remove_member", node_id=9)
+    assert members(leader) == before
 
 
 def test_a_node_that_was_away_finds_members_that_it_does_not_know(make_cluster):
@@ -299,7 +393,8 @@ def test_the_leader_can_be_removed(make_cluster):
     leader = cluster.leader()
     done = command(cluster.followers()[0], "remove", leader.number)
     assert done.returncode == 0, done.stderr
-    assert "2 voters, of which 2 are needed" in done.stdout
+    assert done.stdout.startswith("this leads to 2 voters, of which 2 are needed: none may fail")
+    assert "2 voters, of which 2 are needed; marble status" in done.stdout
     assert leader.process.wait(30) == 1
     cluster.nodes.remove(leader)
     fill(cluster.nodes[0], 5, 5)

@@ -151,6 +151,20 @@ def test_snapshots_come_from_the_last_good_node_and_cost_no_vote(make_cluster, r
         wait_for_rows(node)
 
 
+def test_nodes_that_start_together_give_each_other_snapshots_and_files(make_cluster):
+    cluster = make_cluster(flags=FLAGS)
+    fill(cluster)
+    cluster.stop()
+    node, *others = cluster.nodes
+    shutil.rmtree(node.data_directory / "snapshots")
+    for other in others:
+        for path in other.data_directory.glob("tables/*.arrow"):
+            path.unlink()
+    cluster.start()
+    for each in cluster.nodes:
+        wait_for_rows(each)
+
+
 def test_a_node_that_gets_no_snapshot_names_all_that_it_has_asked(make_cluster):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)

@@ -19,7 +19,10 @@ public struct LostQuorum: Sendable {
     public let hasForgotten: Bool
 
     /// Whether the node was removed from the cluster, or had joined it and not caught up yet.
-    public var isOutsider: Bool { members[nodeID] == nil }
+    public var isOutsider: Bool { wasRemoved || members[nodeID] == nil }
+
+    /// The others have said so, which its own log needn't know.
+    fileprivate let wasRemoved: Bool
 
     /// Whether the node was a witness, so that its directory has no state.
     public var isWitness: Bool { members[nodeID]?.isWitness == true }
@@ -41,7 +44,7 @@ public struct LostQuorum: Sendable {
     public static func recover(dataDirectory: String) throws(RaftError) -> LostQuorum {
         try opening(dataDirectory) { opened throws(RaftError) in
             let found = opened.found
-            guard !found.isOutsider, !opened.identity.isRemoved else {
+            guard !found.isOutsider else {
                 throw RaftError(
                     .storage,
                     "by its own log, node \(found.nodeID) is no member: it was removed, or had only begun to follow; recover another node's directory"
@@ -73,6 +76,7 @@ public struct LostQuorum: Sendable {
             identity.isProven = true
             identity.hasForgotten = false
             identity.divergence = nil
+            identity.claimant = nil
             try identity.save(fileSystem: opened.fileSystem, directory: dataDirectory)
             return found
         }
@@ -114,7 +118,8 @@ public struct LostQuorum: Sendable {
                     clusterID: identity.clusterID, nodeID: identity.nodeID,
                     members: recovered.members.last?.members ?? identity.lastMembers,
                     lastTerm: log.termRuns.last?.term ?? log.snapshotTerm,
-                    lastIndex: log.lastIndex, hasForgotten: identity.hasForgotten)))
+                    lastIndex: log.lastIndex, hasForgotten: identity.hasForgotten,
+                    wasRemoved: identity.isRemoved)))
         try store.close()
         return result
     }

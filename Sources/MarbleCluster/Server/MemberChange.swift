@@ -49,9 +49,11 @@ struct MemberChange: Sendable {
     }
 
     /// Lets a learner vote.
-    func promote(_ nodeID: RaftNodeID) async throws -> RaftMembers {
+    ///
+    /// - Parameter onlyChecks: throws as the promotion would, and changes nothing.
+    func promote(_ nodeID: RaftNodeID, onlyChecks: Bool = false) async throws -> RaftMembers {
         try await waitUntilCounted(nodeID)
-        return try await change { driver throws(RaftError) in
+        return try await change(onlyChecks: onlyChecks) { driver throws(RaftError) in
             let member = try Self.member(nodeID, driver)
             if nodeID != driver.core.nodeID {
                 try Self.checkCaughtUp(nodeID, driver, now: RaftGroup.now())

@@ -38,6 +38,9 @@ struct NodeIdentity: Sendable, Equatable {
     /// What showed that other members lack entries that are committed here. The node doesn't start again before
     /// an operator has decided whose entries count.
     var divergence: String?
+    /// A node that takes this one for a member of its cluster, though this directory has founded another one of the same
+    /// name. The node doesn't start again before an operator has decided which cluster counts.
+    var claimant: String?
     /// The last run ended since an entry of the log was damaged. The next start checks all of them, to say so at once.
     var mustCheckLog = false
     /// The number of the last start; 0 before the first one, and in a directory whose version didn't
@@ -174,6 +177,7 @@ struct NodeIdentity: Sendable, Equatable {
             )
         }
         if let divergence { throw Self.diverged(divergence) }
+        if let claimant { throw claimed(by: claimant) }
     }
 
     private func check(
@@ -220,6 +224,13 @@ struct NodeIdentity: Sendable, Equatable {
         )
     }
 
+    func claimed(by claimant: String) -> RaftError {
+        RaftError(
+            .foreignData,
+            "there are two clusters named \"\(clusterID)\": the node at \(claimant) takes this one for a member of its own, but this node's data directory has begun another one, as it does that was emptied, restored or put back from a copy. So this node stops. To go on with the other cluster: keep a copy of the directory, which alone has what was written here; remove node \(nodeID) there (marble members remove); and start this node with an empty directory and \(claimant) to join. To go on with this one: stop the other nodes, and run marble recover on the directory"
+        )
+    }
+
     private static func isSegment(_ file: String) -> Bool { file.hasSuffix(".segment") }
 
     /// How many members the cluster was founded with, where this is known. A version that didn't keep
@@ -261,6 +272,7 @@ extension NodeIdentity: Codable {
         case honorsLeases = "honors_leases"
         case isRemoved = "removed"
         case divergence
+        case claimant
         case mustCheckLog = "must_check_log"
         case startNumber = "start_number"
         case peers
@@ -280,6 +292,7 @@ extension NodeIdentity: Codable {
         membership = try values.decodeIfPresent(RaftMembers.self, forKey: .membership)
         hasForgotten = try values.decodeIfPresent(Bool.self, forKey: .hasForgotten) ?? false
         divergence = try values.decodeIfPresent(String.self, forKey: .divergence)
+        claimant = try values.decodeIfPresent(String.self, forKey: .claimant)
         mustCheckLog = try values.decodeIfPresent(Bool.self, forKey: .mustCheckLog) ?? false
         honorsLeases = try values.decodeIfPresent(Bool.self, forKey: .honorsLeases) ?? false
         isRemoved = try values.decodeIfPresent(Bool.self, forKey: .isRemoved) ?? false

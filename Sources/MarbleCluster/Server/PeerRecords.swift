@@ -186,6 +186,18 @@ struct PeerRecords {
         }
     }
 
+    /// Whether a node that `check` accepts belongs to another cluster of the same name: it has joined, but nobody joins
+    /// a cluster of one node without that node.
+    func isOfAnotherCluster(caller hello: RaftHello) -> Bool {
+        endpoints.isEmpty && hello.nodeID != identity.nodeID
+    }
+
+    /// The same of one that has answered, and knows this node by another directory, though this one has founded its
+    /// cluster alone.
+    func isOfAnotherCluster(answering hello: RaftHello) -> Bool {
+        identity.members.count == 1 && ![0, identity.incarnation].contains(hello.knownIncarnation)
+    }
+
     /// Notes what a peer says of itself, and adds to the answer what this node knows of it.
     ///
     /// - Returns: whether the disk doesn't know the peer yet.

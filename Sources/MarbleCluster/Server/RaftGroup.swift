@@ -447,22 +447,14 @@ final class RaftGroup: @unchecked Sendable {
         }
     }
 
-    /// A part of a snapshot's file for a peer; empty at its end.
-    func readSnapshot(_ wanted: SnapshotStore.Name, at offset: UInt64) async throws -> ByteBuffer {
-        let (name, part) = try await transferThread.run { [snapshots] in
-            let name = try wanted == .newest ? snapshots.current() ?? wanted : wanted
-            return (name, try snapshots.read(name, at: offset, byteCountMax: 1 << 20).bytes)
+    /// Has a snapshot made anew if the disk has damaged it. From any thread.
+    func checkSnapshot(_ name: SnapshotStore.Name) {
+        snapshotWorker.submit { [self] in
+            guard let damage = snapshots.damage(in: name) else { return }
+            logger.error(
+                "a snapshot is damaged, and is made anew", metadata: ["error": "\(damage.message)"])
+            input { $0.snapshotDamaged(index: name.index, now: Self.now()) }
         }
-        // The peer throws a damaged one away, and would be sent the same again.
-        if offset == 0 { snapshotWorker.submit { self.checkSnapshot(name) } }
-        return part
-    }
-
-    private func checkSnapshot(_ name: SnapshotStore.Name) {
-        guard let damage = snapshots.damage(in: name) else { return }
-        logger.error(
-            "a snapshot is damaged, and is made anew", metadata: ["error": "\(damage.message)"])
-        input { $0.snapshotDamaged(index: name.index, now: Self.now()) }
     }
 
     /// A part of a peer's snapshot has come. From any thread.

@@ -356,6 +356,17 @@ extension RaftPeers: RaftGroupLink {
         saveIfChanged { _ in group?.logFailed(NodeIdentity.diverged(reason)) }
     }
 
+    /// Ends this node, which would otherwise answer clients of the other cluster, or mix the two logs.
+    private func stop(claimedBy hello: RaftHello) {
+        let error = state.withLockedValue { state in
+            let claimant = state.identity.claimant ?? hello.endpoint
+            state.identity.claimant = claimant
+            return state.identity.claimed(by: claimant)
+        }
+        eventLoop.execute { [group] in group?.stop() }
+        saveIfChanged { [onFailure] _ in onFailure(error) }
+    }
+
     func groupFailed(_ error: RaftError) {
         guard DurableRaftLog.isDamage(error) else { return onFailure(error) }
         state.withLockedValue { $0.identity.mustCheckLog = true }
@@ -445,6 +456,10 @@ extension RaftPeers: PeerLinkOwner {
                 logger.error(
                     "wrong peer", metadata: ["peer": "\(link.endpoint)", "reason": "\(reason)"])
             }
+            return false
+        }
+        guard !state.withLockedValue({ $0.isOfAnotherCluster(answering: hello) }) else {
+            stop(claimedBy: hello)
             return false
         }
         metrics(of: link.peer)?.connected()
@@ -552,6 +567,13 @@ extension RaftPeers: RaftTransportReceiver {
                     hello, clusterID: config.clusterID, ownEndpoint: transport.localEndpoint)
             }
         }.get()
+        guard !state.withLockedValue({ $0.isOfAnotherCluster(caller: hello) }) else {
+            stop(claimedBy: hello)
+            throw FlightError(
+                .failedPrecondition,
+                "the node at \(transport.localEndpoint) has another data directory now, with which it has begun a cluster of its own; it stops, and says what to do"
+            )
+        }
         let reply = try await recognize(hello)
         if (try? Endpoint(hello.endpoint)) != nil {
             state.withLockedValue { state in
@@ -616,13 +638,11 @@ extension RaftPeers: RaftTransportReceiver {
         guard let group, groupID == group.groupID else {
             throw FlightError(.notFound, "this node has no group \(groupID)")
         }
-        do {
-            return try await group.readSnapshot(name, at: offset)
-        } catch let error as RaftError {
-            throw FlightError(
-                .notFound, "snapshot \(name.index) isn't here any longer: \(error.message)",
-                cause: error)
-        }
+        let (found, part) = try await StateFileSource.read(
+            name, in: group.snapshots, at: offset, on: group.transferThread)
+        // The peer throws a damaged one away, and would be sent the same again.
+        if offset == 0 { group.checkSnapshot(found) }
+        return part
     }
 
     func readStateFile(

@@ -128,6 +128,9 @@ extension RaftServer: Service {
         let stateMachine = stateMachine as? any RaftFileStateMachine
         let known = identity.knownMembers(config).members
             .filter { !$0.isWitness && $0.nodeID != identity.nodeID }.map(\.endpoint)
+        if let stateMachine {
+            transport.attach(StateFileSource(stateMachine, snapshots: snapshots, thread: thread))
+        }
         if !known.isEmpty, logStoreOverride == nil {
             try await SnapshotRepair(
                 download: download, peers: known, snapshots: snapshots,
@@ -144,7 +147,6 @@ extension RaftServer: Service {
             download: download, peers: known, stateMachine: stateMachine, logger: logger)
         let files = try await missing.list(for: snapshots)
         if !files.isEmpty {
-            transport.attach(StateFileSource(stateMachine, thread: thread))
             if !transport.isListening { try await transport.start() }
             await missing.fetch(files)
         }
@@ -187,6 +189,11 @@ extension RaftServer: Service {
                     "configured": "\(config.nodeEndpoints.joined(separator: ","))",
                     "members": "\(members.joined(separator: ","))",
                 ])
+            if config.nodeEndpoints.count == 1, members.count > 1 {
+                logger.warning(
+                    "with these settings and an empty data directory, this node would begin another cluster: give it a member's endpoint to join instead of the node list"
+                )
+            }
         }
         return identity
     }

@@ -55,6 +55,23 @@ extension RaftServer {
         try await change.replace(nodeID, by: successor)
     }
 
+    /// A change of the voters.
+    package enum VoterChange: Sendable {
+        case promote(RaftNodeID)
+        case remove(RaftNodeID)
+        case replace(RaftNodeID, by: RaftNodeID)
+    }
+
+    /// The members as a change would leave them. Throws as that would, and changes nothing.
+    package func members(after change: VoterChange) async throws -> RaftMembers {
+        switch change {
+        case .promote(let nodeID): try await memberChange.promote(nodeID, onlyChecks: true)
+        case .remove(let nodeID): try await memberChange.remove(nodeID, onlyChecks: true)
+        case .replace(let nodeID, let successor):
+            try await memberChange.replace(nodeID, by: successor, onlyChecks: true)
+        }
+    }
+
     /// A leader that is to go hands over first, so that clients needn't wait for an election.
     ///
     /// - Parameter check: throws if the change would be refused: then this node goes on leading.

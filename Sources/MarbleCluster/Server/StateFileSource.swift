@@ -2,13 +2,15 @@ internal import MarbleFlight
 internal import MarbleRaft
 internal import NIOCore
 
-/// Gives peers this node's files while it waits for those that it lacks: the peers may be waiting, too.
+/// Gives peers this node's snapshot and files while it waits for those that it lacks: the peers may be waiting, too.
 final class StateFileSource: RaftTransportReceiver {
     private let stateMachine: any RaftFileStateMachine
+    private let snapshots: SnapshotStore
     private let thread: BlockingThread
 
-    init(_ stateMachine: any RaftFileStateMachine, thread: BlockingThread) {
+    init(_ stateMachine: any RaftFileStateMachine, snapshots: SnapshotStore, thread: BlockingThread) {
         self.stateMachine = stateMachine
+        self.snapshots = snapshots
         self.thread = thread
     }
 
@@ -23,7 +25,24 @@ final class StateFileSource: RaftTransportReceiver {
     func readSnapshot(
         _ name: SnapshotStore.Name, group: RaftGroupID, at offset: UInt64
     ) async throws -> ByteBuffer {
-        throw RaftInboundStream.starting
+        try await Self.read(name, in: snapshots, at: offset, on: thread).part
+    }
+
+    /// A part of a snapshot's file for a peer, and which snapshot that is; empty at its end.
+    static func read(
+        _ wanted: SnapshotStore.Name, in snapshots: SnapshotStore, at offset: UInt64,
+        on thread: BlockingThread
+    ) async throws -> (name: SnapshotStore.Name, part: ByteBuffer) {
+        do {
+            return try await thread.run {
+                let name = try wanted == .newest ? snapshots.current() ?? wanted : wanted
+                return (name, try snapshots.read(name, at: offset, byteCountMax: 1 << 20).bytes)
+            }
+        } catch let error as RaftError {
+            throw FlightError(
+                .notFound, "snapshot \(wanted.index) isn't here any longer: \(error.message)",
+                cause: error)
+        }
     }
 
     func readStateFile(

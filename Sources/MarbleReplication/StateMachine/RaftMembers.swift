@@ -148,14 +148,17 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         return next
     }
 
-    /// One member alone, as a voter.
+    /// One member alone, as a voter. The others may have taken in members that it has never heard of: so many IDs count
+    /// as given, and whoever has one as removed.
     package func keeping(_ nodeID: RaftNodeID, endpoint: String) -> RaftMembers {
         var next = self
         next.members = [Member(nodeID: nodeID, endpoint: endpoint, kind: .voter)]
         next.outgoingVoters = []
-        next.lastNodeID = max(lastNodeID, nodeID)
+        next.lastNodeID = max(lastNodeID, nodeID) + Self.unheardCountMax
         return next
     }
+
+    private static let unheardCountMax: RaftNodeID = 100
 
     /// The joint membership on the way to `target`, where voters change.
     func step(to target: RaftMembers) -> RaftMembers {

@@ -9,7 +9,7 @@ extension DatabaseFlightService {
     /// `members`: `{}` → `{"members": [{"node_id", "endpoint", "kind", "witness"}], "voters", "majority", "copies"}`.
     func members(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
-        return try await shownMembers()
+        return shown(try await raft().members)
     }
 
     /// `add_member`: `{"endpoint", "witness"}`; the answer has its `node_id`, too.
@@ -22,35 +22,46 @@ extension DatabaseFlightService {
         let nodeID = try await change {
             try await $0.addMember(at: endpoint, isWitness: isWitness)
         }
-        return try await shownMembers(nodeID: nodeID)
+        return shown(try await raft().members, nodeID: nodeID)
     }
 
-    /// `promote_member`: `{"node_id"}`.
+    /// `promote_member`: `{"node_id", "dry_run"}`.
     func promoteMember(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         var reader = reader
         let nodeID = try reader.nodeID("node_id")
-        try reader.finish()
-        try await change { try await $0.promoteMember(nodeID) }
-        return try await shownMembers()
+        return try await changeVoters(.promote(nodeID), reader) {
+            try await $0.promoteMember(nodeID)
+        }
     }
 
-    /// `remove_member`: `{"node_id"}`.
+    /// `remove_member`: `{"node_id", "dry_run"}`.
     func removeMember(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         var reader = reader
         let nodeID = try reader.nodeID("node_id")
-        try reader.finish()
-        try await change { try await $0.removeMember(nodeID) }
-        return try await shownMembers()
+        return try await changeVoters(.remove(nodeID), reader) { try await $0.removeMember(nodeID) }
     }
 
-    /// `replace_member`: `{"node_id", "by"}`.
+    /// `replace_member`: `{"node_id", "by", "dry_run"}`.
     func replaceMember(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         var reader = reader
         let nodeID = try reader.nodeID("node_id")
         let successor = try reader.nodeID("by")
+        return try await changeVoters(.replace(nodeID, by: successor), reader) {
+            try await $0.replaceMember(nodeID, by: successor)
+        }
+    }
+
+    /// Makes a change, or only says what it would lead to if the rest of the action's body asks for that.
+    private func changeVoters(
+        _ planned: RaftServer.VoterChange, _ reader: JSONObjectReader,
+        _ make: (RaftServer) async throws -> Void
+    ) async throws -> ByteBuffer {
+        var reader = reader
+        let isDryRun = try reader.bool("dry_run") ?? false
         try reader.finish()
-        try await change { try await $0.replaceMember(nodeID, by: successor) }
-        return try await shownMembers()
+        if isDryRun { return shown(try await change { try await $0.members(after: planned) }) }
+        try await change(make)
+        return shown(try await raft().members)
     }
 
     /// A change that is refused wouldn't succeed if it were just tried again, as what is unavailable may.
@@ -64,8 +75,8 @@ extension DatabaseFlightService {
         }
     }
 
-    private func shownMembers(nodeID: RaftNodeID? = nil) async throws -> ByteBuffer {
-        let members = try await raft().members.members
+    private func shown(_ all: RaftMembers, nodeID: RaftNodeID? = nil) -> ByteBuffer {
+        let members = all.members
         let voterCount = members.count { $0.kind == .voter }
         return JSONWriter.object { writer in
             if let nodeID { writer.member("node_id", nodeID) }

@@ -138,17 +138,19 @@ extension ServerAction {
                 result: "As `members`, with the new member's `node_id`")
         case .promoteMember:
             Declaration(
-                purpose: "Lets a node vote that has caught up.", body: #"{"node_id"}"#,
+                purpose: "Lets a node vote that has caught up.", body: #"{"node_id", "dry_run"}"#,
+                details:
+                    "With `true` as `dry_run`, here and in the next two, nothing changes: the answer is what the change would lead to, or why it would be refused",
                 result: "As `members`, once the change is complete")
         case .removeMember:
             Declaration(
-                purpose: "Removes a node from the cluster for good.", body: #"{"node_id"}"#,
+                purpose: "Removes a node from the cluster for good.", body: #"{"node_id", "dry_run"}"#,
                 details: "Refused where it would cost the cluster its majority",
                 result: "As `members`, once the change is complete")
         case .replaceMember:
             Declaration(
                 purpose: "Lets a node vote in the place of another, which is removed.",
-                body: #"{"node_id", "by"}"#,
+                body: #"{"node_id", "by", "dry_run"}"#,
                 details: "`by` votes in the place of `node_id`", result: "As `members`")
         case .members:
             Declaration(

@@ -18,21 +18,23 @@ extension ClusterOverview {
                     ])
                 continue
             }
+            guard isOwn(status, node.member) else {
+                let claim = "says that it is node \(status.nodeID) of cluster \(status.clusterID)"
+                rows.append(identity + ["-", "-", "-", "-", "-", claim])
+                continue
+            }
             rows.append(
                 identity + [
                     node.part(status), String(status.term),
                     String(status.commitIndex), String(status.appliedIndex), String(lag(status)),
-                    health(status, node.member),
+                    health(status),
                 ])
         }
         return (["cluster \(clusterID)"] + TextTable(rows: rows).lines + [spareText] + problems)
             .joined(separator: "\n")
     }
 
-    private func health(_ status: NodeStatus, _ member: NodeStatus.Member) -> String {
-        guard isOwn(status, member) else {
-            return "says that it is node \(status.nodeID) of cluster \(status.clusterID)"
-        }
+    private func health(_ status: NodeStatus) -> String {
         // A ready node can do without some of its peers, which have lines of their own.
         let reasons = status.problems.filter { !status.isReady || !$0.isAboutPeer }
             .map { "\($0.component): \($0.reason)" }

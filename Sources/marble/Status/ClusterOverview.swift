@@ -152,7 +152,8 @@ struct ClusterOverview: Sendable {
                     : "no node leads, and none can: only \(ableCount) of \(voters.count) nodes vote; see marble recover --help"
             )
         } else {
-            problems += voters.filter { $0.kind != "voter" }.map {
+            let own = voters.filter { node in node.status.map { isOwn($0, node.member) } ?? true }
+            problems += own.filter { $0.kind != "voter" }.map {
                 "node \($0.member.nodeID) has lost data, and doesn't vote any more: replace it by a new one"
             }
         }

@@ -45,14 +45,36 @@ struct MembersCommand: AsyncParsableCommand {
                 let majority = answer["majority"]?.integerValue
             {
                 try StandardOutput.line(
-                    "\(voters) voters, of which \(majority) are needed; marble status says how they do"
-                )
+                    "\(Self.quorum(majority, of: voters)); marble status says how they do")
                 if let copies = answer["copies"]?.integerValue, copies < voters {
                     try StandardOutput.line(
                         "A witness has no tables: \(copies == 1 ? "only one voter keeps" : "\(copies) voters keep") the data"
                     )
                 }
             }
+        }
+
+        /// Says what a change of the voters does to the quorum, then makes it.
+        func change(_ action: String, _ body: (inout JSONWriter) -> Void) async throws {
+            let dryRun = JSONWriter.object {
+                body(&$0)
+                $0.member("dry_run", true)
+            }
+            // Earlier releases have no dry run; and if the change is refused, it says why.
+            if let planned = try? await NodeStatus.act(
+                action, dryRun, at: endpoint, access.configuration()),
+                let voters = planned["voters"]?.integerValue,
+                let majority = planned["majority"]?.integerValue
+            {
+                let spare = voters == majority ? "none" : "\(voters - majority)"
+                try StandardOutput.line(
+                    "this leads to \(Self.quorum(majority, of: voters)): \(spare) may fail")
+            }
+            try await run(action, body)
+        }
+
+        private static func quorum(_ majority: Int64, of voters: Int64) -> String {
+            voters == 1 ? "1 voter" : "\(voters) voters, of which \(majority) are needed"
         }
 
         private static func part(of member: JSONValue) -> String {
@@ -92,7 +114,7 @@ struct MembersCommand: AsyncParsableCommand {
         @Argument(help: "The node's ID.") var node: Int64
         @OptionGroup var target: Target
         func run() async throws {
-            try await target.run("promote_member", { $0.member("node_id", node) })
+            try await target.change("promote_member") { $0.member("node_id", node) }
         }
     }
 
@@ -102,7 +124,7 @@ struct MembersCommand: AsyncParsableCommand {
         @Argument(help: "The node's ID.") var node: Int64
         @OptionGroup var target: Target
         func run() async throws {
-            try await target.run("remove_member", { $0.member("node_id", node) })
+            try await target.change("remove_member") { $0.member("node_id", node) }
         }
     }
 
@@ -113,12 +135,10 @@ struct MembersCommand: AsyncParsableCommand {
         @Argument(help: "The ID of the one that takes its place.") var successor: Int64
         @OptionGroup var target: Target
         func run() async throws {
-            try await target.run(
-                "replace_member",
-                {
-                    $0.member("node_id", node)
-                    $0.member("by", successor)
-                })
+            try await target.change("replace_member") {
+                $0.member("node_id", node)
+                $0.member("by", successor)
+            }
         }
     }
 
