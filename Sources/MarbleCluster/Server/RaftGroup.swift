@@ -28,6 +28,7 @@ final class RaftGroup: @unchecked Sendable {
         var isSpaceLow = false
         /// Why the next entries can't be read from the log to be applied.
         var readFailure: RaftError?
+        var isStopped = false
     }
 
     let groupID: RaftGroupID
@@ -148,6 +149,7 @@ final class RaftGroup: @unchecked Sendable {
     func stop() {
         guard !isStopped else { return }
         isStopped = true
+        published.withLockedValue { $0.isStopped = true }
         timer?.cancel()
         maintenance?.cancel()
         readCheck?.stop()
@@ -322,7 +324,7 @@ final class RaftGroup: @unchecked Sendable {
         case .capture(let name, let members, let offered, let group):
             defer { group.eventLoop.execute { group.applyJobCount -= 1 } }
             do {
-                let capture = try stateMachine.snapshot()
+                let capture = StoppableCapture(capture: try stateMachine.snapshot(), group: group)
                 group.snapshotWorker.submit {
                     let result = Result {
                         let byteCount = try snapshots.write(
@@ -359,6 +361,20 @@ final class RaftGroup: @unchecked Sendable {
                     if wantsSnapshot { driver.requestSnapshot(now: Self.now()) }
                     driver.maintain(now: Self.now())
                 }
+            }
+        }
+    }
+
+    /// A whole state may take minutes to write, for which a node that stops doesn't wait.
+    private struct StoppableCapture: RaftSnapshotCapture {
+        let capture: any RaftSnapshotCapture
+        let group: RaftGroup
+
+        func write(to sink: (ByteBuffer) throws -> Void) throws {
+            let isWhole = group.fileStateMachine == nil
+            try capture.write { chunk in
+                if isWhole, group.published.withLockedValue({ $0.isStopped }) { throw notRunning }
+                try sink(chunk)
             }
         }
     }

@@ -8,7 +8,8 @@ final class StateFileSource: RaftTransportReceiver {
     private let snapshots: SnapshotStore
     private let thread: BlockingThread
 
-    init(_ stateMachine: any RaftFileStateMachine, snapshots: SnapshotStore, thread: BlockingThread) {
+    init(_ stateMachine: any RaftFileStateMachine, snapshots: SnapshotStore, thread: BlockingThread)
+    {
         self.stateMachine = stateMachine
         self.snapshots = snapshots
         self.thread = thread

@@ -152,7 +152,6 @@ extension RaftDriver {
         core.applied(through: batch.through)
         proposals.applied(batch.entries, outcomes: outcomes, through: batch.through)
         reads.complete(applied: appliedIndex, now: now)
-        if batch.entries.last?.index == batch.through { considerCheckpoint() }
         considerSnapshot()
         startApply()
     }
@@ -186,15 +185,15 @@ extension RaftDriver {
 
     // MARK: Snapshots
 
-    private var isSnapshotDue: Bool {
-        appliedIndex - snapshotIndex >= configuration.snapshotDistance
+    private func isSnapshotDue(at index: RaftIndex) -> Bool {
+        index - snapshotIndex >= configuration.snapshotDistance
             || byteCountSinceSnapshot >= configuration.snapshotByteDistance
     }
 
     private func considerSnapshot() {
         if isSnapshotDamaged || core.needsSnapshot { return makeSnapshot() }
-        if configuration.isStateDurable { return makeCheckpoint() }
-        guard isSnapshotDue else { return }
+        if configuration.isStateDurable { return considerCheckpoint() }
+        guard isSnapshotDue(at: appliedIndex) else { return }
         let isWorthIt =
             if let byteCount = ports.snapshotByteCount {
                 isWorthIt(namingFiles: UInt64(byteCount), entryCount: appliedIndex - snapshotIndex)
@@ -362,37 +361,29 @@ extension RaftDriver {
 
     // MARK: Checkpoints
 
-    /// Chooses the last applied entry for the next checkpoint, if one is due. It must be a command's: the state machine
-    /// hears of no others.
-    private func considerCheckpoint() {
-        guard configuration.isStateDurable, nextCheckpoint == nil, !isMakingSnapshot, isSnapshotDue,
-            let term = core.term(at: appliedIndex)
-        else { return }
-        byteCountSinceSnapshot = 0
-        nextCheckpoint = RaftCheckpoint(
-            name: SnapshotStore.Name(index: appliedIndex, term: term), members: appliedMembers)
-    }
-
     /// No crash can take the effect of the entries up to `index` from the state machine.
     package func stateIsDurable(through index: RaftIndex, now: RaftInstant) {
         self.now = now
         durableIndex = index
-        makeCheckpoint()
+        considerCheckpoint()
     }
 
-    private func makeCheckpoint() {
-        // A snapshot may have overtaken it.
-        if nextCheckpoint.map({ $0.name.index <= snapshotIndex }) == true { nextCheckpoint = nil }
-        guard let checkpoint = nextCheckpoint, checkpoint.name.index <= durableIndex,
-            mayMakeSnapshot, !core.needsSnapshot
+    private func considerCheckpoint() {
+        guard durableIndex > snapshotIndex, durableIndex <= appliedIndex,
+            isSnapshotDue(at: durableIndex), mayMakeSnapshot, !core.needsSnapshot,
+            // Who the members were before an entry that is applied isn't known any more.
+            !memberEntries.contains(where: { $0.index > durableIndex && $0.index <= appliedIndex }),
+            let term = core.term(at: durableIndex)
         else { return }
         isMakingSnapshot = true
-        ports.makeCheckpoint(checkpoint)
+        byteCountSinceSnapshot = 0
+        ports.makeCheckpoint(
+            RaftCheckpoint(
+                name: SnapshotStore.Name(index: durableIndex, term: term), members: appliedMembers))
     }
 
     /// A checkpoint is durable: the log's prefix may go, and so may older snapshots but that at `offeredIndex`.
     package func checkpointMade(index: RaftIndex, now: RaftInstant) {
-        nextCheckpoint = nil
         cover(through: index, isCheckpoint: true, now: now)
     }
 }

@@ -142,8 +142,6 @@ package final class RaftDriver {
     var isMakingSnapshot = false
     /// How far the state machine is durable by itself.
     var durableIndex: RaftIndex = 0
-    /// The checkpoint that is made once the state machine is durable so far.
-    var nextCheckpoint: RaftCheckpoint?
     /// The disk has changed the newest snapshot.
     var isSnapshotDamaged = false
     /// When the next snapshot may be tried after one that failed.

@@ -38,7 +38,7 @@ package struct RaftBatch: Sendable {
     }
 }
 
-/// A command's entry up to which a state machine is durable by itself, and what a start has to know of the log before it.
+/// An entry up to which a state machine is durable by itself, and what a start has to know of the log before it.
 package struct RaftCheckpoint: Sendable {
     package var name: SnapshotStore.Name
     /// Who belongs to the group by then; nil for those with which it was founded.

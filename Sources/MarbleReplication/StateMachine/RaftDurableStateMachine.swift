@@ -10,8 +10,8 @@ public import MarbleRaft
 /// Whatever a crash leaves must be the state as of one entry, and `lastApplied` that entry's index: write both in one
 /// transaction, in `restore(from:index:)` too.
 public protocol RaftDurableStateMachine: RaftStateMachine {
-    /// The last entry whose effect no crash can take back, not even one of the machine; at most `lastApplied`. A node
-    /// whose state machine starts with less than it has said here refuses to start.
+    /// The last entry whose effect no crash can take back, not even one of the machine; at most `lastApplied`, and
+    /// 0 where that isn't known, as after a start. The log lets go of the entries up to it.
     ///
     /// Read after each `apply`, and once a second, as `apply` is called: never beside it.
     var durableIndex: RaftIndex { get }

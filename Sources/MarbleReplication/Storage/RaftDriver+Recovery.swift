@@ -15,7 +15,7 @@ extension RaftDriver.Recovered {
         if checkpoint != nil, stateMachine.lastApplied < covered {
             throw RaftError(
                 damaged: .state,
-                "the state machine starts with entry \(stateMachine.lastApplied), though it has said that it was durable up to entry \(covered): its own data was lost, is an old copy, or lies elsewhere"
+                "the state machine starts with entry \(stateMachine.lastApplied), though it has said that it was durable up to entry \(covered) at least: its own data was lost, is an old copy or lies elsewhere, or it is no RaftDurableStateMachine any more"
             )
         }
         guard covered >= log.baseIndex else {

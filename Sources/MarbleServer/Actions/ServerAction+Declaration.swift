@@ -144,7 +144,8 @@ extension ServerAction {
                 result: "As `members`, once the change is complete")
         case .removeMember:
             Declaration(
-                purpose: "Removes a node from the cluster for good.", body: #"{"node_id", "dry_run"}"#,
+                purpose: "Removes a node from the cluster for good.",
+                body: #"{"node_id", "dry_run"}"#,
                 details: "Refused where it would cost the cluster its majority",
                 result: "As `members`, once the change is complete")
         case .replaceMember:

@@ -169,6 +169,33 @@ struct DurableStateMachineTests {
         await cluster.stopAll()
     }
 
+    @Test func `a node that stops doesn't wait for a snapshot to be written`() async throws {
+        final class Endless: RaftStateMachine, RaftSnapshotCapture {
+            let lastApplied: RaftIndex = 0
+            let isWriting = NIOLockedValueBox(false)
+            func apply(_ entries: [RaftEntry]) -> [ByteBuffer] { entries.map(\.payload) }
+            func snapshot() -> any RaftSnapshotCapture { self }
+            func restore(from snapshot: any RaftSnapshotSource, index: RaftIndex) {}
+            func write(to sink: (ByteBuffer) throws -> Void) throws {
+                isWriting.withLockedValue { $0 = true }
+                for _ in 0..<6000 {
+                    try sink(ByteBuffer(string: "more"))
+                    Thread.sleep(forTimeInterval: 0.01)
+                }
+                isWriting.withLockedValue { $0 = false }
+            }
+        }
+        let (cluster, endless) = (try cluster(of: 1), Endless())
+        cluster.stateMachine = { _, _ in endless }
+        try await cluster.startAll()
+        for command in commands.prefix(12) { try await cluster.write(command) }
+        _ = try await eventually("it is written") {
+            endless.isWriting.withLockedValue { $0 } ? true : nil
+        }
+        await cluster.stopAll()
+        #expect(endless.isWriting.withLockedValue { $0 })
+    }
+
     @Test func `it is given no entry before this node's own log has that`() {
         let fixture = DriverFixture { $0.isStateDurable = true }
         fixture.hearAppend(1, count: 3, byteCount: 8, commit: 3)
@@ -177,18 +204,20 @@ struct DurableStateMachineTests {
         #expect(fixture.ports.applying?.count == 3)
     }
 
-    @Test func `no checkpoint is ahead of what it has called durable`() {
+    @Test func `a checkpoint is at the entry that it has called durable`() {
         let fixture = DriverFixture {
             $0.isStateDurable = true
             $0.snapshotDistance = 3
         }
-        fixture.hearAppend(1, count: 3, byteCount: 8, commit: 3)
-        fixture.persist()
-        fixture.applyAll()
+        for first in [1, 4, 7] as [RaftIndex] {
+            fixture.hearAppend(first, count: 3, byteCount: 8, commit: first + 2)
+            fixture.persist()
+            fixture.applyAll()
+        }
         fixture.driver.stateIsDurable(through: 2, now: fixture.now)
         #expect(fixture.ports.checkpoints == [])
-        fixture.driver.stateIsDurable(through: 3, now: fixture.now)
-        #expect(fixture.ports.checkpoints == [3])
+        fixture.driver.stateIsDurable(through: 8, now: fixture.now)
+        #expect(fixture.ports.checkpoints == [8])
         #expect(fixture.ports.snapshots == [])
     }
 }
