@@ -29,7 +29,7 @@ struct RecoverCommand: ParsableCommand {
         } catch {
             throw ServerError(.dataDirectory, error.message, cause: error)
         }
-        // It fails where there is no snapshot; a damaged one was refused above.
+        // A damaged snapshot was refused above.
         let flaws = (try? StoredDatabase.verify(dataDirectory: directory))?.flaws ?? []
         for flaw in flaws { try StandardOutput.line("damaged: \(flaw)") }
         if !flaws.isEmpty {

@@ -19,7 +19,12 @@ package struct StoredDatabase: Sendable {
     /// Reads the newest snapshot. Throws `notFound` where there is none.
     package init(dataDirectory: String) throws {
         let fileSystem = PosixFileSystem()
-        let (name, source) = try Self.newestSnapshot(dataDirectory, fileSystem)
+        guard let (name, source) = try Self.newestSnapshot(dataDirectory, fileSystem) else {
+            throw DatabaseError(
+                .notFound,
+                "\(dataDirectory) has no snapshot yet, so only its log says what the tables are; a node that runs lists their files in the system flight sstables"
+            )
+        }
         try self.init(
             source, index: name.index, tables: FilePaths.join(dataDirectory, "tables"), fileSystem)
     }
@@ -46,27 +51,27 @@ package struct StoredDatabase: Sendable {
 
     private static func newestSnapshot(
         _ dataDirectory: String, _ fileSystem: any FileSystem
-    ) throws -> (name: SnapshotStore.Name, source: SnapshotFileSource) {
+    ) throws -> (name: SnapshotStore.Name, source: SnapshotFileSource)? {
         let snapshots = FilePaths.join(dataDirectory, "snapshots")
-        guard let newest = try SnapshotStore.latest(in: snapshots, fileSystem) else {
+        guard try fileSystem.exists(snapshots) else {
             throw DatabaseError(
-                .notFound,
-                "\(dataDirectory) has no snapshot: give a node's data directory; a new node has its first rows in the "
-                    + "log only")
+                .notFound, "\(dataDirectory) has no snapshots: give a node's data directory")
         }
-        return newest
+        return try SnapshotStore.latest(in: snapshots, fileSystem)
     }
 
     /// What was found out of a data directory's files.
     package struct Verification: Sendable {
-        /// The last entry of the log whose effect is in the newest snapshot.
-        package var index: UInt64
+        /// The last entry of the log whose effect is in the newest snapshot; nil without one.
+        package var index: UInt64?
         package var fileCount = 0
-        /// What is wrong with each file that is missing, or isn't as it was written.
+        /// What is wrong with each file of the snapshot that is missing, or isn't as it was written.
         package var flaws: [String] = []
+        /// The same of other files, which a start writes anew where it needs them.
+        package var otherFlaws: [String] = []
     }
 
-    /// Reads the newest snapshot and all files that it names, and compares all checksums. A mark beside a damaged file
+    /// Reads the newest snapshot and all files of tables, and compares all checksums. A mark beside a damaged file
     /// has the node fetch it from another one when it starts.
     package static func verify(dataDirectory: String) throws -> Verification {
         let fileSystem = PosixFileSystem()
@@ -74,19 +79,28 @@ package struct StoredDatabase: Sendable {
             fileSystem: fileSystem, path: FilePaths.join(dataDirectory, "tables"))
         var verification: Verification
         repeat {
-            let (name, source) = try newestSnapshot(dataDirectory, fileSystem)
-            verification = Verification(index: name.index)
-            for file in try SnapshotReader.files(in: source) {
-                verification.fileCount += 1
+            let newest = try newestSnapshot(dataDirectory, fileSystem)
+            verification = Verification(index: newest?.name.index)
+            let named = try newest.map { try SnapshotReader.files(in: $0.source) } ?? []
+            let others = Set((try? fileSystem.list(directory.path)) ?? [])
+                .subtracting(named.map(\.name)).filter { $0.hasSuffix(".arrow") }.sorted()
+            verification.fileCount = named.count + others.count
+            for file in named {
                 do throws(StoreError) {
                     try directory.verify(file.name, byteCount: file.byteCount)
                 } catch {
                     verification.flaws.append(error.message)
                 }
             }
+            for name in others {
+                do throws(StoreError) { try directory.verify(name) } catch {
+                    // One that is gone by now was needed no longer.
+                    if error.code == .damaged { verification.otherFlaws.append(error.message) }
+                }
+            }
             // A node that runs removes files once a newer snapshot doesn't name them.
         } while try !verification.flaws.isEmpty
-            && newestSnapshot(dataDirectory, fileSystem).name.index != verification.index
+            && newestSnapshot(dataDirectory, fileSystem)?.name.index != verification.index
         return verification
     }
 }

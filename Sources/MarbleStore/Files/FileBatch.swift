@@ -44,7 +44,7 @@ final class FileBatch: Sendable {
             return StoreError(
                 .damaged,
                 "\(part) in the table file \(name) isn't as it was written; this node gets it from "
-                    + "another one")
+                    + "another one, if the cluster has any")
         }
     }
 

@@ -198,6 +198,8 @@ package final class TableDirectory: Sendable {
             do throws(FileSystemError) {
                 try fileSystem.rename(
                     FilePaths.join(path, part), to: FilePaths.join(path, name))
+                // Whoever has the damaged file of this name open goes on reading that.
+                if names.open[name]?.file == nil { try unmark(name) }
                 try fileSystem.syncDirectory(path)
             } catch {
                 throw StoreError(error)
@@ -349,15 +351,18 @@ package final class TableDirectory: Sendable {
                 } else {
                     try fileSystem.rename(partPath(name), to: FilePaths.join(path, name))
                 }
-                if try fileSystem.exists(damagedPath(name)) {
-                    try fileSystem.remove(damagedPath(name))
-                }
-                _ = damaged.withLock { $0.remove(name) }
+                try unmark(name)
                 try fileSystem.syncDirectory(path)
             } catch {
                 throw StoreError(error)
             }
         }
+    }
+
+    /// A file that was damaged is good again.
+    private func unmark(_ name: String) throws(FileSystemError) {
+        if try fileSystem.exists(damagedPath(name)) { try fileSystem.remove(damagedPath(name)) }
+        _ = damaged.withLock { $0.remove(name) }
     }
 
     /// Writes the bytes of a file that are other ones than they must be. Whoever has it mapped sees them at once.

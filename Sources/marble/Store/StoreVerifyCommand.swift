@@ -21,14 +21,19 @@ struct StoreVerifyCommand: ParsableCommand {
             try StoredDatabase.verify(dataDirectory: directory)
         }
         for flaw in verification.flaws { try StandardOutput.line("damaged: \(flaw)") }
-        guard verification.flaws.isEmpty else {
+        for flaw in verification.otherFlaws {
+            try StandardOutput.line(
+                "damaged: \(flaw); no snapshot needs it, so starting the node again mends it")
+        }
+        let flawCount = verification.flaws.count + verification.otherFlaws.count
+        guard flawCount == 0 else {
             throw ServerError(
                 .dataDirectory,
-                "\(verification.flaws.count) of \(verification.fileCount) files are damaged or missing"
-            )
+                "\(flawCount) of \(verification.fileCount) files are damaged or missing")
         }
+        let snapshot = verification.index.map { "the snapshot at entry \($0) and" }
         try StandardOutput.line(
-            "the snapshot at entry \(verification.index) and \(verification.fileCount) files are as they were written"
+            "\(snapshot ?? "there is no snapshot yet;") \(verification.fileCount) files are as they were written"
         )
     }
 }
