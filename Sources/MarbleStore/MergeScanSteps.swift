@@ -80,6 +80,13 @@ struct MergeScanSteps {
         waiting = sequences.indices.sorted { sequences[$0].bound > sequences[$1].bound }
     }
 
+    var progress: (read: [RowChunk], unread: [RowChunk]) {
+        (
+            sequences.flatMap { $0.chunks[..<$0.nextOrdinal] }.map { chunks[$0] },
+            sequences.flatMap { $0.chunks[$0.nextOrdinal...] }.map { chunks[$0] }
+        )
+    }
+
     private func number(of chunk: Int) -> Int { chunks[chunk].rows.stored?.number ?? 0 }
 
     private func turned(_ prefix: UInt64) -> UInt64 { descending ? ~prefix : prefix }

@@ -11,6 +11,23 @@ package struct ScanExtent: Sendable, Equatable {
     package var skippedBatchCount = 0
     package var fileCount = 0
     package var skippedFileCount = 0
+
+    /// Without some of its chunks, and the files of which none of the others is.
+    func skipping(_ skipped: [RowChunk], but others: [RowChunk]) -> ScanExtent {
+        guard !skipped.isEmpty else { return self }
+        func files(_ chunks: [RowChunk]) -> Set<ObjectIdentifier> {
+            Set(chunks.compactMap { $0.rows.stored.map { ObjectIdentifier($0.file) } })
+        }
+        let skippedFileCount = files(skipped).subtracting(files(others)).count
+        var rest = self
+        rest.rowCount -= skipped.reduce(0) { $0 + $1.liveCount }
+        rest.byteCount = max(0, byteCount - skipped.reduce(0) { $0 + $1.rows.byteCount })
+        rest.batchCount -= skipped.count
+        rest.skippedBatchCount += skipped.count
+        rest.fileCount -= skippedFileCount
+        rest.skippedFileCount += skippedFileCount
+        return rest
+    }
 }
 
 /// The chunks that a scan with a condition has to look at: those of which it isn't known that no row matches.

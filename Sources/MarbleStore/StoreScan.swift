@@ -32,8 +32,13 @@ package struct StoreScan {
     /// Batches that are ready to go.
     private var ready: [(rows: ArrowRecordBatch, place: StoredPlace?)] = []
     private var readyPosition = 0
-    /// What has to be looked at, and what is skipped.
+    /// What has to be looked at to find all rows that match, and what is skipped.
     package let extent: ScanExtent
+    /// What was looked at so far; all else counts as skipped.
+    package var extentSoFar: ScanExtent {
+        let (read, unread) = steps.progress
+        return extent.skipping(unread, but: read)
+    }
     /// How many rows were looked at.
     package var rowsScanned: Int { steps.rowsScanned }
     /// How many rows were handed out.
@@ -70,7 +75,7 @@ package struct StoreScan {
         extent = selection.extent
         switch order {
         case _ where rowCountMax == 0:
-            steps = .stored(StoredScanSteps([]))
+            steps = .stored(StoredScanSteps(selection.chunks))
         case .stored:
             steps = .stored(
                 StoredScanSteps(selection.chunks, selection.condition, isLoose: isConditionLoose))
@@ -290,6 +295,14 @@ enum StoreScanSteps {
         }
     }
 
+    /// The chunks that were looked at, and the others.
+    var progress: (read: [RowChunk], unread: [RowChunk]) {
+        switch self {
+        case .stored(let steps): steps.progress
+        case .merged(let steps): steps.progress
+        }
+    }
+
     /// Appends the next steps; none at the end.
     mutating func next(_ next: inout [ScanStep]) throws(StoreError) {
         var skipCount = 0
@@ -330,6 +343,10 @@ struct StoredScanSteps {
         self.chunks = chunks
         self.condition = condition
         self.isLoose = isLoose
+    }
+
+    var progress: (read: [RowChunk], unread: [RowChunk]) {
+        (Array(chunks[..<nextChunk]), Array(chunks[nextChunk...]))
     }
 
     /// Appends the steps of the next chunk that has rows; none at the end.

@@ -198,6 +198,61 @@ def test_a_pinned_state_is_read_from_all_nodes_in_parts(filled):
     wait_until(is_released, 30, "the node lets go of the state")
 
 
+def one_small_file(make_cluster, row_count):
+    """A node whose table lies in a file that no snapshot names."""
+    (node,) = make_cluster(size=1).nodes
+    table = pa.table({"id": range(row_count)})
+    create_table(node, "rows", table.schema, ["id"])
+    write(node, "rows", table)
+    act(node, "compact", {"table": "rows"})
+    wait_until(lambda: len(read_system(node, "sstables")), 60, "a file")
+    assert newest_snapshot(node) == 0
+    return node
+
+
+def test_files_that_no_snapshot_names_yet_are_verified_too(make_cluster):
+    node = one_small_file(make_cluster, 10_000)
+    assert "1 files are as they were" in marble("store", "verify", node.data_directory).stdout
+    node.kill()
+    (path,) = files(node)
+    content = bytearray(path.read_bytes())
+    content[len(content) // 2] ^= 1
+    path.write_bytes(content)
+    verified = marble("store", "verify", node.data_directory, check=False)
+    assert verified.returncode == 1 and path.name in verified.stdout
+    assert read(node.start(), "rows")["id"].to_pylist() == list(range(10_000))
+    wait_until(lambda: len(read_system(node, "sstables")), 60, "a file")
+    marble("store", "verify", node.data_directory)
+    assert not list(path.parent.glob("*.damaged"))
+
+
+def test_what_lies_behind_a_limit_counts_as_skipped(make_cluster):
+    node = one_small_file(make_cluster, 400_000)
+    with connected(node) as client:
+
+        def counts(**ticket):
+            ticket = flight.Ticket(json.dumps({"table": "rows", **ticket}))
+            *_, last = client.do_get(ticket, TIMEOUT)
+            found = json.loads(last.app_metadata.to_pybytes())
+            return [found[key] for key in ("batches", "batches_skipped", "files", "files_skipped")]
+
+        assert counts() == counts(limit=1, explain=True) == [7, 0, 1, 0]
+        assert counts(limit=0) == [0, 7, 0, 1]
+        assert counts(limit=1, order="none") == [1, 6, 1, 0]
+        assert counts(limit=1)[0] <= 2 >= counts(limit=1, order="-key")[0]
+        for order, is_ordered in (("key", True), ("none", False)):
+            command = json.dumps({"table": "rows", "order": order})
+            info = client.get_flight_info(flight.FlightDescriptor.for_command(command), TIMEOUT)
+            assert info.ordered == is_ordered
+
+
+def test_a_length_of_time_can_be_given_in_nanoseconds(cluster, table):
+    lengths = pa.table({"length": pa.array([1, 2**63 - 1], pa.duration("ns"))})
+    write(cluster.nodes[0], table, lengths)
+    found = read(cluster.nodes[0], table, where="length = ?", params=[f"{2**63 - 1} ns"])
+    assert found == lengths.slice(1)
+
+
 def test_the_storage_says_what_it_has_and_can_be_checked_and_compacted(filled):
     cluster, expected = filled
     name_files_in_snapshots(cluster)

@@ -119,7 +119,7 @@ package enum TimeText {
             guard let unit = units[scanner.word()],
                 case .at(let billionths) = number.place(scale: 9),
                 // More would be longer than any column's values.
-                let count = billionths.int128, count < 1 << 80
+                let count = billionths.int128, count < .max / unit
             else { return nil }
             let (nanoseconds, rest) = (count * unit).quotientAndRemainder(dividingBy: second)
             guard rest == 0 else { return nil }

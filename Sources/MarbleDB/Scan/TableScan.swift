@@ -47,6 +47,11 @@ public final class TableScan: Sendable {
         scan.withLock { $0.extent }
     }
 
+    /// What it has looked at so far; all else counts as skipped.
+    package var extentSoFar: ScanExtent {
+        scan.withLock { $0.extentSoFar }
+    }
+
     /// How many rows have been looked at so far.
     public var rowsScanned: Int {
         scan.withLock { $0.rowsScanned }

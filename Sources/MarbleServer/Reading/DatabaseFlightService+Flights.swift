@@ -158,7 +158,7 @@ extension DatabaseFlightService {
                 FlightEndpoint(ticket: FlightTicket(pinned.json), locations: locations)
             ],
             totalRecords: rowCount.map { Int64($0) } ?? -1,
-            isOrdered: true)
+            isOrdered: !request.isUnordered)
     }
 
     /// Where a table can be read: at this node first, as all have the same.

@@ -56,7 +56,7 @@ extension DatabaseFlightService {
             reads.scannedCount += scan.rowsScanned
             reads.returnedCount += Int(rowCount)
         }
-        let extent = scan.extent
+        let extent = request.isExplained ? scan.extent : scan.extentSoFar
         let summary = JSONWriter.object { writer in
             writer.member("index", scan.index)
             writer.member("rows", rowCount)
