@@ -151,12 +151,19 @@ def test_snapshots_come_from_the_last_good_node_and_cost_no_vote(make_cluster, r
         wait_for_rows(node)
 
 
+def without_first_snapshots(cluster):
+    """Stops all nodes, and deletes the first one's snapshots."""
+    # Not killed: its log may not have noted yet that its prefix is gone, and would need no snapshot.
+    cluster.nodes[0].terminate()
+    cluster.stop()
+    shutil.rmtree(cluster.nodes[0].data_directory / "snapshots")
+    return cluster.nodes
+
+
 def test_nodes_that_start_together_give_each_other_snapshots_and_files(make_cluster):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)
-    cluster.stop()
-    node, *others = cluster.nodes
-    shutil.rmtree(node.data_directory / "snapshots")
+    _, *others = without_first_snapshots(cluster)
     for other in others:
         for path in other.data_directory.glob("tables/*.arrow"):
             path.unlink()
@@ -168,10 +175,7 @@ def test_nodes_that_start_together_give_each_other_snapshots_and_files(make_clus
 def test_a_node_that_gets_no_snapshot_names_all_that_it_has_asked(make_cluster):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)
-    for node in cluster.nodes:
-        node.kill()
-    node, *others = cluster.nodes
-    shutil.rmtree(node.data_directory / "snapshots")
+    node, *others = without_first_snapshots(cluster)
     node.start(wait=False)
     advice = last_words(node).partition("no other node gives a snapshot")[2]
     assert all(other.endpoint in advice for other in others)
