@@ -47,6 +47,7 @@ step "unit tests that compute" \
 step "unit tests that talk" env SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=6 \
     swift test "${tests[@]}" --skip-build --skip "$computing" --xunit-output "$results/talking.xml"
 step "simulator" "$MARBLE_BIN/marble-sim" --seeds "$seeds"
-step "end-to-end tests" .venv/bin/python -m pytest Tests/EndToEnd \
+# Much of their time is spent waiting for elections and timeouts, so two files run at once.
+step "end-to-end tests" .venv/bin/python -m pytest Tests/EndToEnd --numprocesses 2 --dist loadfile \
     --junitxml "$results/end-to-end.xml"
 summary
