@@ -17,6 +17,8 @@ final class NodeProcess {
     let machine: NodeStateMachine
     /// Where the state machine keeps its state by itself; nil if it doesn't.
     private let ownStates: SnapshotStore?
+    /// How far that is durable, as far as this process knows.
+    private(set) var durableIndex: RaftIndex = 0
     let ports = RecordingPorts()
     let driver: RaftDriver
     let recovered: RaftDriver.Recovered
@@ -92,12 +94,12 @@ final class NodeProcess {
         return states
     }
 
-    /// Returns how far the state is durable now; nil if the disk fails.
-    func saveState() -> RaftIndex? {
+    /// Makes the state durable, unless the disk fails.
+    func saveState() {
         let name = SnapshotStore.Name(index: machine.lastApplied, term: 0)
         guard name.index > 0, (try? ownStates?.write(name, machine.snapshot())) != nil
-        else { return nil }
-        return name.index
+        else { return }
+        durableIndex = name.index
     }
 
     /// Makes the checkpoint durable; nil when that failed.

@@ -205,12 +205,10 @@ extension Simulation {
         checkDatabase(node(id))
         scheduleFileJobs(node(id), process)
         process.driver.applied(outcomes: outcomes, now: instant(on: node(id)))
-        if process.driver.configuration.isStateDurable, diskRandom.chance(1, in: 3) {
-            let index = process.saveState()
+        if process.driver.configuration.isStateDurable {
+            if diskRandom.chance(1, in: 3) { process.saveState() }
             if node(id).disk.isStopped { return crash(node(id)) }
-            if let index {
-                process.driver.stateIsDurable(through: index, now: instant(on: node(id)))
-            }
+            process.driver.stateIsDurable(through: process.durableIndex, now: instant(on: node(id)))
         }
         settle(node(id))
     }
