@@ -227,7 +227,7 @@ struct NodeIdentity: Sendable, Equatable {
     func claimed(by claimant: String) -> RaftError {
         RaftError(
             .foreignData,
-            "there are two clusters named \"\(clusterID)\": the node at \(claimant) takes this one for a member of its own, but this node's data directory has begun another one, as it does that was emptied, restored or put back from a copy. So this node stops. To go on with the other cluster: keep a copy of the directory, which alone has what was written here; remove node \(nodeID) there (marble members remove); and start this node with an empty directory and \(claimant) to join. To go on with this one: stop the other nodes, and run marble recover on the directory"
+            "there are two clusters named \"\(clusterID)\": the node at \(claimant) takes this one for a member of its own, but this node's data directory has begun another one, as one does that was emptied, restored or put back from a copy. So this node stops. To go on with the other cluster: keep a copy of the directory, which alone has what was written here; remove node \(nodeID) there (marble members remove); and start this node with an empty directory and \(claimant) to join. To go on with this one: stop the other nodes, and run marble recover on the directory"
         )
     }
 
