@@ -1,7 +1,7 @@
 # What a person types here; each target installs what it needs (Scripts/setup.sh says what).
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test package upgrade simulate mutants fuzz chaos bench docs reference format clean
+.PHONY: help demo test package upgrade simulate mutants sanitize fuzz chaos bench docs reference format clean
 
 help: ## show this
 	@sed -n 's/^\([a-z]*\):.*## /  make \1	/p' Makefile | expand -t 16
@@ -30,6 +30,10 @@ mutants: ## plant bugs in a copy of the sources, one at a time, and show what ca
 	@Scripts/setup.sh build
 	@Scripts/mutants.sh $(NAME)
 
+sanitize: ## run the unit tests under the thread sanitizer, on a machine that does nothing else (FILTER=MarbleClusterTests: only those)
+	@Scripts/setup.sh test
+	@Scripts/sanitize.sh
+
 upgrade: ## run earlier releases beside this version, node by node
 	@Scripts/setup.sh test
 	swift build -c release --product marble
@@ -42,6 +46,7 @@ fuzz: ## feed hostile bytes to all that takes bytes from outside, DURATION=60 se
 chaos: ## kill, freeze, cut off and replace real nodes for DURATION=60 seconds, and check what clients saw (NODES=3 or 5; SEED: the same faults again); needs root
 	@Scripts/setup.sh chaos
 	swift build -c release --product marble
+	swift build -c release --product marble-bench
 	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) $(if $(SEED),--seed $(SEED))
 
 bench: ## measure against C++ Arrow Flight, plain TCP and etcd (NAME=arrow, flight, tls, tcp, memory, store, tables, sql, commit, latency or failover: only that)
