@@ -207,6 +207,17 @@ def test_a_first_node_that_has_lost_its_directory_does_not_mix_two_clusters(
     assert ids(first.start()) == list(range(20))
 
 
+def test_a_first_node_goes_on_with_a_member_to_join_in_the_place_of_its_list(make_cluster):
+    cluster = grown_from_one(make_cluster)
+    first, second, _ = cluster.nodes
+    first.joined = second
+    first.start()
+    second.start()
+    assert ids(first) == list(range(20))
+    assert members(first) == {1: "voter", 2: "voter", 3: "voter"}
+    assert "would begin another cluster" not in first.process.output()
+
+
 def test_of_two_clusters_of_one_name_the_later_one_can_go_on(make_cluster):
     first, second, _ = grown_from_one(make_cluster).nodes
     first.start()
