@@ -68,8 +68,10 @@ struct GroupHealth {
         let lag = target - min(applied, target)
         let isBehind = published.reads.awaitedIndex != nil && !readsWork
         guard lag > config.snapshotDistance || isBehind && lag > 0 else { return .healthy }
-        var reason =
-            "\(lag) committed entries are not applied yet, \(applied) of \(target) are; the node is catching up, wait for it"
+        var reason = "\(lag) committed entries are not applied yet, \(applied) of \(target) are; "
+        reason +=
+            published.installFailure.map { "the leader's snapshot can't be installed: \($0)" }
+            ?? "the node is catching up, wait for it"
         if let byteCount = published.fetchedByteCount {
             reason += " (it has fetched \(byteCount) bytes of the leader's snapshot)"
         }

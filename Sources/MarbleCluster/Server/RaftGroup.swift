@@ -24,6 +24,8 @@ final class RaftGroup: @unchecked Sendable {
         var reads = ReadProgress()
         /// The bytes that have come of a snapshot that is being fetched from a peer.
         var fetchedByteCount: Int?
+        /// Why the leader's snapshot wasn't installed at the last attempt.
+        var installFailure: String?
         /// The log's disk is full, or nearly.
         var isSpaceLow = false
         /// Why the next entries can't be read from the log to be applied.
@@ -73,6 +75,8 @@ final class RaftGroup: @unchecked Sendable {
     var isMaintaining = false
     private var timer: Scheduled<Void>?
     private var timerDeadline: RaftInstant?
+    /// How often in a row a snapshot wasn't installed.
+    private var installFailureCount = 0
     var isStopped = false
 
     enum ApplyJob: Sendable {
@@ -479,10 +483,11 @@ final class RaftGroup: @unchecked Sendable {
     }
 
     func didRestore(_ name: SnapshotStore.Name, _ result: Result<RaftMembers?, any Error>) {
-        published.withLockedValue { $0.fetchedByteCount = nil }
+        published.withLockedValue { ($0.fetchedByteCount, $0.installFailure) = (nil, nil) }
         guard let driver, !isStopped else { return }
         switch result {
         case .success(let members):
+            installFailureCount = 0
             metrics.snapshotsInstalled.increment()
             logger.info("snapshot installed", metadata: ["index": "\(name.index)"])
             driver.snapshotInstalled(
@@ -492,9 +497,21 @@ final class RaftGroup: @unchecked Sendable {
             logger.error(
                 "the leader's snapshot can't be installed",
                 metadata: ["index": "\(name.index)", "error": "\(error)"])
-            driver.snapshotInstallFailed(now: Self.now())
+            published.withLockedValue { $0.installFailure = "\(error)" }
+            installFailureCount += 1
+            // The leader offers it again as soon as it hears of this.
+            eventLoop.scheduleTask(in: .nanoseconds(installPause.wholeNanoseconds)) {
+                self.input { $0.snapshotInstallFailed(now: Self.now()) }
+            }
         }
         flush()
+    }
+
+    /// A broken transfer goes on at once; what fails again and again is tried every four election timeouts in the end.
+    private var installPause: Duration {
+        guard installFailureCount > 2 else { return .zero }
+        return driver.configuration.core.electionTimeout / 4
+            * (1 << min(installFailureCount - 3, 4))
     }
 }
 

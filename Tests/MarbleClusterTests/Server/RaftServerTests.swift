@@ -125,6 +125,40 @@ struct RaftServerTests {
         await cluster.stopAll()
     }
 
+    @Test func `a snapshot that can't be restored is tried after pauses, and health says why`()
+        async throws
+    {
+        let cluster = try TestCluster(count: 3, snapshotDistance: 20)
+        try await cluster.startAll()
+        _ = try await cluster.allCount()
+        await cluster.stop(2)
+        for number in 0..<100 { try await cluster.write("\(number)") }
+        _ = try await eventually("the logs are compacted") {
+            for server in cluster.servers.compactMap(\.self) {
+                guard try await server.status.firstIndex > 40 else { return nil as Bool? }
+            }
+            return true
+        }
+        cluster.stateMachine = { _, tally in
+            tally.refuseSnapshots(true)
+            return tally
+        }
+        let server = try await cluster.start(2)
+        let tally = cluster.tallies[2]
+        let refusals = try await eventually("seven attempts") {
+            tally.refusals.count >= 7 ? tally.refusals : nil
+        }
+        #expect(refusals[6] - refusals[5] >= cluster.config.electionTimeout * 2)
+        _ = try await eventually("health names the cause") {
+            "\(server.health[.state] ?? .healthy)".contains("Unreadable") ? true : nil
+        }
+        tally.refuseSnapshots(false)
+        _ = try await eventually("the member has everything") {
+            tally.commands.count == 100 ? true : nil
+        }
+        await cluster.stopAll()
+    }
+
     @Test func `a member whose directory was lost catches up but doesn't vote`() async throws {
         let cluster = try TestCluster(count: 3)
         try await cluster.startAll()

@@ -10,12 +10,19 @@ final class Tally: RaftStateMachine {
     private struct State {
         var commands: [String] = []
         var lastApplied: RaftIndex = 0
+        /// When it refused to be restored; nil while it doesn't.
+        var refusals: [ContinuousClock.Instant]?
     }
 
     private let state = NIOLockedValueBox(State())
 
     var commands: [String] { state.withLockedValue { $0.commands } }
     var lastApplied: RaftIndex { state.withLockedValue { $0.lastApplied } }
+    var refusals: [ContinuousClock.Instant] { state.withLockedValue { $0.refusals ?? [] } }
+
+    func refuseSnapshots(_ refuses: Bool) {
+        state.withLockedValue { $0.refusals = refuses ? [] : nil }
+    }
 
     func apply(_ entries: [RaftEntry]) -> [ByteBuffer] {
         state.withLockedValue { state in
@@ -35,6 +42,9 @@ final class Tally: RaftStateMachine {
     }
 
     func restore(from snapshot: any RaftSnapshotSource, index: RaftIndex) throws {
+        guard state.withLockedValue({ $0.refusals?.append(.now) }) == nil else {
+            throw Unreadable()
+        }
         var commands: [String] = []
         while let chunk = try snapshot.next() { commands.append(String(buffer: chunk)) }
         state.withLockedValue { state in
