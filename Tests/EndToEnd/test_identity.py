@@ -66,8 +66,9 @@ def test_a_node_with_a_list_of_its_own_alone_does_not_start(make_cluster):
 
 
 @pytest.mark.parametrize("lost", ["log", "everything after a copy"])
+@pytest.mark.parametrize("lone_starts", [0, 2])
 def test_a_node_that_has_forgotten_follows_and_is_filled_again(
-    make_cluster, tmp_path, lost
+    make_cluster, tmp_path, lost, lone_starts
 ):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 3)
@@ -84,6 +85,14 @@ def test_a_node_that_has_forgotten_follows_and_is_filled_again(
     else:
         node.wipe()
         (tmp_path / "copy").rename(node.data_directory)
+    if lone_starts:
+        others = [other for other in cluster.nodes if other is not node]
+        for other in others:
+            other.terminate()
+        for _ in range(lone_starts):
+            node.start().terminate()
+        for other in others:
+            other.start()
     node.start()
     wait_for_learner(cluster, node, 12)
 

@@ -188,3 +188,14 @@ extension Duration {
         return seconds * 1_000_000_000 + attoseconds / 1_000_000_000
     }
 }
+
+extension MemberSettings {
+    init(_ config: RaftClusterConfig, endpoint: String, isJoining: Bool) {
+        self.init(
+            clusterID: config.clusterID, founders: RaftMembers(founding: config.nodeEndpoints),
+            endpoint: endpoint)
+        self.isJoining = isJoining
+        leaseReads = config.leaseReads
+        leaderPriority = config.leaderPriority
+    }
+}

@@ -60,7 +60,7 @@ struct RaftJoin: Sendable {
     private static let patience = Duration.seconds(30)
     private static let pause = Duration.milliseconds(200)
 
-    let config: RaftClusterConfig
+    let settings: MemberSettings
     let transport: ArrowFlightTransport
     let logger: Logger
     /// Whether the new node is to be a witness.
@@ -69,7 +69,7 @@ struct RaftJoin: Sendable {
     /// Returns what the new member's data directory is to say of it.
     func join(at endpoint: String) async throws(RaftError) -> NodeIdentity {
         let request = Request(
-            clusterID: config.clusterID, endpoint: transport.localEndpoint, isWitness: isWitness)
+            clusterID: settings.clusterID, endpoint: settings.endpoint, isWitness: isWitness)
         let deadline = ContinuousClock.now + Self.patience
         var asked = endpoint
         var hasWarned = false
@@ -83,7 +83,7 @@ struct RaftJoin: Sendable {
                     Reply.self, from: Data(bytes.readableBytesView))
                 if let members = reply.members, let nodeID = reply.nodeID {
                     logger.notice("joined", metadata: ["node": "\(nodeID)", "through": "\(asked)"])
-                    return identity(nodeID, members)
+                    return .joining(as: nodeID, members, settings: settings)
                 }
                 asked = reply.leader ?? endpoint
             } catch {
@@ -106,15 +106,5 @@ struct RaftJoin: Sendable {
                 throw RaftError(.stopped, "the node was stopped before it had joined")
             }
         }
-    }
-
-    private func identity(_ nodeID: RaftNodeID, _ members: RaftMembers) -> NodeIdentity {
-        var identity = NodeIdentity(
-            clusterID: config.clusterID, nodeID: nodeID, endpoint: transport.localEndpoint,
-            members: [], incarnation: .random(in: 1...UInt64(Int64.max)),
-            // Nobody had this ID before, so it has promised nothing.
-            isProven: true, peers: [:])
-        identity.membership = members
-        return identity
     }
 }

@@ -7,20 +7,22 @@ internal import NIOCore
 
 /// A Raft server's peers: who they are and how they do, the links to them, and what comes from them.
 final class RaftPeers: @unchecked Sendable {
-    // Sendable: `group` and `onFailure` are set once before anything starts, `links`, `clients`, `isStopped`,
-    // `unawarePeers` and `encoded` are touched on the event loop only (`links` before anything starts, too), and what else changes is
-    // in `state`, which has a lock.
+    // Sendable: `group` and `onFailure` are set once before anything starts, `state` and `peerMetrics` have locks, and
+    // what else changes is touched on the event loop only.
 
     private let config: RaftClusterConfig
     let nodeID: RaftNodeID
-    /// This start of the node; not known where the disk had no space to count it.
-    private let start: RaftStart
     private let fileSystem: any FileSystem
     private let dataDirectory: String
     private let eventLoop: any EventLoop
     private let transport: ArrowFlightTransport
     private let logger: Logger
+    /// Changed on the event loop only, by `update`.
     private let state: NIOLockedValueBox<PeerRecords>
+    private let peerMetrics = NIOLockedValueBox<[RaftNodeID: RaftPeerMetrics]>([:])
+    /// Callers that wait for the answer to their greeting, by token.
+    private var callers: [UInt64: CheckedContinuation<Result<RaftHello, FlightError>, Never>] = [:]
+    private var lastToken: UInt64 = 0
     private var links: [RaftNodeID: PeerLink] = [:]
     /// The links' clients, by endpoint.
     private var clients: [String: FlightClient] = [:]
@@ -33,9 +35,7 @@ final class RaftPeers: @unchecked Sendable {
     /// Other nodes' endpoints as this node's settings have them.
     private let configured: Set<String>
     private var isGreeting = false
-    /// This node's own; in `config` is that of its start.
-    private let leaderPriority: NIOLockedValueBox<UInt64>
-    /// The peers that are yet to hear that it has changed.
+    /// The peers that are yet to hear that this node's priority has changed.
     private var unawarePeers: Set<RaftNodeID> = []
     private var isInforming = false
     private var group: RaftGroup!
@@ -51,36 +51,25 @@ final class RaftPeers: @unchecked Sendable {
     }
 
     init(
-        config: RaftClusterConfig, joinedEndpoint: String?, opened: OpenedNode,
-        dataDirectory: String, eventLoop: any EventLoop, transport: ArrowFlightTransport,
+        config: RaftClusterConfig, joinedEndpoint: String?, records: PeerRecords,
+        fileSystem: any FileSystem, dataDirectory: String, eventLoop: any EventLoop,
+        transport: ArrowFlightTransport,
         logger: Logger
     ) {
         self.config = config
-        leaderPriority = NIOLockedValueBox(config.leaderPriority)
         configured = Set(config.nodeEndpoints + [joinedEndpoint].compactMap(\.self))
             .subtracting([transport.localEndpoint])
-        fileSystem = opened.fileSystem
+        self.fileSystem = fileSystem
         self.dataDirectory = dataDirectory
         self.eventLoop = eventLoop
         self.transport = transport
         self.logger = logger
-        let identity = opened.identity
-        nodeID = identity.nodeID
-        start = opened.start
-        let peers = PeerRecords.endpoints(of: opened.members, without: nodeID)
-        state = NIOLockedValueBox(
-            PeerRecords(opened, peers, metrics: peers.mapValues { transport.metrics.peer($0) }))
-        for (peer, endpoint) in peers { links[peer] = link(to: peer, at: endpoint) }
-    }
-
-    private func link(to peer: RaftNodeID, at endpoint: String) -> PeerLink {
-        PeerLink(
-            peer: peer, endpoint: endpoint, eventLoop: eventLoop, clusterID: config.clusterID,
-            owner: self)
+        nodeID = records.identity.nodeID
+        state = NIOLockedValueBox(records)
     }
 
     private func metrics(of peer: RaftNodeID) -> RaftPeerMetrics? {
-        state.withLockedValue { $0.metrics[peer] }
+        peerMetrics.withLockedValue { $0[peer] }
     }
 
     /// Whether a member has ever called this node.
@@ -97,18 +86,16 @@ final class RaftPeers: @unchecked Sendable {
     }
 
     func connect() {
-        eventLoop.execute {
-            for link in self.links.values { link.start() }
-            self.updateEligibility { _ in }
-        }
+        eventLoop.execute { self.update { _ in } }
         // Peers that are up have answered by then; a machine that is gone wouldn't even refuse the
         // connection.
         eventLoop.scheduleTask(in: .nanoseconds(config.electionTimeout.wholeNanoseconds / 2)) {
-            self.updateEligibility { $0.waited() }
+            self.update { $0.waited() }
         }
         upkeep = eventLoop.scheduleRepeatedTask(
             initialDelay: .zero, delay: Self.upkeepInterval
         ) { _ in
+            self.update { $0.retrySaving() }
             self.updateLeases()
             self.makeWay()
             self.recordMoves()
@@ -136,8 +123,7 @@ final class RaftPeers: @unchecked Sendable {
         guard let core = group.driver?.core, core.role == .leader, now >= mayMakeWayAt else {
             return
         }
-        let priorities = state.withLockedValue { $0.priorities }
-        let ownPriority = leaderPriority.withLockedValue { $0 }
+        let (priorities, ownPriority) = state.withLockedValue { ($0.priorities, $0.leaderPriority) }
         let target = core.successors(now: now)
             .filter { peer in
                 guard let progress = core.progress(of: peer) else { return false }
@@ -160,9 +146,7 @@ final class RaftPeers: @unchecked Sendable {
         guard let driver = group.driver, driver.core.role == .leader, driver.areMembersSettled,
             memberFeatures.contains(.members)
         else { return }
-        let members = state.withLockedValue {
-            $0.moving(driver.members, own: (nodeID, transport.localEndpoint))
-        }
+        let members = state.withLockedValue { $0.moving(driver.members) }
         guard members != driver.members else { return }
         // Where it can't be done now, the next round does it.
         group.input { _ = $0.changeMembers(to: members, now: RaftGroup.now()) }
@@ -171,8 +155,7 @@ final class RaftPeers: @unchecked Sendable {
     /// While members are missing, greets who answers at configured endpoints that no member is known by: one may have moved
     /// there, and calls back. And hands the greetings of members that have moved on to the others.
     private func greetMoved() {
-        let own = ownHello()
-        let greetings = state.withLockedValue { $0.greetings(own: own, configured: configured) }
+        let greetings = state.withLockedValue { $0.greetings(configured: configured) }
         guard !isGreeting, !greetings.isEmpty else { return }
         isGreeting = true
         let (transport, eventLoop) = (transport, eventLoop)
@@ -188,12 +171,9 @@ final class RaftPeers: @unchecked Sendable {
 
     /// Changes this node's priority, and has the peers hear of it.
     func setLeaderPriority(_ priority: UInt64) {
-        let isNew = leaderPriority.withLockedValue { current in
-            defer { current = priority }
-            return current != priority
-        }
-        guard isNew else { return }
         eventLoop.execute {
+            guard self.ownHello.leaderPriority != priority else { return }
+            self.update { $0.leaderPriority = priority }
             self.unawarePeers = Set(self.links.keys)
             self.informPeers()
         }
@@ -203,7 +183,7 @@ final class RaftPeers: @unchecked Sendable {
     private func informPeers() {
         guard !isInforming, !isStopped, !unawarePeers.isEmpty else { return }
         isInforming = true
-        let hello = ownHello()
+        let hello = ownHello
         let body = FlightData(appMetadata: RaftEnvelope(hello: hello).encoded()).serialized()
         let peers = unawarePeers.map { (id: $0, endpoint: endpoint(of: $0)) }
         let (transport, eventLoop) = (transport, eventLoop)
@@ -217,7 +197,7 @@ final class RaftPeers: @unchecked Sendable {
             }
             eventLoop.execute { [informed] in
                 self.isInforming = false
-                guard self.leaderPriority.withLockedValue({ $0 }) == hello.leaderPriority else {
+                guard self.ownHello.leaderPriority == hello.leaderPriority else {
                     return self.informPeers()
                 }
                 self.unawarePeers.subtract(informed)
@@ -266,29 +246,102 @@ final class RaftPeers: @unchecked Sendable {
     }
 
     /// The features that all members have; those that weren't heard of yet count as having none.
-    var memberFeatures: RaftFeatures {
-        state.withLockedValue { $0.memberFeatures(own: ownFeatures) }
-    }
+    var memberFeatures: RaftFeatures { state.withLockedValue { $0.memberFeatures } }
 
-    private var ownFeatures: RaftFeatures { config.leaseReads ? [.own, .leases] : .own }
+    private var ownHello: RaftHello { state.withLockedValue { $0.hello } }
 
     /// Why this node is a learner; nil while it isn't.
     var learnerReason: String? { state.withLockedValue { $0.learnerReason } }
 
     /// Where the peers are without whose answer this node, whose directory is new, doesn't vote.
-    var awaitedEndpoints: [String] {
-        state.withLockedValue { state in
-            state.eligibility.awaitedPeers.sorted().compactMap { state.endpoints[$0] }
+    var awaitedEndpoints: [String] { state.withLockedValue { $0.awaitedEndpoints } }
+
+    var health: [HealthComponent: HealthStatus] {
+        let (endpoints, outages) = state.withLockedValue { ($0.endpoints, $0.outages) }
+        var named: [HealthComponent: HealthStatus] = [:]
+        for (peer, endpoint) in endpoints {
+            named[.peer(endpoint)] = outages[peer].map { .unhealthy(reason: $0) } ?? .healthy
+        }
+        return named
+    }
+
+    // MARK: Actions
+
+    /// Changes the records, and carries out what follows.
+    private func update<Value>(_ change: (inout PeerRecords) -> Value) -> Value {
+        eventLoop.preconditionInEventLoop()
+        let (value, actions) = state.withLockedValue { (change(&$0), $0.takeActions()) }
+        for action in actions { carryOut(action) }
+        return value
+    }
+
+    private func carryOut(_ action: PeerRecords.Action) {
+        switch action {
+        case .save(let identity): save(identity)
+        case .allowVoting: group.input { $0.allowVoting(now: RaftGroup.now()) }
+        case .forbidVoting(let loss):
+            group.input { $0.forbidVoting(now: RaftGroup.now()) }
+            logger.error(
+                "this node follows as a learner and doesn't vote, since it has lost promises",
+                metadata: ["node": "\(nodeID)", "reason": "\(loss)"])
+        case .answer(let token, let caller, let answer):
+            let acknowledged = group.driver?.acknowledgement(of: caller) ?? RaftAcknowledgement()
+            let answer = answer.mapError(FlightError.init).map { reply in
+                var reply = reply
+                reply.acknowledged = acknowledged
+                return reply
+            }
+            callers.removeValue(forKey: token)?.resume(returning: answer)
+        case .connect(let peer, let endpoint):
+            guard !isStopped else { return }
+            peerMetrics.withLockedValue { $0[peer] = $0[peer] ?? transport.metrics.peer(endpoint) }
+            let link = PeerLink(
+                peer: peer, endpoint: endpoint, eventLoop: eventLoop, clusterID: config.clusterID,
+                owner: self)
+            links[peer] = link
+            link.start()
+        case .peerIsUp(let peer, let endpoint): links[peer]?.peerIsUp(at: endpoint)
+        case .peerMoved(let peer, let endpoint): links[peer]?.peerMoved(to: endpoint)
+        case .disconnect(let peer):
+            links.removeValue(forKey: peer)?.close()
+            let notice = FlightError(state.withLockedValue { $0.removalNotice(for: peer) })
+            transport.endStreams { $0 == peer ? notice : nil }
+        case .halt: group.stop()
+        case .fail(let error): group.logFailed(error)
+        case .stop(let error): onFailure(error)
         }
     }
 
-    var health: [HealthComponent: HealthStatus] {
-        let byPeer = state.withLockedValue { $0.health }
-        var named: [HealthComponent: HealthStatus] = [:]
-        for (peer, health) in byPeer {
-            named[.peer(endpoint(of: peer))] = health
+    /// Writes the identity on the log's thread.
+    private func save(_ identity: NodeIdentity) {
+        @Sendable func ended(isSaved: Bool) {
+            eventLoop.execute { self.update { $0.saveEnded(isSaved: isSaved) } }
         }
-        return named
+        let isTaken = group.logWriter.submit(
+            .call { [self] _ in
+                do throws(RaftError) {
+                    try identity.save(fileSystem: fileSystem, directory: dataDirectory)
+                    ended(isSaved: true)
+                } catch {
+                    // A full disk is reported elsewhere, and doesn't end the node.
+                    if error.code != .noSpace { group.logFailed(error) }
+                    ended(isSaved: false)
+                }
+            })
+        if !isTaken { ended(isSaved: false) }
+    }
+}
+
+extension FlightError {
+    /// How a member refuses one that was removed.
+    fileprivate static let removedCode = FlightStatusCode.notFound
+
+    fileprivate init(_ refusal: PeerRecords.Refusal) {
+        switch refusal.kind {
+        case .removed: self.init(Self.removedCode, refusal.message)
+        case .mismatch: self.init(.failedPrecondition, refusal.message)
+        case .unavailable: self.init(.unavailable, refusal.message)
+        }
     }
 }
 
@@ -336,8 +389,9 @@ extension RaftPeers: RaftGroupLink {
                 try snapshots.write(name, EmptySnapshot(), members: head.members)
             }
         }
-        let health = state.withLockedValue { $0.health }
-        let others = replicas.filter { $0 != peer && health[$0] == .healthy }
+        let others = replicas.filter { other in
+            other != peer && state.withLockedValue { $0.reaches(other) }
+        }
         try await download.fetchSnapshot(
             name, into: snapshots, of: group.fileStateMachine, from: endpoint,
             replicas: others.map(self.endpoint(of:)).shuffled()
@@ -345,77 +399,17 @@ extension RaftPeers: RaftGroupLink {
     }
 
     func diverged(at index: RaftIndex, from core: RaftCore) {
-        let reason =
-            "entry \(index) is committed on node \(nodeID), but node \(core.leader ?? 0), which leads term \(core.term), has another one there: a member has lost acknowledged entries, as one does whose data directory was put back from an old copy"
-        let isNews = state.withLockedValue { state in
-            defer { state.identity.divergence = reason }
-            return state.identity.divergence == nil
-        }
-        guard isNews else { return }
-        let group = group
-        saveIfChanged { _ in group?.logFailed(NodeIdentity.diverged(reason)) }
-    }
-
-    /// Ends this node, which would otherwise answer clients of the other cluster, or mix the two logs.
-    private func stop(claimedBy hello: RaftHello) {
-        let error = state.withLockedValue { state in
-            let claimant = state.identity.claimant ?? hello.endpoint
-            state.identity.claimant = claimant
-            return state.identity.claimed(by: claimant)
-        }
-        eventLoop.execute { [group] in group?.stop() }
-        saveIfChanged { [onFailure] _ in onFailure(error) }
+        update { $0.diverged(at: index, from: core) }
     }
 
     func groupFailed(_ error: RaftError) {
         guard DurableRaftLog.isDamage(error) else { return onFailure(error) }
-        state.withLockedValue { $0.identity.mustCheckLog = true }
-        saveIfChanged { [onFailure] _ in onFailure(error) }
+        update { $0.logDamaged(error) }
     }
 
     func membersChanged(_ members: RaftMembers, isSettled: Bool) {
-        eventLoop.preconditionInEventLoop()
-        // A node that has joined reads first who the members were before.
-        guard !isStopped, members.lastNodeID >= nodeID else { return }
-        let peers = members.members.filter { $0.nodeID != nodeID }
-        for peer in peers {
-            let known = state.withLockedValue {
-                $0.listed.updateValue(peer.endpoint, forKey: peer.nodeID)
-            }
-            if known != peer.endpoint { links[peer.nodeID]?.peerMoved(to: peer.endpoint) }
-            connect(to: peer.nodeID, at: peer.endpoint)
-        }
-        // Who leaves takes part in the decision until it has fallen.
-        guard isSettled else {
-            return updateEligibility { $0.peers.formUnion(peers.map(\.nodeID)) }
-        }
-        // Members that came later than this list are there as well.
-        for (peer, link) in links where members.hasRemoved(peer) {
-            link.close()
-            links[peer] = nil
-        }
-        state.withLockedValue { $0.settle(members) }
-        updateEligibility { $0.peers = Set(peers.map(\.nodeID)) }
-        saveIfChanged()
-        transport.endStreams { peer in
-            members.hasRemoved(peer) ? self.removalNotice(for: peer) : nil
-        }
-        if members.hasRemoved(nodeID) { onFailure(NodeIdentity.removed(nodeID)) }
-    }
-
-    private func connect(to peer: RaftNodeID, at endpoint: String) {
-        guard links[peer] == nil else { return }
-        state.withLockedValue { state in
-            state.metrics[peer] = state.metrics[peer] ?? transport.metrics.peer(endpoint)
-            state.health[peer] = .unhealthy(reason: "not connected yet")
-            state.endpoints[peer] = endpoint
-        }
-        links[peer] = link(to: peer, at: endpoint)
-        links[peer]?.start()
-    }
-
-    private func removalNotice(for peer: RaftNodeID) -> FlightError {
-        PeerRecords.removalNotice(for: peer, clusterID: config.clusterID)
+        guard !isStopped else { return }
+        update { $0.membersChanged(members, isSettled: isSettled) }
     }
 }
 
@@ -434,126 +428,41 @@ extension RaftPeers: PeerLinkOwner {
         return client
     }
 
-    func hello(for link: PeerLink) -> RaftHello { ownHello() }
-
-    private func ownHello() -> RaftHello {
-        var hello = RaftHello(
-            clusterID: config.clusterID, nodeID: nodeID, endpoint: transport.localEndpoint,
-            incarnation: state.withLockedValue { $0.identity.incarnation })
-        hello.features = ownFeatures
-        hello.leaderPriority = leaderPriority.withLockedValue { $0 }
-        hello.members = state.withLockedValue { $0.identity.members }
-        hello.start = start
-        hello.clientEndpoint = transport.advertisedEndpoint ?? ""
-        return hello
-    }
+    func hello(for link: PeerLink) -> RaftHello { ownHello }
 
     func linkOpened(_ link: PeerLink, _ hello: RaftHello) -> Bool {
-        guard hello.nodeID == link.peer, hello.clusterID == config.clusterID else {
-            let reason =
-                "node \(hello.nodeID) of cluster \"\(hello.clusterID)\" answers at \(link.endpoint); check the node list"
-            if unhealthy(link.peer, reason: reason) {
-                logger.error(
-                    "wrong peer", metadata: ["peer": "\(link.endpoint)", "reason": "\(reason)"])
-            }
-            return false
-        }
-        guard !state.withLockedValue({ $0.isOfAnotherCluster(answering: hello) }) else {
-            stop(claimedBy: hello)
-            return false
-        }
-        metrics(of: link.peer)?.connected()
+        guard let core = group.driver?.core else { return false }
         let peer = link.peer
-        state.withLockedValue { state in
-            state.health[peer] = .healthy
-            state.endpoints[peer] = link.endpoint
-            state.clientEndpoints[peer] = hello.clientEndpoint
-            state.priorities[peer] = hello.leaderPriority
-            state.identity.peerRecords[String(peer), default: .init()].features = hello.features
+        let before = outage(of: peer)
+        let outcome = update { $0.answered(hello, by: peer, at: link.endpoint, core: core) }
+        if outcome == .wrongPeer, let reason = outage(of: peer), reason != before {
+            logger.error(
+                "wrong peer", metadata: ["peer": "\(link.endpoint)", "reason": "\(reason)"])
         }
+        guard outcome == .open else { return false }
+        metrics(of: peer)?.connected()
         logger.info("connected", metadata: ["peer": "\(link.endpoint)"])
-        if let core = group.driver?.core {
-            let incarnation = state.withLockedValue { $0.identity.incarnation }
-            let own = VotingEligibility.Own(
-                incarnation: incarnation, start: start, term: core.term, lastIndex: core.lastIndex)
-            updateEligibility { $0.answered(by: peer, hello, own: own) }
-        }
-        saveIfChanged()
         group.input { $0.peerReachable(peer, now: RaftGroup.now()) }
         return true
     }
 
     func linkBroke(_ link: PeerLink, _ error: FlightError) {
-        metrics(of: link.peer)?.connectionFailed()
-        if error.code == PeerRecords.removed {
-            state.withLockedValue { $0.identity.isRemoved = true }
-            let (onFailure, nodeID) = (onFailure, nodeID)
-            return saveIfChanged { _ in onFailure(NodeIdentity.removed(nodeID)) }
-        }
-        let reason = error.reasonForNode
-        if unhealthy(link.peer, reason: reason) {
+        let (peer, reason) = (link.peer, error.reasonForNode)
+        metrics(of: peer)?.connectionFailed()
+        guard error.code != FlightError.removedCode else { return update { $0.wasRemoved() } }
+        if outage(of: peer) != reason {
             logger.warning(
                 "no connection", metadata: ["peer": "\(link.endpoint)", "reason": "\(reason)"])
         }
-        let peer = link.peer
-        updateEligibility { $0.failedToReach(peer) }
+        update { $0.linkBroke(to: peer, reason: reason) }
         group.input { driver in
             driver.peerUnreachable(peer, now: RaftGroup.now())
             if error.isConnectionRefused { driver.peerHasEnded(peer, now: RaftGroup.now()) }
         }
     }
 
-    /// Notes that a peer is unhealthy, and why; false if that was known.
-    private func unhealthy(_ peer: RaftNodeID, reason: String) -> Bool {
-        state.withLockedValue { state in
-            let before = state.health.updateValue(.unhealthy(reason: reason), forKey: peer)
-            return before != .unhealthy(reason: reason)
-        }
-    }
-
-    /// Applies `change`, and lets this node vote, or stops it from voting, when that changes the verdict.
-    private func updateEligibility(_ change: (inout VotingEligibility) -> Void) {
-        let (verdict, wasProven) = state.withLockedValue { state in
-            (state.change(change), state.saved.isProven)
-        }
-        let group = group
-        switch verdict {
-        case .undecided, nil:
-            break
-        case .voter:
-            saveIfChanged { isSaved in
-                // A node that has voted before may, whatever else a full disk doesn't take.
-                guard isSaved || wasProven else { return }
-                group?.input { $0.allowVoting(now: RaftGroup.now()) }
-            }
-        case .learner(let loss):
-            group?.input { $0.forbidVoting(now: RaftGroup.now()) }
-            logger.error(
-                "this node follows as a learner and doesn't vote, since it has lost promises",
-                metadata: ["node": "\(nodeID)", "reason": "\(loss)"])
-            saveIfChanged()
-        }
-    }
-
-    /// Writes the identity, as it is by then, on the log's thread, if the disk has another one.
-    private func saveIfChanged(then next: @escaping @Sendable (Bool) -> Void = { _ in }) {
-        guard state.withLockedValue({ $0.identity != $0.saved }) else { return next(true) }
-        let (fileSystem, directory, state) = (fileSystem, dataDirectory, state)
-        guard let group else { return next(false) }
-        let isTaken = group.logWriter.submit(
-            .call { _ in
-                let identity = state.withLockedValue { $0.identity }
-                do throws(RaftError) {
-                    try identity.save(fileSystem: fileSystem, directory: directory)
-                    state.withLockedValue { $0.saved = identity }
-                    next(true)
-                } catch {
-                    // A full disk is reported elsewhere, and doesn't end the node.
-                    if error.code != .noSpace { group.logFailed(error) }
-                    next(false)
-                }
-            })
-        if !isTaken { next(false) }
+    private func outage(of peer: RaftNodeID) -> String? {
+        state.withLockedValue { $0.outages[peer] }
     }
 }
 
@@ -561,57 +470,15 @@ extension RaftPeers: PeerLinkOwner {
 
 extension RaftPeers: RaftTransportReceiver {
     func greet(_ hello: RaftHello) async throws(FlightError) -> RaftHello {
-        try state.withLockedValue { state in
-            Result { () throws(FlightError) in
-                try state.check(
-                    hello, clusterID: config.clusterID, ownEndpoint: transport.localEndpoint)
+        let isCallable = (try? Endpoint(hello.endpoint)) != nil
+        return try await withCheckedContinuation { continuation in
+            eventLoop.execute { [self] in
+                lastToken += 1
+                callers[lastToken] = continuation
+                update { $0.greeted(hello, token: lastToken, isCallable: isCallable) }
+                updateLeases()
             }
         }.get()
-        guard !state.withLockedValue({ $0.isOfAnotherCluster(caller: hello) }) else {
-            stop(claimedBy: hello)
-            throw FlightError(
-                .failedPrecondition,
-                "the node at \(transport.localEndpoint) has another data directory now, with which it has begun a cluster of its own; it stops, and says what to do"
-            )
-        }
-        let reply = try await recognize(hello)
-        if (try? Endpoint(hello.endpoint)) != nil {
-            state.withLockedValue { state in
-                let hasMoved = state.listed[hello.nodeID] != hello.endpoint
-                state.moved[hello.nodeID] = hasMoved ? hello : nil
-            }
-            eventLoop.execute {
-                if !self.isStopped { self.connect(to: hello.nodeID, at: hello.endpoint) }
-                self.links[hello.nodeID]?.peerIsUp(at: hello.endpoint)
-            }
-        }
-        return reply
-    }
-
-    /// Makes the answer to a peer, with what this node knows of it. A peer that wasn't known is recorded
-    /// durably before it gets the answer.
-    private func recognize(_ hello: RaftHello) async throws(FlightError) -> RaftHello {
-        let peer = hello.nodeID
-        var reply = ownHello()
-        let isNew = state.withLockedValue { $0.recognize(hello, &reply) }
-        eventLoop.execute { self.updateLeases() }
-        let isSaved = await withCheckedContinuation { continuation in
-            saveIfChanged { continuation.resume(returning: $0) }
-        }
-        guard isSaved || !isNew else {
-            throw FlightError(
-                .unavailable,
-                "node \(nodeID) can't write down who its peers are; its log says why")
-        }
-        let group = group
-        reply.acknowledged =
-            (try? await eventLoop.submit { () -> RaftAcknowledgement in
-                guard let core = group?.driver?.core, let progress = core.progress(of: peer) else {
-                    return RaftAcknowledgement()
-                }
-                return RaftAcknowledgement(term: core.term, index: progress.matchIndex)
-            }.get()) ?? RaftAcknowledgement()
-        return reply
     }
 
     func received(

@@ -21,10 +21,10 @@ extension RaftServer {
         guard try NodeIdentity.read(fileSystem: files, directory: dataDirectory) != nil else {
             return nil
         }
+        let settings = MemberSettings(config, endpoint: endpoint, isJoining: isJoining)
         let identity = try NodeIdentity.load(
-            fileSystem: files, directory: dataDirectory, config: config, endpoint: endpoint,
-            isJoining: isJoining)
-        let others = identity.knownMembers(config).members.filter { $0.nodeID != identity.nodeID }
+            fileSystem: files, directory: dataDirectory, settings: settings)
+        let others = identity.knownMembers(settings).members.filter { $0.nodeID != identity.nodeID }
         return DirectoryOwner(nodeID: identity.nodeID, peers: others.map(\.endpoint))
     }
 }

@@ -32,12 +32,19 @@ extension RaftServer: Service {
         }
     }
 
+    private var settings: MemberSettings {
+        var settings = MemberSettings(
+            config, endpoint: transport.localEndpoint, isJoining: joinedEndpoint != nil)
+        settings.clientEndpoint = transport.advertisedEndpoint ?? ""
+        return settings
+    }
+
     /// Adds to an error of a damaged directory what helps.
     private func advising(_ error: any Error) -> any Error {
         guard let error = error as? RaftError, error.damage != nil else { return error }
         let identity = try? NodeIdentity.read(fileSystem: fileSystem, directory: dataDirectory)
         let hasPeers =
-            identity?.hasOtherVoters(config)
+            identity?.hasOtherVoters(settings)
             ?? (config.nodeEndpoints.count > 1 || joinedEndpoint != nil)
         return error.advising(hasPeers: hasPeers)
     }
@@ -62,10 +69,8 @@ extension RaftServer: Service {
             }
             return try await NIOThreadPool.singleton.runIfActive { [self] in
                 try OpenedNode.open(
-                    config: config, endpoint: transport.localEndpoint,
-                    isJoining: joinedEndpoint != nil, fileSystem: fileSystem,
-                    dataDirectory: dataDirectory, lock: lock, stateMachine: stateMachine,
-                    logStore: logStoreOverride, groupID: Self.groupID)
+                    settings: settings, fileSystem: fileSystem, dataDirectory: dataDirectory,
+                    stateMachine: stateMachine, groupID: Self.groupID, logStore: logStoreOverride)
             }
         }
         let opened: OpenedNode
@@ -88,7 +93,8 @@ extension RaftServer: Service {
         let eventLoop = transport.eventLoopGroup.next()
         let writer = LogWriter(store: opened.store, syncTimer: transport.metrics.logSync)
         let peers = RaftPeers(
-            config: config, joinedEndpoint: joinedEndpoint, opened: opened,
+            config: config, joinedEndpoint: joinedEndpoint,
+            records: PeerRecords(opened, settings: settings), fileSystem: fileSystem,
             dataDirectory: dataDirectory, eventLoop: eventLoop, transport: transport,
             logger: logger)
         let group = RaftGroup(
@@ -102,12 +108,12 @@ extension RaftServer: Service {
             group.start(configuration, recovered: opened.recovered)
             group.startReadCheck(self.config)
         }.get()
-        state.withLockedValue { $0.phase = .running(group, writer, peers, opened.lock) }
+        state.withLockedValue { $0.phase = .running(group, writer, peers, lock) }
         transport.attach(peers)
         do {
             if !transport.isListening { try await transport.start() }
         } catch {
-            await shutDown(group, writer, peers, opened.lock)
+            await shutDown(group, writer, peers, lock)
             throw error
         }
         peers.connect()
@@ -126,7 +132,7 @@ extension RaftServer: Service {
         let download = PeerDownload(config: config, transport: transport, thread: thread)
         let snapshots = try OpenedNode.snapshots(fileSystem, dataDirectory)
         let stateMachine = stateMachine as? any RaftFileStateMachine
-        let known = identity.knownMembers(config).members
+        let known = identity.knownMembers(settings).members
             .filter { !$0.isWitness && $0.nodeID != identity.nodeID }.map(\.endpoint)
         if let stateMachine {
             transport.attach(StateFileSource(stateMachine, snapshots: snapshots, thread: thread))
@@ -168,7 +174,7 @@ extension RaftServer: Service {
         }
         if known == nil, let joinedEndpoint {
             let joined = try await RaftJoin(
-                config: config, transport: transport, logger: logger, isWitness: joinsAsWitness
+                settings: settings, transport: transport, logger: logger, isWitness: joinsAsWitness
             ).join(at: joinedEndpoint)
             return try await NIOThreadPool.singleton.runIfActive { [self] in
                 try joined.save(fileSystem: fileSystem, directory: dataDirectory)
@@ -177,8 +183,7 @@ extension RaftServer: Service {
         }
         let identity = try await NIOThreadPool.singleton.runIfActive { [self] in
             try NodeIdentity.load(
-                fileSystem: fileSystem, directory: dataDirectory, config: config,
-                endpoint: transport.localEndpoint, isJoining: joinedEndpoint != nil)
+                fileSystem: fileSystem, directory: dataDirectory, settings: settings)
         }
         if let members = identity.membership?.members.map(\.endpoint),
             joinedEndpoint == nil, Set(members) != Set(config.nodeEndpoints)
@@ -199,27 +204,21 @@ extension RaftServer: Service {
     }
 
     private func driverConfiguration(_ opened: OpenedNode) -> RaftDriver.Configuration {
-        let known = opened.identity.knownMembers(config)
-        let membership = known.membership
-        var core = RaftCoreConfiguration(
-            nodeID: opened.identity.nodeID, voters: membership.voters,
-            electionTimeout: config.electionTimeout, heartbeatInterval: config.heartbeatInterval,
-            preVote: config.enablePreVote, commitNoticeDelay: .milliseconds(2),
-            seed: .random(in: .min ... .max), mayVote: opened.isOnlyVoter)
-        core.learners = membership.learners
-        core.witnesses = membership.witnesses
-        core.honorsLeases = opened.identity.honorsLeases
+        let core = RaftCoreConfiguration(
+            nodeID: opened.identity.nodeID, voters: [], electionTimeout: config.electionTimeout,
+            heartbeatInterval: config.heartbeatInterval, preVote: config.enablePreVote,
+            commitNoticeDelay: .milliseconds(2), seed: .random(in: .min ... .max))
         var configuration = RaftDriver.Configuration(
             core: core, snapshotDistance: config.snapshotDistance,
             trailingEntryCount: config.snapshotDistance)
-        configuration.members = known
-        if core.isWitness {
+        opened.configure(&configuration, settings: settings)
+        if configuration.core.isWitness {
             configuration.snapshotByteDistance = UInt64(OpenedNode.witnessSegmentByteCount)
         }
         configuration.entryByteCountMax = 60 << 20
         configuration.storageName = storageName
         configuration.isStateDurable =
-            stateMachine is any RaftDurableStateMachine && !core.isWitness
+            stateMachine is any RaftDurableStateMachine && !configuration.core.isWitness
         if let stateMachine = stateMachine as? any RaftEvolvingStateMachine {
             configuration.isIncompatible = type(of: stateMachine).isIncompatible
         }

@@ -30,6 +30,12 @@ extension RaftDriver {
         }
     }
 
+    /// What a member has told this node, if it leads, that it has on its disk.
+    package func acknowledgement(of member: RaftNodeID) -> RaftAcknowledgement {
+        guard let progress = core.progress(of: member) else { return RaftAcknowledgement() }
+        return RaftAcknowledgement(term: core.term, index: progress.matchIndex)
+    }
+
     /// Whether no change of the members is under way.
     package var areMembersSettled: Bool {
         !core.membership.isJoint && core.membershipIndex <= core.commitIndex

@@ -43,6 +43,12 @@ package struct RaftEnvelope: Sendable {
         writer.unsigned(15, hello.acknowledged.index)
         writer.string(16, hello.clientEndpoint)
         writer.unsigned(17, hello.leaderPriority)
+        for start in hello.earlierStarts {
+            var fields = ProtobufWriter()
+            fields.unsigned(1, start.number)
+            fields.unsigned(2, start.id)
+            writer.message(18, fields.buffer)
+        }
         return writer.buffer
     }
 
@@ -131,10 +137,24 @@ package struct RaftEnvelope: Sendable {
             case 15: hello.acknowledged.index = try reader.unsigned(type)
             case 16: hello.clientEndpoint = try reader.string(type)
             case 17: hello.leaderPriority = try reader.unsigned(type)
+            case 18: hello.earlierStarts.append(try decodeStart(reader.bytes(type)))
             default: try reader.skip(type)
             }
         }
         return hello
+    }
+
+    private static func decodeStart(_ bytes: ByteBuffer) throws(RaftError) -> RaftStart {
+        var start = RaftStart()
+        var reader = ProtobufMessageReader<RaftError>(bytes, type: "RaftStart")
+        while let (number, type) = try reader.nextField() {
+            switch number {
+            case 1: start.number = try reader.unsigned(type)
+            case 2: start.id = try reader.unsigned(type)
+            default: try reader.skip(type)
+            }
+        }
+        return start
     }
 
     /// nil for a kind that this version doesn't know.

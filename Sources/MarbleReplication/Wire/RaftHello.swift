@@ -22,6 +22,8 @@ package struct RaftHello: Sendable, Equatable {
     package var members: [String] = []
     /// Which of the sender's starts this is.
     package var start = RaftStart()
+    /// The sender's last starts before that, the oldest first; none from releases that didn't keep them.
+    package var earlierStarts: [RaftStart] = []
     /// In an answer: the last start of the asking node that the answering one had heard of.
     package var knownStart = RaftStart()
     /// In a leader's answer: the last entry that the asking node has acknowledged to it.
@@ -37,6 +39,14 @@ package struct RaftHello: Sendable, Equatable {
         self.endpoint = endpoint
         self.incarnation = incarnation
     }
+
+    /// Whether `known`, a start of the sender that a peer has heard of, isn't one of its directory's: then that is an old
+    /// copy. Of starts before those that it remembers nothing can be said.
+    package func lacks(_ known: RaftStart) -> Bool {
+        let starts = (earlierStarts + [start]).filter(\.isKnown)
+        guard known.isKnown, let oldest = starts.first else { return false }
+        return known.number >= oldest.number && !starts.contains(known)
+    }
 }
 
 /// One start of a node: a number that grows with each, and an ID that tells two starts with the same
@@ -51,12 +61,6 @@ package struct RaftStart: Sendable, Equatable, Codable {
     }
 
     package var isKnown: Bool { number != 0 }
-
-    /// Whether this start came before `other`, or is another one with the same number.
-    package func isContradicted(by other: RaftStart) -> Bool {
-        guard isKnown, other.isKnown else { return false }
-        return other.number > number || other.number == number && other.id != id
-    }
 }
 
 /// What a member has told the leader of `term` that it has on its disk: its log up to `index`. All 0: nothing.

@@ -15,6 +15,7 @@ package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
         case refusedHasNoEffect = "refused writes have no effect"
         case exactlyOnce = "a proposal is committed once and answered once"
         case members = "nodes know the group's members"
+        case whoMayVote = "a node votes unless it has lost promises"
         case linearizableReads = "linearizable reads"
         case linearizableHistory = "what clients did and saw is linearizable"
         case wholeMessagesAreRead = "messages that arrive whole are read"

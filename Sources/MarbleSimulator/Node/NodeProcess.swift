@@ -4,15 +4,15 @@ internal import MarbleRaft
 internal import MarbleReplication
 internal import NIOCore
 
-/// One run of a node's software on a `SimulatedNode`: the driver, log and snapshot store of
+/// One run of a node's software on a `SimulatedNode`: the driver, log, snapshot store and records of peers of
 /// production, and the part of its shell that production does with threads.
 final class NodeProcess {
     static let groupID: RaftGroupID = 1
+    static let directory = "/node"
     static let logDirectory = "/node/log"
     static let snapshotDirectory = "/node/snapshots"
     private static let stateDirectory = "/node/state"
 
-    let store: DurableRaftLog
     let snapshots: SnapshotStore
     let machine: NodeStateMachine
     /// Where the state machine keeps its state by itself; nil if it doesn't.
@@ -22,8 +22,18 @@ final class NodeProcess {
     let ports = RecordingPorts()
     let driver: RaftDriver
     let recovered: RaftDriver.Recovered
+    /// Whether the directory has shown a loss at the start.
+    let hasFoundLoss: Bool
     /// The log's entries as they were read back at the start.
     let recoveredLog: ShadowLog
+
+    // Peers.
+    var peers: PeerRecords
+    var links: [RaftNodeID: SimulatedLink] = [:]
+    var attemptCount: UInt64 = 0
+    /// Those that wait for the answer to their greeting, by token.
+    var callers: [UInt64: SimulatedLink.Attempt] = [:]
+    var unsavedIdentity: NodeIdentity?
 
     // The log thread.
     private let logRunner: LogJobRunner
@@ -53,25 +63,32 @@ final class NodeProcess {
 
     /// Starts with what the disk holds.
     init(
-        disk: VirtualFileSystem, segmentByteCount: Int, sealedRowCount: Int?,
-        configuration: RaftDriver.Configuration, now: RaftInstant
+        disk: VirtualFileSystem, settings: MemberSettings, segmentByteCount: Int,
+        sealedRowCount: Int?,
+        configuration: RaftDriver.Configuration, now: RaftInstant, draw: () -> UInt64
     ) throws(RaftError) {
+        try OpenedNode.lock(disk, Self.directory).release()
         machine = NodeStateMachine(disk: disk, sealedRowCount: sealedRowCount)
         ownStates = configuration.isStateDurable ? try Self.loadState(machine, from: disk) : nil
-        snapshots = try SnapshotStore(fileSystem: disk, directory: Self.snapshotDirectory)
-        store = try DurableRaftLog(
-            fileSystem: disk, directory: Self.logDirectory, segmentByteCount: segmentByteCount,
-            covered: try snapshots.coveredIndex().map { [Self.groupID: $0] } ?? [:])
+        let opened = try OpenedNode.open(
+            settings: settings, fileSystem: disk, dataDirectory: Self.directory,
+            stateMachine: machine, groupID: Self.groupID,
+            layout: .init(segmentByteCount: segmentByteCount, fillsSegments: false), draw: draw)
+        let store = opened.store
+        snapshots = opened.snapshots
         logRunner = LogJobRunner(store: store)
-        recovered = try RaftDriver.Recovered.recover(
-            store: store, snapshots: snapshots, stateMachine: machine, groupID: Self.groupID)
+        recovered = opened.recovered
+        hasFoundLoss = opened.loss != nil
+        peers = PeerRecords(opened, settings: settings)
+        var configuration = configuration
+        opened.configure(&configuration, settings: settings)
         recoveredLog = try Self.readBack(store)
         appliedThrough = recovered.appliedIndex
         driver = RaftDriver(
             configuration: configuration, recovered: recovered, ports: ports, now: now)
     }
 
-    private static func readBack(_ store: DurableRaftLog) throws(RaftError) -> ShadowLog {
+    private static func readBack(_ store: any RaftLogStore) throws(RaftError) -> ShadowLog {
         let found = try store.recovery(group: groupID)
         var log = ShadowLog(baseIndex: found.baseIndex, baseTerm: found.baseTerm)
         guard found.lastIndex > found.baseIndex else { return log }

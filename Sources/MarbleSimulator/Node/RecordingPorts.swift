@@ -13,11 +13,12 @@ final class RecordingPorts: RaftDriverPorts {
         case makeCheckpoint(RaftCheckpoint)
         case installSnapshot(SnapshotStore.Name, from: RaftNodeID)
         case roleChanged(RaftRole, term: RaftTerm, leader: RaftNodeID?)
-        /// The group's members have changed, and that is committed.
-        case membersSettled(RaftMembers)
+        case membersChanged(RaftMembers, isSettled: Bool)
     }
 
     private(set) var requests: [Request] = []
+    /// The peers to which there is a link.
+    var reachable: Set<RaftNodeID> = []
 
     func takeRequests() -> [Request] {
         let taken = requests
@@ -29,6 +30,7 @@ final class RecordingPorts: RaftDriverPorts {
     func read(_ read: RaftLogRead) { requests.append(.read(read)) }
 
     func send(_ batch: RaftBatch, to peer: RaftNodeID) -> Bool {
+        guard reachable.contains(peer) else { return false }
         requests.append(.send(batch, to: peer))
         return true
     }
@@ -55,6 +57,6 @@ final class RecordingPorts: RaftDriverPorts {
     }
 
     func membersChanged(_ members: RaftMembers, isSettled: Bool) {
-        if isSettled { requests.append(.membersSettled(members)) }
+        requests.append(.membersChanged(members, isSettled: isSettled))
     }
 }

@@ -1,5 +1,6 @@
 internal import MarbleEnvironment
 internal import MarbleRaft
+internal import MarbleReplication
 
 /// A member of the cluster: a machine with a clock and a disk, on which processes come and go.
 final class SimulatedNode {
@@ -16,8 +17,18 @@ final class SimulatedNode {
     var incarnationHeard: UInt64 = 0
     /// Nothing happens on the node before then.
     var pausedUntil: VirtualNanoseconds = 0
-    /// False for good once the log was lost.
-    var mayVote = true
+    /// It was removed, has heard so, and is never started again.
+    var isRetired = false
+    /// Whether it was ever allowed to vote.
+    var hasVoted = false
+    /// Its disk has lost votes or entries. The node isn't told: it has to find that out.
+    var hasLostPromises = false
+    /// Its disk as it was when an earlier process had ended.
+    var oldCopy: VirtualFileSystem?
+    /// Whether its disk is such a copy.
+    var isOldCopy = false
+    /// So many of its next processes end as soon as they have started.
+    var shortRunCount = 0
     /// Its disk has lost or changed what was durable, and may do so again.
     var hasBadDisk = false
     /// Whether that explains damage.
@@ -39,6 +50,15 @@ final class SimulatedNode {
         self.isWitness = isWitness
         self.id = id
         self.clock = clock
+    }
+
+    static func endpoint(_ id: RaftNodeID) -> String { "node\(id):5001" }
+
+    /// What its disk says of it, read from a copy, so that this is no operation of the disk.
+    var identity: NodeIdentity? { Self.identity(on: disk) }
+
+    static func identity(on disk: VirtualFileSystem) -> NodeIdentity? {
+        try? NodeIdentity.read(fileSystem: disk.copy(), directory: NodeProcess.directory)
     }
 
     func arm(_ fault: VirtualFault, operationsFromNow count: Int) {

@@ -20,6 +20,12 @@ package enum RareSituation: String, CaseIterable, Sendable {
     case changeInherited = "a leader finds a joint membership"
     case changeRolledBack = "a change of the members rolled back"
     case leaderRemoved = "a leader removes itself"
+    case nodeJoined = "a new node joins"
+    case removedNodeStops = "a removed node hears so, and stops"
+    case identityWithoutSpace = "no space to write down a peer"
+    case newDirectoryFound = "a node finds that its directory is new"
+    case lostLogFound = "a node finds that its log is missing"
+    case oldCopyFound = "a node finds that its directory is an old copy"
     case witnessLeads = "a witness leads, to hand over"
 }
 
@@ -47,6 +53,16 @@ extension Simulation {
             if !ledBefore, node.isWitness { meet(.witnessLeads) }
         } else if ledBefore {
             meet(core.isElector ? .leaderDeposed : .leaderRemoved)
+        }
+    }
+
+    func countRare(_ loss: VotingEligibility.Loss) {
+        switch loss {
+        case .directory: meet(.newDirectoryFound)
+        case .log: meet(.lostLogFound)
+        case .damagedLog: meet(.logSetAside)
+        case .laterStarts: meet(.oldCopyFound)
+        case .entries, .earlier: break
         }
     }
 

@@ -6,15 +6,68 @@ internal import MarbleReplication
 extension Simulation {
     /// Less than a majority of the founding members have such a disk in a run.
     private func mayHaveBadDisk(_ node: SimulatedNode) -> Bool {
-        node.hasBadDisk
+        guard node.hasVoted, !isOldCopyUnnoticed else { return false }
+        return node.hasBadDisk
             || counts.memberChanges == 0 && nodes.count(where: \.hasBadDisk) < (nodes.count - 1) / 2
     }
 
-    func wipeDisk(_ node: SimulatedNode) {
-        guard mayHaveBadDisk(node), node.mayVote, node.process != nil else { return }
+    /// Only peers give an old copy away, so until then all of them stay as they are, and no new ones come.
+    var isOldCopyUnnoticed: Bool {
+        nodes.contains { $0.isOldCopy && $0.identity?.hasForgotten != true }
+    }
+
+    /// Ends the process of a node whose disk is about to lose something; false if it is to lose nothing.
+    private func stopForLoss(_ node: SimulatedNode) -> Bool {
+        guard mayHaveBadDisk(node), !node.hasLostPromises, node.process != nil else { return false }
         node.hasBadDisk = true
         crash(node)
-        replaceDisk(node)
+        return true
+    }
+
+    func wipeDisk(_ node: SimulatedNode) {
+        if stopForLoss(node) { replaceDisk(node) }
+    }
+
+    func loseLog(_ node: SimulatedNode) {
+        guard node.identity?.starts.isEmpty == false, stopForLoss(node) else { return }
+        note("node \(node.id) loses its log")
+        node.disarm()
+        for file in (try? node.disk.list(NodeProcess.logDirectory)) ?? [] {
+            try? node.disk.remove(FilePaths.join(NodeProcess.logDirectory, file))
+        }
+        try? node.disk.syncDirectory(NodeProcess.logDirectory)
+        forgetPromises(node)
+        troubleNextStart(node)
+    }
+
+    /// Copies a node's disk while it is stopped; or puts that copy back, once all peers have heard of a later start.
+    func copyOrPutBack(_ node: SimulatedNode) {
+        guard let copy = node.oldCopy else {
+            guard mayHaveBadDisk(node), node.process != nil else { return }
+            crash(node, withMachine: true)
+            node.disarm()
+            node.oldCopy = node.disk.copy()
+            return
+        }
+        guard let last = SimulatedNode.identity(on: copy)?.starts.last, counts.memberChanges == 0,
+            nodes.allSatisfy({ peer in
+                let heard = peer.identity?.peerRecords[String(node.id)]?.start.number ?? 0
+                return peer === node || !peer.hasBadDisk && heard > last.number
+            }), stopForLoss(node)
+        else { return }
+        note("node \(node.id)'s disk is put back from an old copy")
+        node.disk = copy
+        node.armedOperations = []
+        node.isOldCopy = true
+        free(node)
+        forgetPromises(node)
+        troubleNextStart(node)
+    }
+
+    /// What shows a loss must outlast a start that fails, or that reaches nobody.
+    private func troubleNextStart(_ node: SimulatedNode) {
+        guard faultRandom.chance(1, in: 2) else { return }
+        node.shortRunCount = 1 + Int(faultRandom.next(below: 3))
     }
 
     private func replaceDisk(_ node: SimulatedNode) {
@@ -23,11 +76,13 @@ extension Simulation {
         node.isDiskFull = false
         node.armedOperations = []
         node.hasFlippedBits = false
+        node.isOldCopy = false
         forgetPromises(node)
     }
 
-    private func forgetPromises(_ node: SimulatedNode) {
-        node.mayVote = false
+    func forgetPromises(_ node: SimulatedNode) {
+        node.hasLostPromises = true
+        node.oldCopy = nil
         checker.forgets(node.id)
     }
 
@@ -59,21 +114,21 @@ extension Simulation {
         return (path, batches.dropLast().last.map { $0.lowerBound - 4 } ?? 0)
     }
 
-    /// What a node does that hasn't started for damage; where it can do nothing, its operator gives it another disk.
+    /// A node hasn't started for damage. Where it can't repair that, its operator gives it another disk.
     func repair(_ node: SimulatedNode, _ damage: RaftError) {
         note("node \(node.id) finds damage: \(damage.message)")
-        guard DurableRaftLog.isDamage(damage) else {
-            // A state that is durable by itself is ahead of a log that was set aside.
-            let isAhead = profile.isStateDurable && damage.damage == .log && !node.mayVote
-            if damage.damage != .snapshot, !isAhead { checker.fail(.recovery, damage.message) }
-            crash(node)
-            return replaceDisk(node)
+        // Entries that a snapshot covers are checked after the start, and set aside by the next one.
+        if DurableRaftLog.isDamage(damage), var identity = node.identity, !identity.mustCheckLog {
+            identity.mustCheckLog = true
+            try? identity.save(fileSystem: node.disk, directory: NodeProcess.directory)
+            return crash(node)
         }
-        meet(.logSetAside)
-        forgetPromises(node)
-        // What a fault of the disk leaves of it, the next start finds.
-        try? DurableRaftLog.setAside(fileSystem: node.disk, directory: NodeProcess.logDirectory)
+        // A state that is durable by itself is ahead of a log that was lost or set aside.
+        let isAhead = profile.isStateDurable && damage.damage == .log
+        let isSnapshot = node.hasFlippedBits && damage.damage == .snapshot
+        if !isSnapshot, !isAhead { checker.fail(.recovery, damage.message) }
         crash(node)
+        replaceDisk(node)
     }
 
     /// Before a start: takes the snapshot of any node that runs, if the log goes on from it. The node keeps its vote.
@@ -85,7 +140,8 @@ extension Simulation {
             else { return }
             let base = try DurableRaftLog.baseIndex(
                 of: NodeProcess.groupID, fileSystem: node.disk,
-                directory: NodeProcess.logDirectory, segmentByteCount: profile.segmentByteCount)
+                directory: NodeProcess.logDirectory, identity: node.identity?.incarnation ?? 0,
+                segmentByteCount: profile.segmentByteCount)
             for peer in nodes.filter({ !$0.isWitness }).compactMap(\.process) {
                 guard let name = try peer.snapshots.current(), name.index >= base else { continue }
                 let receiver = try snapshots.receive(name)

@@ -37,7 +37,8 @@ extension Simulation {
         if let favourite = clients[client].favourite, clientRandom.chance(15, in: 16) {
             return node(favourite)
         }
-        var choice = 1 + clientRandom.next(below: UInt64(nodes.count))
+        let inService = nodes.filter { !$0.isRetired }
+        var choice = inService[Int(clientRandom.next(below: UInt64(inService.count)))].id
         if let leader = lastLeader, clientRandom.chance(3, in: 4) { choice = leader }
         clients[client].favourite = choice
         return node(choice)

@@ -8,22 +8,28 @@ internal import NIOCore
 extension Simulation {
     func dispatch(_ event: SimulationEvent) {
         switch event {
-        case .deliver(let message, let from, let incarnation, let to):
-            guard network.carries(from: from, to: to), incarnation >= node(from).incarnationHeard,
-                let process = node(to).process
+        case .deliver(let message, let attempt, let incarnation):
+            guard network.carries(from: attempt.node, to: attempt.peer),
+                attempt.incarnation >= node(attempt.node).incarnationHeard
             else { return }
-            receive(message, from: from, process, on: node(to))
-        case .connectionBroke(let id, let incarnation, let peer):
-            guard let process = process(id, incarnation) else { return }
-            process.driver.peerUnreachable(peer, now: instant(on: node(id)))
-            if node(peer).process == nil {
-                process.driver.peerHasEnded(peer, now: instant(on: node(id)))
+            guard let process = process(attempt.peer, incarnation) else {
+                return schedule(.connectionBroke(attempt), in: profile.delayMin)
             }
-            settle(node(id))
-        case .connectionOpened(let id, let incarnation, let peer):
-            guard let process = process(id, incarnation) else { return }
-            process.driver.peerReachable(peer, now: instant(on: node(id)))
-            settle(node(id))
+            receive(message, from: attempt.node, process, on: node(attempt.peer))
+            if !message.isWhole { schedule(.connectionBroke(attempt), in: 1) }
+        case .greeting(let attempt, let bytes): greet(attempt, bytes)
+        case .answer(let attempt, let answer, let incarnation):
+            answered(attempt, answer, by: incarnation)
+        case .greetingTimeout(let attempt): greetingTimedOut(attempt)
+        case .connectionBroke(let attempt): connectionBroke(attempt)
+        case .redial(let attempt): redial(attempt)
+        case .waited(let id, let incarnation):
+            process(id, incarnation)?.peers.waited()
+            settleWithPeers(node(id))
+        case .identityWrite(let id, let incarnation): writeIdentity(id, incarnation)
+        case .identityRetry(let id, let incarnation):
+            process(id, incarnation)?.peers.retrySaving()
+            settleWithPeers(node(id))
         case .tick(let id, let incarnation):
             tick(id, incarnation)
         case .logRun(let id, let incarnation):
@@ -78,16 +84,6 @@ extension Simulation {
             }
             meet(.messageRefused)
         }
-        if !message.isWhole { reconnect(sender, to: node.id) }
-    }
-
-    /// A node notices that its connection to a peer broke, and makes another one.
-    private func reconnect(_ id: RaftNodeID, to peer: RaftNodeID) {
-        let incarnation = node(id).incarnation
-        schedule(.connectionBroke(node: id, incarnation: incarnation, peer: peer), in: 1)
-        schedule(
-            .connectionOpened(node: id, incarnation: incarnation, peer: peer),
-            in: .milliseconds(20))
     }
 
     private func tick(_ id: RaftNodeID, _ incarnation: UInt64) {

@@ -66,20 +66,18 @@ extension Simulation {
             node.diskHangsUntil = now + .milliseconds(50 + faultRandom.next(below: 1500))
         case .transferLeadership: transferLeadership()
         case .connectionBreak:
-            let node = anyNode()
-            let peer = anyNode()
-            guard node.id != peer.id else { return }
-            schedule(
-                .connectionBroke(
-                    node: node.id, incarnation: node.incarnation, peer: peer.id), in: 1)
+            breakLink(of: anyNode(), to: anyNode().id, in: 1)
         case .wipeDisk: wipeDisk(anyNode())
+        case .loseLog: loseLog(anyNode())
+        case .oldCopy: copyOrPutBack(nodes.first { $0.oldCopy != nil } ?? anyNode())
         case .flipBit: flipBit(faultRandom.chance(1, in: 2) ? leaderOrAny() : anyNode())
         case .changeMembers: changeMembers()
         }
     }
 
     private func anyNode() -> SimulatedNode {
-        nodes[Int(faultRandom.next(below: UInt64(nodes.count)))]
+        let inService = nodes.filter { !$0.isRetired }
+        return inService[Int(faultRandom.next(below: UInt64(inService.count)))]
     }
 
     private func leaderOrAny() -> SimulatedNode {
@@ -138,21 +136,28 @@ extension Simulation {
     private func changeMembers() {
         let node = leaderOrAny()
         guard let process = node.process, node.pausedUntil <= now else { return }
-        var target = process.driver.core.membership.settled
-        for other in nodes where faultRandom.chance(1, in: 2) {
-            target.voters.removeAll { $0 == other.id }
-            target.learners.removeAll { $0 == other.id }
-            switch faultRandom.next(below: 4) {
-            case 0: break
-            case 1: target.learners.append(other.id)
-            default:
-                if !other.hasBadDisk { target.voters.append(other.id) }
+        var next = process.driver.members
+        guard process.driver.areMembersSettled else { return }
+        for member in next.members {
+            let other = self.node(member.nodeID)
+            if faultRandom.chance(1, in: 2) {
+                switch faultRandom.next(below: 8) {
+                case 0 where next.members.count > 2: next = next.removing(other.id)
+                case 0...2: next = next.changing(other.id, to: .learner)
+                default: next = next.changing(other.id, to: .voter)
+                }
             }
+            // In production a leader refuses to make voters of those that don't count.
+            if other.hasBadDisk || !other.hasVoted { next = next.changing(other.id, to: .learner) }
         }
-        target.voters.removeAll { self.node($0).hasBadDisk }
-        target.witnesses = target.members.filter { self.node($0).isWitness }
-        let rejection = process.driver.changeMembers(
-            to: RaftMembers(target), now: instant(on: node))
+        if next.lastNodeID < configuration.nodeCount + Self.joinCountMax, !isOldCopyUnnoticed,
+            faultRandom.chance(1, in: 2)
+        {
+            let isWitness = profile.hasWitness && next.membership.witnesses.isEmpty
+            next = next.adding(SimulatedNode.endpoint(next.lastNodeID + 1), isWitness: isWitness)
+        }
+        let target = next.membership
+        let rejection = process.driver.changeMembers(to: next, now: instant(on: node))
         if rejection == nil {
             counts.memberChanges += 1
             note("node \(node.id) changes the members: \(target)")

@@ -17,6 +17,7 @@ extension Simulation {
             node.disarm()
             free(node)
             node.pausedUntil = 0
+            node.shortRunCount = 0
             node.diskHangsUntil = 0
             if node.disk.isStopped, node.process != nil { crash(node) }
             if node.process == nil { start(node) }
@@ -60,6 +61,8 @@ extension Simulation {
         guard let members = settledMembers else { return false }
         return members.allSatisfy { node in
             guard let process = node.process else { return false }
+            // Each has found out whether it may vote.
+            guard process.driver.core.mayVote || node.hasLostPromises else { return false }
             return process.appliedThrough == checker.committedIndex
                 && process.driver.core.commitIndex == checker.committedIndex
         }
@@ -111,7 +114,7 @@ extension Simulation {
         let states = nodes.map { node in
             guard let core = node.process?.driver.core else { return "node \(node.id) is down" }
             return
-                "node \(node.id) \(core.role) term \(core.term) leader \(core.leader ?? 0) mayVote \(node.mayVote) log \(core.firstIndex)-\(core.lastIndex) members \(core.membership) durable \(core.persistedIndex) commit \(core.commitIndex) applied \(core.appliedIndex) snapshot \(core.snapshotIndex)"
+                "node \(node.id) \(core.role) term \(core.term) leader \(core.leader ?? 0) mayVote \(core.mayVote) log \(core.firstIndex)-\(core.lastIndex) members \(core.membership) durable \(core.persistedIndex) commit \(core.commitIndex) applied \(core.appliedIndex) snapshot \(core.snapshotIndex)"
         }
         return
             "no write reached all nodes within \(Self.healingTimeMax / 1_000_000_000) s of virtual time; "

@@ -5,18 +5,21 @@ internal import MarbleReplication
 /// Processes start, crash, and have their driver's requests carried out.
 extension Simulation {
     func start(_ node: SimulatedNode) {
-        guard node.process == nil else { return }
+        guard node.process == nil, !node.isRetired else { return }
         if node.hasFlippedBits { replaceDamagedSnapshot(node) }
         let process: NodeProcess
         do {
             process = try NodeProcess(
-                disk: node.disk, segmentByteCount: profile.segmentByteCount,
+                disk: node.disk, settings: settings(of: node),
+                segmentByteCount: profile.segmentByteCount,
                 sealedRowCount: profile.sealedRowCount,
-                configuration: driverConfiguration(node), now: instant(on: node))
+                configuration: driverConfiguration(node), now: instant(on: node), draw: drawID)
         } catch {
             return startFailed(node, error)
         }
         node.process = process
+        // It may have set a damaged log aside.
+        if process.hasFoundLoss, node.hasFlippedBits { forgetPromises(node) }
         process.driver.setLeaseReads(profile.leaseReads)
         note("node \(node.id) runs from index \(process.recovered.log.lastIndex)")
         if process.recovered.isCheckpointed { meet(.startFromCheckpoint) }
@@ -27,28 +30,18 @@ extension Simulation {
             isAlone: process.driver.members.members.count == 1)
         checker.hasRestored(
             node.id, hash: process.machine.current.hash, at: process.recovered.appliedIndex)
-        if node.mayVote, nodeRandom.chance(1, in: 2) {
-            process.driver.allowVoting(now: instant(on: node))
-        }
         checkDatabase(node)
         scheduleFileJobs(node, process)
-        settle(node)
-        connect(node)
-    }
-
-    /// The nodes that run notice that this one is back, and it finds them; some do late, or never.
-    private func connect(_ node: SimulatedNode) {
-        for other in nodes where other.id != node.id && other.process != nil {
-            for (one, two) in [(node, other), (other, node)] where nodeRandom.chance(3, in: 4) {
-                schedule(
-                    .connectionOpened(node: one.id, incarnation: one.incarnation, peer: two.id),
-                    in: nodeRandom.next(below: .milliseconds(50)))
-            }
-        }
+        schedule(.waited(node: node.id, incarnation: node.incarnation), in: .milliseconds(75))
+        settleWithPeers(node)
+        guard node.shortRunCount > 0 else { return }
+        node.shortRunCount -= 1
+        crash(node)
     }
 
     private func startFailed(_ node: SimulatedNode, _ error: RaftError) {
-        if node.hasFlippedBits, error.damage != nil { return repair(node, error) }
+        if error.code == .foreignData { return stop(node, error) }
+        if node.hasBadDisk, error.damage != nil { return repair(node, error) }
         // A fault of the disk that hit while the node started: it starts once more.
         guard node.hasMetFault else {
             return checker.fail(.recovery, "node \(node.id) doesn't start: \(error.message)")
@@ -59,15 +52,12 @@ extension Simulation {
 
     private func driverConfiguration(_ node: SimulatedNode) -> RaftDriver.Configuration {
         var core = RaftCoreConfiguration(
-            nodeID: node.id, voters: nodes.map(\.id), electionTimeout: Self.electionTimeout,
+            nodeID: node.id, voters: [], electionTimeout: Self.electionTimeout,
             heartbeatInterval: Self.heartbeatInterval, preVote: profile.preVote,
             checkQuorum: profile.checkQuorum,
             inFlightMessagesMax: profile.inFlightMessagesMax,
             entriesPerSendMax: profile.entriesPerSendMax,
-            commitNoticeDelay: profile.commitNoticeDelay, seed: nodeRandom.next(),
-            mayVote: node.mayVote)
-        core.honorsLeases = profile.leaseReads
-        core.witnesses = nodes.filter(\.isWitness).map(\.id)
+            commitNoticeDelay: profile.commitNoticeDelay, seed: nodeRandom.next())
         switch configuration.plantedBug {
         case .votesTwice: core.plantedBug = .votesTwice
         case .commitsOlderTermByCount: core.plantedBug = .commitsOlderTermByCount
@@ -110,10 +100,7 @@ extension Simulation {
         }
         node.armedOperations.removeAll { $0 < node.disk.operationCount }
         for other in nodes where other.id != node.id && faultRandom.chance(3, in: 4) {
-            schedule(
-                .connectionBroke(
-                    node: other.id, incarnation: other.incarnation, peer: node.id),
-                in: faultRandom.next(below: .milliseconds(20)))
+            breakLink(of: other, to: node.id, in: faultRandom.next(below: .milliseconds(20)))
         }
         let downTime = faultRandom.next(
             below: faultRandom.chance(1, in: 5) ? .milliseconds(1500) : .milliseconds(120))
@@ -124,11 +111,14 @@ extension Simulation {
     func settle(_ node: SimulatedNode) {
         guard let process = node.process else { return }
         process.driver.flush(now: instant(on: node))
+        var haveMembersChanged = false
         for request in process.ports.takeRequests() {
+            if case .membersChanged = request { haveMembersChanged = true }
             carryOut(request, node, process)
             // A request can end in a crash; then the others are dropped.
             guard node.process === process else { return }
         }
+        defer { if haveMembersChanged { settleWithPeers(node) } }
         observeCommit(node, process)
         observeMembers(node, process)
         scheduleTick(node, process)
@@ -168,7 +158,7 @@ extension Simulation {
                 checker.sends(message, term: process.driver.core.term)
                 countRare(message)
             }
-            send(batch, from: node, to: peer)
+            send(batch, over: process.links[peer])
         case .apply(let entries, let through):
             observeCommit(node, process)
             checker.applies(node.id, entries, after: process.appliedThrough, through: through)
@@ -182,9 +172,13 @@ extension Simulation {
             makeCheckpoint(checkpoint, node, process)
         case .installSnapshot(let name, let peer):
             beginFetch(name, from: peer, node, process)
-        case .membersSettled(let members):
+        case .membersChanged(let members, let isSettled):
+            process.peers.membersChanged(members, isSettled: isSettled)
+            let index = process.driver.core.membershipIndex
+            guard isSettled, index > 0 else { return }
             observeCommit(node, process)
-            if process.driver.core.membershipIndex > 0 { checker.settles(node.id, members) }
+            checker.settles(node.id, members)
+            membersSettled(members, at: index)
         case .roleChanged(let role, let term, let leader):
             note("node \(node.id) is \(role) in term \(term), leader \(leader ?? 0)")
             countRare(node, process.driver.core)
@@ -196,19 +190,17 @@ extension Simulation {
         }
     }
 
-    private func send(_ batch: RaftBatch, from node: SimulatedNode, to peer: RaftNodeID) {
-        guard peer != node.id, peer > 0, peer <= RaftNodeID(nodes.count) else {
-            return checker.fail(.progress, "node \(node.id) sends to \(peer), which is no peer")
-        }
-        guard let delay = network.delay(from: node.id, to: peer) else { return }
+    private func send(_ batch: RaftBatch, over link: SimulatedLink?) {
+        guard let attempt = link?.attempt, case .open(let incarnation) = link?.phase,
+            let delay = network.delay(from: attempt.node, to: attempt.peer)
+        else { return }
         let message = WireMessage(batch)
         func deliver(_ message: WireMessage, in delay: VirtualNanoseconds) {
-            schedule(
-                .deliver(message, from: node.id, incarnation: node.incarnation, to: peer), in: delay
-            )
+            schedule(.deliver(message, attempt, incarnation: incarnation), in: delay)
         }
         deliver(network.cut(message) ?? message, in: delay)
-        guard network.doubles(), let second = network.delay(from: node.id, to: peer) else { return }
+        guard network.doubles(), let second = network.delay(from: attempt.node, to: attempt.peer)
+        else { return }
         deliver(message, in: second)
     }
 
@@ -220,10 +212,7 @@ extension Simulation {
     }
 
     func scheduleLogRun(_ node: SimulatedNode) {
-        schedule(
-            .logRun(node: node.id, incarnation: node.incarnation),
-            in: max(node.diskHangsUntil, now) - now + diskRandom.next(below: profile.diskDelayMax)
-                + 1)
+        schedule(.logRun(node: node.id, incarnation: node.incarnation), in: diskDelay(node))
     }
 
     private func scheduleTick(_ node: SimulatedNode, _ process: NodeProcess) {

@@ -8,6 +8,8 @@ internal import NIOCore
 package final class Simulation {
     static let electionTimeout: Duration = .milliseconds(150)
     static let heartbeatInterval: Duration = .milliseconds(30)
+    /// So many nodes join in a run at most.
+    static let joinCountMax = 4
 
     let configuration: SimulationConfiguration
     let profile: FaultProfile
@@ -15,7 +17,12 @@ package final class Simulation {
     var step = 0
     var queue = EventQueue()
     var network: VirtualNetwork
-    var nodes: [SimulatedNode] = []
+    /// In the order of their IDs: the founders, and those that have joined.
+    private(set) var nodes: [SimulatedNode] = []
+    let founders: RaftMembers
+    /// Who belongs to the group by the last complete change, which is at `membersIndex`.
+    var members: RaftMembers
+    var membersIndex: RaftIndex = 0
     var checker: InvariantChecker
     var trace: Trace
     var counts = SimulationReport.Counts()
@@ -51,23 +58,34 @@ package final class Simulation {
         profile = FaultProfile(
             random: &profileRandom, hasDatabase: configuration.hasDatabase)
         network = VirtualNetwork(
-            nodeCount: configuration.nodeCount, profile: profile, random: random.split())
+            nodeCount: configuration.nodeCount + Self.joinCountMax, profile: profile,
+            random: random.split())
         faultRandom = random.split()
         diskRandom = random.split()
         clientRandom = random.split()
         nodeRandom = random.split()
         clients = Array(repeating: SimulatedClient(), count: profile.clientCount)
         checker = InvariantChecker(
-            nodeCount: configuration.nodeCount, outcomesOnly: configuration.checksOutcomesOnly)
+            nodeCount: configuration.nodeCount + Self.joinCountMax,
+            outcomesOnly: configuration.checksOutcomesOnly)
         trace = Trace(onLine: onTraceLine)
-        for id in 1...RaftNodeID(configuration.nodeCount) {
-            let clock = NodeClock(
-                origin: nodeRandom.next(below: 1 << 50),
-                skewPerMille: nodeRandom.next(below: profile.clockSkewPerMilleMax + 1))
-            let isWitness =
-                profile.hasWitness && id == configuration.nodeCount && configuration.nodeCount > 2
-            nodes.append(SimulatedNode(id: id, clock: clock, isWitness: isWitness))
-        }
+        let last = RaftNodeID(configuration.nodeCount)
+        founders = RaftMembers(founding: (1..<last).map(SimulatedNode.endpoint))
+            .adding(SimulatedNode.endpoint(last), isWitness: profile.hasWitness && last > 2)
+            .changing(last, to: .voter)
+        members = founders
+        for founder in founders.members { addNode(isWitness: founder.isWitness) }
+    }
+
+    @discardableResult
+    func addNode(isWitness: Bool) -> SimulatedNode {
+        let clock = NodeClock(
+            origin: nodeRandom.next(below: 1 << 50),
+            skewPerMille: nodeRandom.next(below: profile.clockSkewPerMilleMax + 1))
+        let node = SimulatedNode(
+            id: RaftNodeID(nodes.count + 1), clock: clock, isWitness: isWitness)
+        nodes.append(node)
+        return node
     }
 
     /// Runs to the end, or to the first violated invariant.
@@ -84,8 +102,8 @@ package final class Simulation {
 
     func runStep() {
         guard let (due, event) = queue.next() else { return }
-        if let id = event.node, node(id).pausedUntil > due {
-            return queue.schedule(event, at: node(id).pausedUntil)
+        if let node = event.node.flatMap(existingNode), node.pausedUntil > due {
+            return queue.schedule(event, at: node.pausedUntil)
         }
         step += 1
         now = max(now, due)
@@ -108,6 +126,14 @@ package final class Simulation {
     // MARK: Parts
 
     func node(_ id: RaftNodeID) -> SimulatedNode { nodes[Int(id) - 1] }
+
+    /// Nil for a member that is being added.
+    func existingNode(_ id: RaftNodeID) -> SimulatedNode? { id <= nodes.count ? node(id) : nil }
+
+    /// How long a write takes from now on.
+    func diskDelay(_ node: SimulatedNode) -> VirtualNanoseconds {
+        max(node.diskHangsUntil, now) - now + diskRandom.next(below: profile.diskDelayMax) + 1
+    }
 
     func schedule(_ event: SimulationEvent, in delay: VirtualNanoseconds) {
         queue.schedule(event, at: now + delay)

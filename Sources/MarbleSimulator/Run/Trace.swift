@@ -23,8 +23,8 @@ struct Trace {
 
     mutating func add(_ event: SimulationEvent, at time: VirtualNanoseconds, step: Int) {
         hash.add(time, event.code, event.node ?? 0)
-        if case .deliver(let message, let from, _, _) = event {
-            hash.add(from)
+        if case .deliver(let message, let attempt, _) = event {
+            hash.add(attempt.node)
             message.add(to: &hash)
         }
         keep(.event(event), time, step)

@@ -135,6 +135,10 @@ enum FaultKind: CaseIterable {
     case connectionBreak
     /// A node loses its whole disk, and may never vote again.
     case wipeDisk
+    /// A node loses its log alone.
+    case loseLog
+    /// A node's disk is copied while it is stopped, or such a copy is put back.
+    case oldCopy
     /// A disk changes a bit of the log, or of the newest snapshot.
     case flipBit
     /// Members are added, removed, promoted and demoted, several at once.
@@ -157,6 +161,8 @@ enum FaultKind: CaseIterable {
         case .transferLeadership: 4
         case .connectionBreak: 4
         case .wipeDisk: 1
+        case .loseLog: 1
+        case .oldCopy: 6
         case .flipBit: 6
         case .changeMembers: 14
         }

@@ -5,10 +5,18 @@ internal import NIOCore
 /// Something that is due at some virtual time. An event for a node names the incarnation that it is
 /// for: what was meant for a process that crashed since then is dropped.
 enum SimulationEvent: Sendable {
-    /// The incarnation is the sender's.
-    case deliver(WireMessage, from: RaftNodeID, incarnation: UInt64, to: RaftNodeID)
-    case connectionBroke(node: RaftNodeID, incarnation: UInt64, peer: RaftNodeID)
-    case connectionOpened(node: RaftNodeID, incarnation: UInt64, peer: RaftNodeID)
+    /// Over a connection that the receiver has answered in this incarnation.
+    case deliver(WireMessage, SimulatedLink.Attempt, incarnation: UInt64)
+    case greeting(SimulatedLink.Attempt, ByteBuffer)
+    /// The incarnation is that of the node that answers.
+    case answer(SimulatedLink.Attempt, Result<ByteBuffer, PeerRecords.Refusal>, incarnation: UInt64)
+    case greetingTimeout(SimulatedLink.Attempt)
+    case connectionBroke(SimulatedLink.Attempt)
+    case redial(SimulatedLink.Attempt)
+    /// A node that has started waits no longer for peers that don't answer.
+    case waited(node: RaftNodeID, incarnation: UInt64)
+    case identityWrite(node: RaftNodeID, incarnation: UInt64)
+    case identityRetry(node: RaftNodeID, incarnation: UInt64)
     case tick(node: RaftNodeID, incarnation: UInt64)
     /// The node's log thread takes all that has gathered, writes and syncs.
     case logRun(node: RaftNodeID, incarnation: UInt64)
@@ -35,8 +43,11 @@ enum SimulationEvent: Sendable {
 
     var node: RaftNodeID? {
         switch self {
-        case .deliver(_, _, _, let to): to
-        case .connectionBroke(let node, _, _), .connectionOpened(let node, _, _),
+        case .deliver(_, let attempt, _), .greeting(let attempt, _): attempt.peer
+        case .answer(let attempt, _, _), .greetingTimeout(let attempt),
+            .connectionBroke(let attempt), .redial(let attempt):
+            attempt.node
+        case .waited(let node, _), .identityWrite(let node, _), .identityRetry(let node, _),
             .tick(let node, _), .logRun(let node, _),
             .logDone(let node, _), .logRetry(let node, _), .diskFreed(let node, _),
             .applyDone(let node, _), .fileJobs(let node, _), .snapshotWrite(let node, _),
@@ -69,10 +80,16 @@ enum SimulationEvent: Sendable {
         case .clientTimeout: 14
         case .fault: 15
         case .faultAtMoment: 16
-        case .connectionOpened: 17
+        case .answer: 17
         case .logRetry: 18
         case .diskFreed: 19
         case .fileJobs: 20
+        case .greeting: 21
+        case .greetingTimeout: 22
+        case .redial: 23
+        case .waited: 24
+        case .identityWrite: 25
+        case .identityRetry: 26
         }
     }
 }
@@ -91,9 +108,16 @@ struct SnapshotFetch: Sendable {
 extension SimulationEvent: CustomStringConvertible {
     var description: String {
         switch self {
-        case .deliver(let message, let from, _, let to): "\(from) -> \(to): \(message)"
-        case .connectionBroke(let node, _, let peer): "\(node): connection to \(peer) broke"
-        case .connectionOpened(let node, _, let peer): "\(node): connection to \(peer) opened"
+        case .deliver(let message, let attempt, _): "\(attempt.node) -> \(attempt.peer): \(message)"
+        case .greeting(let attempt, _): "\(attempt.node) -> \(attempt.peer): greeting"
+        case .answer(let attempt, _, _): "\(attempt.peer) -> \(attempt.node): answer to a greeting"
+        case .greetingTimeout(let attempt):
+            "\(attempt.node): time is up for greeting \(attempt.peer)"
+        case .connectionBroke(let attempt): "\(attempt.node): connection to \(attempt.peer) broke"
+        case .redial(let attempt): "\(attempt.node): calls \(attempt.peer) again"
+        case .waited(let node, _): "\(node): waits no longer for silent peers"
+        case .identityWrite(let node, _): "\(node): writes its identity"
+        case .identityRetry(let node, _): "\(node): may write its identity again"
         case .tick(let node, _): "\(node): tick"
         case .logRun(let node, _): "\(node): log writes and syncs"
         case .logDone(let node, _): "\(node): log reports"

@@ -6,8 +6,12 @@ import Testing
 
 @Suite("VotingEligibility")
 struct VotingEligibilityTests {
-    private let own = VotingEligibility.Own(
-        incarnation: 7, start: RaftStart(number: 3, id: 30), term: 5, lastIndex: 100)
+    private var own: VotingEligibility.Own {
+        var hello = RaftHello(clusterID: "c", nodeID: 1, endpoint: "a:1", incarnation: 7)
+        hello.start = RaftStart(number: 5, id: 50)
+        hello.earlierStarts = [RaftStart(number: 2, id: 20), RaftStart(number: 4, id: 40)]
+        return VotingEligibility.Own(hello: hello, term: 5, lastIndex: 100)
+    }
 
     private func eligibility(isProven: Bool, loss: VotingEligibility.Loss? = nil)
         -> VotingEligibility
@@ -65,17 +69,21 @@ struct VotingEligibilityTests {
         #expect(eligibility.verdict == .voter)
     }
 
-    @Test(arguments: [RaftStart(number: 4, id: 1), RaftStart(number: 3, id: 31)])
-    func `a directory whose later start a peer has seen is an old copy`(_ later: RaftStart) {
+    @Test(arguments: [
+        RaftStart(number: 6, id: 1), RaftStart(number: 5, id: 51), RaftStart(number: 4, id: 41),
+        RaftStart(number: 3, id: 30),
+    ])
+    func `a directory that lacks a start which a peer has seen is an old copy`(_ later: RaftStart) {
         var eligibility = eligibility(isProven: true)
         eligibility.answered(by: 2, word(start: later), own: own)
         #expect(eligibility.verdict == .learner(.laterStarts))
     }
 
     @Test(arguments: [
-        RaftStart(number: 3, id: 30), RaftStart(number: 2, id: 99), RaftStart(),
+        RaftStart(number: 5, id: 50), RaftStart(number: 2, id: 20), RaftStart(number: 1, id: 99),
+        RaftStart(),
     ])
-    func `an earlier start, or this one, says nothing`(_ known: RaftStart) {
+    func `a start of its own, or one before those it remembers, says nothing`(_ known: RaftStart) {
         var eligibility = eligibility(isProven: true)
         eligibility.answered(by: 2, word(start: known), own: own)
         eligibility.answered(by: 3, word(start: known), own: own)

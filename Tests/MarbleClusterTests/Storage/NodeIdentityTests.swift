@@ -9,6 +9,9 @@ import Testing
 struct NodeIdentityTests {
     private let founded = RaftClusterConfig(
         clusterID: "c", nodeEndpoints: ["a:1", "b:1", "c:1"])
+    private var settings: MemberSettings {
+        MemberSettings(founded, endpoint: "a:1", isJoining: false)
+    }
 
     private func load(
         _ directory: String, _ endpoints: [String], nodeID: RaftNodeID
@@ -16,8 +19,9 @@ struct NodeIdentityTests {
         var config = founded
         config.nodeEndpoints = endpoints
         return try NodeIdentity.load(
-            fileSystem: PosixFileSystem(), directory: directory, config: config,
-            endpoint: endpoints[Int(nodeID) - 1])
+            fileSystem: PosixFileSystem(), directory: directory,
+            settings: MemberSettings(config, endpoint: endpoints[Int(nodeID) - 1], isJoining: false)
+        )
     }
 
     @Test(arguments: [["a:1"], ["a:1", "b:1"], ["a:1", "b:1", "c:1", "d:1"]])
@@ -96,13 +100,13 @@ struct NodeIdentityTests {
     @Test func `once the members have changed, the node list doesn't count`() throws {
         try withTemporaryDirectory { directory in
             var identity = try load(directory, founded.nodeEndpoints, nodeID: 2)
-            identity.membership = identity.knownMembers(founded).adding("d:1").removing(1)
+            identity.membership = identity.knownMembers(settings).adding("d:1").removing(1)
             try identity.save(fileSystem: PosixFileSystem(), directory: directory)
             let after = try load(directory, ["x:1", "b:2"], nodeID: 2)
             #expect(after.nodeID == 2)
             #expect(after.endpoint == "b:2")
             #expect(after.membership == identity.membership)
-            #expect(after.knownMembers(founded).members.map(\.nodeID) == [2, 3, 4])
+            #expect(after.knownMembers(settings).members.map(\.nodeID) == [2, 3, 4])
         }
     }
 

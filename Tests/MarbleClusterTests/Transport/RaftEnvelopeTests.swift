@@ -60,6 +60,7 @@ struct RaftEnvelopeTests {
         hello.knownIncarnation = .max
         hello.members = ["[::1]:5001", "", "b:1"]
         hello.start = RaftStart(number: 7, id: 8)
+        hello.earlierStarts = [RaftStart(number: 1, id: .max), RaftStart(number: 6, id: 2)]
         hello.knownStart = RaftStart(number: .max, id: 9)
         hello.acknowledged = RaftAcknowledgement(term: 10, index: 11)
         hello.clientEndpoint = "gateway:1"

@@ -5,7 +5,7 @@ internal import MarbleRaft
 /// A node that has lost a vote that it gave, or entries that it acknowledged, would break promises by
 /// voting. It follows as a learner instead. Its own disk can't always tell: one that was put back from an
 /// old copy looks complete. So all peers that can be reached are asked first.
-struct VotingEligibility: Sendable {
+package struct VotingEligibility: Sendable {
     enum Verdict: Sendable, Equatable {
         /// Peers haven't said enough yet; until then the node doesn't vote.
         case undecided
@@ -14,7 +14,7 @@ struct VotingEligibility: Sendable {
     }
 
     /// What a node has lost, or how.
-    enum Loss: Sendable, Equatable {
+    package enum Loss: Sendable, Equatable {
         /// The directory is new, and peers know the node by another one.
         case directory
         /// The log is missing, or older than the rest of the directory.
@@ -31,8 +31,7 @@ struct VotingEligibility: Sendable {
 
     /// What this node has on its disk.
     struct Own: Sendable {
-        var incarnation: UInt64
-        var start: RaftStart
+        var hello: RaftHello
         var term: RaftTerm
         var lastIndex: RaftIndex
     }
@@ -68,9 +67,9 @@ struct VotingEligibility: Sendable {
     mutating func answered(by peer: RaftNodeID, _ hello: RaftHello, own: Own) {
         answered.insert(peer)
         guard loss == nil else { return }
-        if !isProven, hello.knownIncarnation != 0, hello.knownIncarnation != own.incarnation {
+        if !isProven, hello.knownIncarnation != 0, hello.knownIncarnation != own.hello.incarnation {
             loss = .directory
-        } else if own.start.isContradicted(by: hello.knownStart) {
+        } else if own.hello.lacks(hello.knownStart) {
             loss = .laterStarts
         } else if hello.acknowledged.term >= own.term, hello.acknowledged.index > own.lastIndex {
             loss = .entries
@@ -86,7 +85,7 @@ struct VotingEligibility: Sendable {
 
 extension VotingEligibility.Loss: CustomStringConvertible {
     /// What was lost, as the part of a sentence.
-    var description: String {
+    package var description: String {
         switch self {
         case .directory:
             "its data directory is new, but its peers know the node by another one"

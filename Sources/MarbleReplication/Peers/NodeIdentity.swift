@@ -1,6 +1,6 @@
 internal import Foundation
-internal import MarbleEnvironment
-internal import MarbleRaft
+package import MarbleEnvironment
+package import MarbleRaft
 
 /// Who a data directory belongs to: kept in its `identity.json` from the first start on.
 ///
@@ -9,47 +9,49 @@ internal import MarbleRaft
 /// vote: it has forgotten whom it voted for, and which entries it promised to keep. The same goes for a
 /// directory of which only a part was lost, or that was put back from a copy: starts are numbered, here
 /// and in the log, and peers remember the last one.
-struct NodeIdentity: Sendable, Equatable {
+package struct NodeIdentity: Sendable, Equatable {
     /// What this node remembers of a peer beside its incarnation.
-    struct PeerRecord: Sendable, Equatable, Codable {
+    package struct PeerRecord: Sendable, Equatable, Codable {
         /// The peer's last start that this node has heard of.
-        var start = RaftStart()
+        package var start = RaftStart()
         var features = RaftFeatures()
     }
 
-    var clusterID: String
-    var nodeID: RaftNodeID
+    package var clusterID: String
+    package var nodeID: RaftNodeID
     /// Where this node was reached at its last start.
-    var endpoint: String
+    package var endpoint: String
     /// The endpoints of the members with which the cluster was founded, in the order of their IDs, as of the last start
     /// before the members changed; empty in a directory whose version didn't keep them, and on a node that joined.
     var members: [String]
     /// Who belonged to the group when that was last committed; nil while these are its founding members.
-    var membership: RaftMembers?
-    var incarnation: UInt64
+    package var membership: RaftMembers?
+    package var incarnation: UInt64
     /// Every other member has said that it knows this node by this incarnation, or not at all.
-    var isProven: Bool
+    package var isProven: Bool
     /// This node has forgotten what it had promised: it must never vote again under this identity.
-    var hasForgotten = false
+    package var hasForgotten = false
     /// Whether a leader may have relied on this node's silence after a start. Once it may, it stays so.
     var honorsLeases = false
     /// The other members have said that this node was removed.
-    var isRemoved = false
+    package var isRemoved = false
     /// What showed that other members lack entries that are committed here. The node doesn't start again before
     /// an operator has decided whose entries count.
-    var divergence: String?
+    package var divergence: String?
     /// A node that takes this one for a member of its cluster, though this directory has founded another one of the same
     /// name. The node doesn't start again before an operator has decided which cluster counts.
-    var claimant: String?
+    package var claimant: String?
     /// The last run ended since an entry of the log was damaged. The next start checks all of them, to say so at once.
-    var mustCheckLog = false
+    package var mustCheckLog = false
     /// The number of the last start; 0 before the first one, and in a directory whose version didn't
     /// count them.
     var startNumber: UInt64 = 0
+    /// The last starts that peers may have heard of, the oldest first.
+    package var starts: [RaftStart] = []
     /// The incarnations by which this node knows its peers, by node ID.
-    var peers: [String: UInt64]
+    package var peers: [String: UInt64]
     /// What else it knows of them.
-    var peerRecords: [String: PeerRecord] = [:]
+    package var peerRecords: [String: PeerRecord] = [:]
 
     static let fileName = "identity.json"
 
@@ -57,13 +59,12 @@ struct NodeIdentity: Sendable, Equatable {
     /// that the node list has the members that the cluster was founded with. Their addresses may change. Once the
     /// members have changed, the node list doesn't count any more.
     ///
-    /// - Parameters:
-    ///   - endpoint: of this node.
-    ///   - isJoining: whether the configuration names a member to join instead of the node list.
-    static func load(
-        fileSystem: any FileSystem, directory: String, config: RaftClusterConfig, endpoint: String,
-        isJoining: Bool = false
+    /// - Parameter draw: gives a new directory its incarnation.
+    package static func load(
+        fileSystem: any FileSystem, directory: String, settings: MemberSettings,
+        draw: () -> UInt64 = randomID
     ) throws(RaftError) -> NodeIdentity {
+        let (endpoint, isJoining) = (settings.endpoint, settings.isJoining)
         var known = try read(fileSystem: fileSystem, directory: directory)
         guard !isJoining || known?.isFounder != true else {
             throw RaftError(
@@ -73,7 +74,7 @@ struct NodeIdentity: Sendable, Equatable {
         }
         if isJoining, let last = known?.lastMembers { known?.membership = last }
         if var identity = known, let membership = identity.membership {
-            try identity.checkCluster(directory: directory, config: config)
+            try identity.checkCluster(directory: directory, settings: settings)
             guard !identity.isRemoved, !membership.hasRemoved(identity.nodeID) else {
                 throw removed(identity.nodeID)
             }
@@ -81,52 +82,68 @@ struct NodeIdentity: Sendable, Equatable {
             return identity
         }
         if let known, known.isRemoved { throw removed(known.nodeID) }
-        guard let nodeID = config.nodeID(of: endpoint) else {
+        let founder = settings.founders.members.first { $0.endpoint == endpoint }
+        guard let nodeID = founder?.nodeID else {
             throw RaftError(
                 .invalidConfiguration,
-                "endpoint \(endpoint) isn't in the node list (\(config.nodeEndpoints.joined(separator: ", "))): give it as it is written there, or add it to the list of every node; a new node of a running cluster joins it instead"
+                "endpoint \(endpoint) isn't in the node list (\(settings.nodeEndpoints.joined(separator: ", "))): give it as it is written there, or add it to the list of every node; a new node of a running cluster joins it instead"
             )
         }
         guard var identity = known else {
             let identity = NodeIdentity(
-                clusterID: config.clusterID, nodeID: nodeID, endpoint: endpoint,
-                members: config.nodeEndpoints,
-                incarnation: .random(in: 1...UInt64(Int64.max)),
-                isProven: config.nodeEndpoints.count == 1, peers: [:])
+                clusterID: settings.clusterID, nodeID: nodeID, endpoint: endpoint,
+                members: settings.nodeEndpoints,
+                incarnation: draw(),
+                isProven: settings.nodeEndpoints.count == 1, peers: [:])
             try identity.save(fileSystem: fileSystem, directory: directory)
             return identity
         }
-        try identity.check(directory: directory, config: config, nodeID: nodeID)
+        try identity.check(directory: directory, settings: settings, nodeID: nodeID)
         identity.endpoint = endpoint
-        identity.members = config.nodeEndpoints
+        identity.members = settings.nodeEndpoints
         return identity
     }
 
     /// Makes a directory that has a state already that of a new cluster's only member, which hasn't been started yet.
-    static func founder(ofCluster clusterID: String) -> NodeIdentity {
+    package static func founder(ofCluster clusterID: String) -> NodeIdentity {
         NodeIdentity(
             clusterID: clusterID, nodeID: 1, endpoint: "", members: [],
-            incarnation: .random(in: 1...UInt64(Int64.max)), isProven: true, peers: [:])
+            incarnation: randomID(), isProven: true, peers: [:])
     }
+
+    /// That of a node which a cluster has taken in.
+    package static func joining(
+        as nodeID: RaftNodeID, _ members: RaftMembers, settings: MemberSettings,
+        incarnation: UInt64 = randomID()
+    ) -> NodeIdentity {
+        NodeIdentity(
+            clusterID: settings.clusterID, nodeID: nodeID, endpoint: settings.endpoint,
+            members: [], membership: members, incarnation: incarnation,
+            // Nobody had this ID before, so it has promised nothing.
+            isProven: true, peers: [:])
+    }
+
+    /// A number for an incarnation or a start: never 0, and one that signed readers of JSON take.
+    package static func randomID() -> UInt64 { .random(in: 1...UInt64(Int64.max)) }
 
     /// Whether it was made by `founder(ofCluster:)` and not started since.
     private var isFounder: Bool { endpoint.isEmpty }
 
     /// Who belongs to the group as far as this directory knows without its log and snapshots.
-    func knownMembers(_ config: RaftClusterConfig) -> RaftMembers {
-        membership ?? RaftMembers(founding: config.nodeEndpoints)
+    package func knownMembers(_ settings: MemberSettings) -> RaftMembers {
+        membership ?? settings.founders
     }
 
     /// Whether another member can have what was committed, so that this node isn't the only one to know it.
-    func hasOtherVoters(_ config: RaftClusterConfig) -> Bool {
-        knownMembers(config).membership.voters.contains { $0 != nodeID }
+    package func hasOtherVoters(_ settings: MemberSettings) -> Bool {
+        knownMembers(settings).membership.voters.contains { $0 != nodeID }
     }
 
     /// Whether the node is a witness: one from its first start on, or never.
-    var isWitness: Bool { membership?[nodeID]?.isWitness == true }
+    package var isWitness: Bool { membership?[nodeID]?.isWitness == true }
 
     /// Who belonged to the group when this was last saved. A version that didn't keep the list knew how many they are.
-    var lastMembers: RaftMembers {
+    package var lastMembers: RaftMembers {
         if let membership { return membership }
         guard members.isEmpty else { return RaftMembers(founding: members) }
         return RaftMembers(
@@ -134,7 +151,7 @@ struct NodeIdentity: Sendable, Equatable {
     }
 
     /// The identity of a directory; nil for one without.
-    static func read(
+    package static func read(
         fileSystem: any FileSystem, directory: String
     ) throws(RaftError) -> NodeIdentity? {
         let path = FilePaths.join(directory, fileName)
@@ -168,12 +185,12 @@ struct NodeIdentity: Sendable, Equatable {
     }
 
     private func checkCluster(
-        directory: String, config: RaftClusterConfig
+        directory: String, settings: MemberSettings
     ) throws(RaftError) {
-        guard clusterID == config.clusterID else {
+        guard clusterID == settings.clusterID else {
             throw RaftError(
                 .foreignData,
-                "data directory \(directory) belongs to cluster \"\(clusterID)\", not \"\(config.clusterID)\"; give this node another data directory, or the right cluster ID"
+                "data directory \(directory) belongs to cluster \"\(clusterID)\", not \"\(settings.clusterID)\"; give this node another data directory, or the right cluster ID"
             )
         }
         if let divergence { throw Self.diverged(divergence) }
@@ -181,25 +198,25 @@ struct NodeIdentity: Sendable, Equatable {
     }
 
     private func check(
-        directory: String, config: RaftClusterConfig, nodeID: RaftNodeID
+        directory: String, settings: MemberSettings, nodeID: RaftNodeID
     ) throws(RaftError) {
-        try checkCluster(directory: directory, config: config)
-        let given = config.nodeEndpoints.joined(separator: ", ")
+        try checkCluster(directory: directory, settings: settings)
+        let given = settings.nodeEndpoints.joined(separator: ", ")
         let known = members.isEmpty ? "" : " (\(members.joined(separator: ", ")))"
-        if let memberCount, memberCount != config.nodeEndpoints.count {
+        if let memberCount, memberCount != settings.nodeEndpoints.count {
             throw RaftError(
                 .foreignData,
-                "the node list (\(given)) has \(config.nodeEndpoints.count) nodes, but data directory \(directory) belongs to a cluster of \(memberCount)\(known); give this node the cluster's list: its addresses may change, its nodes and their order may not. If members were added or removed while this node was away, start it with a member's endpoint to join instead of the list"
+                "the node list (\(given)) has \(settings.nodeEndpoints.count) nodes, but data directory \(directory) belongs to a cluster of \(memberCount)\(known); give this node the cluster's list: its addresses may change, its nodes and their order may not. If members were added or removed while this node was away, start it with a member's endpoint to join instead of the list"
             )
         }
         guard self.nodeID == nodeID else {
             throw RaftError(
                 .foreignData,
-                "data directory \(directory) belongs to node \(self.nodeID) (\(endpoint)), but \(config.nodeEndpoints[Int(nodeID) - 1]) is node \(nodeID) in the node list (\(given)); keep the list's order as it was\(known), or give this node another data directory"
+                "data directory \(directory) belongs to node \(self.nodeID) (\(endpoint)), but \(settings.nodeEndpoints[Int(nodeID) - 1]) is node \(nodeID) in the node list (\(given)); keep the list's order as it was\(known), or give this node another data directory"
             )
         }
         // An endpoint that stands at another place now is a mistake, not a move.
-        let isReordered = config.nodeEndpoints.enumerated().contains { position, endpoint in
+        let isReordered = settings.nodeEndpoints.enumerated().contains { position, endpoint in
             members.firstIndex(of: endpoint).map { $0 != position } ?? false
         }
         guard !isReordered else {
@@ -241,7 +258,7 @@ struct NodeIdentity: Sendable, Equatable {
         return max(peers.keys.compactMap(Int.init).max() ?? 1, Int(nodeID))
     }
 
-    func save(fileSystem: any FileSystem, directory: String) throws(RaftError) {
+    package func save(fileSystem: any FileSystem, directory: String) throws(RaftError) {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
         do {
@@ -256,7 +273,7 @@ struct NodeIdentity: Sendable, Equatable {
         }
     }
 
-    func incarnation(of peer: RaftNodeID) -> UInt64? { peers[String(peer)] }
+    package func incarnation(of peer: RaftNodeID) -> UInt64? { peers[String(peer)] }
 }
 
 extension NodeIdentity: Codable {
@@ -275,11 +292,12 @@ extension NodeIdentity: Codable {
         case claimant
         case mustCheckLog = "must_check_log"
         case startNumber = "start_number"
+        case starts
         case peers
         case peerRecords = "peer_records"
     }
 
-    init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         let values = try decoder.container(keyedBy: CodingKeys.self)
         clusterID = try values.decode(String.self, forKey: .clusterID)
         nodeID = try values.decode(RaftNodeID.self, forKey: .nodeID)
@@ -297,6 +315,7 @@ extension NodeIdentity: Codable {
         honorsLeases = try values.decodeIfPresent(Bool.self, forKey: .honorsLeases) ?? false
         isRemoved = try values.decodeIfPresent(Bool.self, forKey: .isRemoved) ?? false
         startNumber = try values.decodeIfPresent(UInt64.self, forKey: .startNumber) ?? 0
+        starts = try values.decodeIfPresent([RaftStart].self, forKey: .starts) ?? []
         peerRecords =
             try values.decodeIfPresent([String: PeerRecord].self, forKey: .peerRecords) ?? [:]
     }

@@ -1,40 +1,64 @@
-internal import MarbleEnvironment
-internal import MarbleRaft
+package import MarbleEnvironment
+package import MarbleRaft
 
 /// What a data directory holds, opened, checked, and brought together. Blocking.
 package struct OpenedNode: Sendable {
-    var fileSystem: any FileSystem
-    var lock: any FileLock
-    var identity: NodeIdentity
-    var store: any RaftLogStore
-    var snapshots: SnapshotStore
-    var recovered: RaftDriver.Recovered
+    package var identity: NodeIdentity
+    package var store: any RaftLogStore
+    package var snapshots: SnapshotStore
+    package var recovered: RaftDriver.Recovered
     /// Who belongs to the group, by the last entry that says so.
     var members: RaftMembers
     /// Entries up to this one may not have been checked: the snapshot has what they did.
-    var uncheckedIndex: RaftIndex
+    package var uncheckedIndex: RaftIndex
     /// What was cut off at the log's end.
-    var cutByteCount: Int
+    package var cutByteCount: Int
     /// Why the log was set aside, if it was.
-    var logDamage: RaftError?
+    package var logDamage: RaftError?
     /// Which of the directory's starts this is.
     var start: RaftStart
     /// What the directory shows to have lost since the last start.
-    var loss: VotingEligibility.Loss?
+    package var loss: VotingEligibility.Loss?
 
-    /// Whether the node decides alone, so that nobody else could know of promises that it has lost.
-    var isOnlyVoter: Bool {
-        members.membership.voters == [identity.nodeID] && identity.isProven && loss == nil
+    /// How the log's files are made.
+    package struct LogLayout: Sendable {
+        /// Nil: as suits the node.
+        package var segmentByteCount: Int?
+        /// Whether a thread writes zeros ahead of the log.
+        package var fillsSegments: Bool
+
+        package init(segmentByteCount: Int? = nil, fillsSegments: Bool = true) {
+            self.segmentByteCount = segmentByteCount
+            self.fillsSegments = fillsSegments
+        }
     }
 
+    /// Tells a driver who this node is, and with whom it starts.
+    package func configure(_ driver: inout RaftDriver.Configuration, settings: MemberSettings) {
+        let known = identity.knownMembers(settings)
+        driver.members = known
+        driver.core.nodeID = identity.nodeID
+        driver.core.voters = known.membership.voters
+        driver.core.learners = known.membership.learners
+        driver.core.witnesses = known.membership.witnesses
+        driver.core.honorsLeases = identity.honorsLeases
+        // Who decides alone needn't ask: nobody else could know of promises that it has lost.
+        driver.core.mayVote =
+            members.membership.voters == [identity.nodeID] && !members.membership.isJoint
+            && identity.isProven && loss == nil
+    }
+
+    /// So many of its starts a node remembers.
+    private static let startCountMax = 32
+
     /// A witness's log is small, and so are its files.
-    static let witnessSegmentByteCount = 16 << 20
+    package static let witnessSegmentByteCount = 16 << 20
 
     /// The log keeps the number of the last start as this group's term.
     static let startGroupID: RaftGroupID = 0
 
     /// Takes a data directory for this process.
-    static func lock(
+    package static func lock(
         _ fileSystem: any FileSystem, _ dataDirectory: String
     ) throws(RaftError) -> any FileLock {
         do throws(FileSystemError) {
@@ -47,27 +71,29 @@ package struct OpenedNode: Sendable {
         }
     }
 
-    static func snapshots(
+    package static func snapshots(
         _ fileSystem: any FileSystem, _ dataDirectory: String
     ) throws(RaftError) -> SnapshotStore {
         try SnapshotStore(
             fileSystem: fileSystem, directory: FilePaths.join(dataDirectory, "snapshots"))
     }
 
-    static func logDirectory(_ dataDirectory: String) -> String {
+    package static func logDirectory(_ dataDirectory: String) -> String {
         FilePaths.join(dataDirectory, "log")
     }
 
-    static func open(
-        config: RaftClusterConfig, endpoint: String, isJoining: Bool = false,
-        fileSystem: any FileSystem,
-        dataDirectory: String, lock: any FileLock, stateMachine: any RaftStateMachine,
-        logStore: (any RaftLogStore)?, groupID: RaftGroupID
+    /// - Parameters:
+    ///   - logStore: in the place of the directory's own log.
+    ///   - draw: gives random numbers, none of them 0.
+    package static func open(
+        settings: MemberSettings, fileSystem: any FileSystem, dataDirectory: String,
+        stateMachine: any RaftStateMachine, groupID: RaftGroupID,
+        logStore: (any RaftLogStore)? = nil, layout: LogLayout = LogLayout(),
+        draw: () -> UInt64 = NodeIdentity.randomID
     ) throws(RaftError) -> OpenedNode {
         var identity = try NodeIdentity.load(
-            fileSystem: fileSystem, directory: dataDirectory, config: config, endpoint: endpoint,
-            isJoining: isJoining)
-        let known = identity.knownMembers(config)
+            fileSystem: fileSystem, directory: dataDirectory, settings: settings, draw: draw)
+        let known = identity.knownMembers(settings)
         let snapshots = try snapshots(fileSystem, dataDirectory)
         // A witness keeps entries for others, which nothing else covers.
         let mustCheckAll = identity.isWitness || identity.mustCheckLog
@@ -77,15 +103,16 @@ package struct OpenedNode: Sendable {
             if let logStore { return logStore }
             return try DurableRaftLog(
                 fileSystem: fileSystem, directory: logDirectory, identity: identity.incarnation,
-                segmentByteCount: identity.isWitness ? witnessSegmentByteCount : 64 << 20,
-                covered: covered.map { [groupID: $0] } ?? [:], fillsSegments: true)
+                segmentByteCount: layout.segmentByteCount
+                    ?? (identity.isWitness ? witnessSegmentByteCount : 64 << 20),
+                covered: covered.map { [groupID: $0] } ?? [:], fillsSegments: layout.fillsSegments)
         }
         let store: any RaftLogStore
         var logDamage: RaftError?
         do {
             store = try openLog()
         } catch {
-            guard DurableRaftLog.isDamage(error), identity.hasOtherVoters(config) else {
+            guard DurableRaftLog.isDamage(error), identity.hasOtherVoters(settings) else {
                 throw error
             }
             // First, so that the node doesn't vote with what a crash leaves of the log.
@@ -103,6 +130,11 @@ package struct OpenedNode: Sendable {
                 "the log in \(dataDirectory) is missing or older than the rest of the directory, and a cluster of one node has nobody who could fill it again; put back the whole directory, or go on with what the snapshots have by removing \(NodeIdentity.fileName) and log"
             )
         }
+        if hasLostLog, !identity.hasForgotten {
+            // First, since nothing shows the loss any more once this start is counted in the log.
+            identity.hasForgotten = true
+            try identity.save(fileSystem: fileSystem, directory: dataDirectory)
+        }
         let recovered: RaftDriver.Recovered
         do {
             recovered = try .recover(
@@ -112,19 +144,21 @@ package struct OpenedNode: Sendable {
             if logStore == nil { try? store.close() }
             throw error
         }
-        let start = try countStart(store, &identity)
-        identity.honorsLeases = identity.honorsLeases || config.leaseReads
+        var start = try countStart(store, &identity, id: draw())
+        identity.honorsLeases = identity.honorsLeases || settings.leaseReads
         do throws(RaftError) {
             try identity.save(fileSystem: fileSystem, directory: dataDirectory)
         } catch {
-            // The log has the number, which is enough. A node starts on a full disk.
+            // A node starts on a full disk. Peers hear only of starts that it will remember.
             guard error.code == .noSpace else { throw error }
+            identity.starts.removeAll { $0 == start }
+            start = RaftStart()
         }
         // A node that has joined reads first who the members were before.
         let inLog = recovered.members.last?.members
         let members = inLog.map { $0.lastNodeID < identity.nodeID ? known : $0 } ?? known
         return OpenedNode(
-            fileSystem: fileSystem, lock: lock, identity: identity, store: store,
+            identity: identity, store: store,
             snapshots: snapshots, recovered: recovered,
             members: members, uncheckedIndex: covered ?? 0,
             cutByteCount: (store as? DurableRaftLog)?.cutByteCount ?? 0, logDamage: logDamage,
@@ -147,7 +181,7 @@ package struct OpenedNode: Sendable {
 
     /// Numbers this start, in the log first: after a crash in between, the log is ahead.
     private static func countStart(
-        _ store: any RaftLogStore, _ identity: inout NodeIdentity
+        _ store: any RaftLogStore, _ identity: inout NodeIdentity, id: UInt64
     ) throws(RaftError) -> RaftStart {
         let number = max(try store.recovery(group: startGroupID).term, identity.startNumber) + 1
         do {
@@ -159,6 +193,8 @@ package struct OpenedNode: Sendable {
             return RaftStart()
         }
         identity.startNumber = number
-        return RaftStart(number: number, id: .random(in: 1...UInt64(Int64.max)))
+        let start = RaftStart(number: number, id: id)
+        identity.starts = identity.starts.suffix(startCountMax - 1) + [start]
+        return start
     }
 }

@@ -1,0 +1,25 @@
+internal import MarbleRaft
+
+/// What a node is told of itself and its cluster when it is started.
+package struct MemberSettings: Sendable {
+    package var clusterID: String
+    /// The members by the node list, with which the cluster is founded.
+    package var founders: RaftMembers
+    /// Where this node is reached.
+    package var endpoint: String
+    /// Where clients reach it; empty: at its endpoint.
+    package var clientEndpoint = ""
+    /// Whether it names a member to join instead of the node list.
+    package var isJoining = false
+    package var leaseReads = false
+    package var leaderPriority: UInt64 = 0
+
+    package init(clusterID: String, founders: RaftMembers, endpoint: String) {
+        self.clusterID = clusterID
+        self.founders = founders
+        self.endpoint = endpoint
+    }
+
+    /// The node list.
+    var nodeEndpoints: [String] { founders.members.map(\.endpoint) }
+}

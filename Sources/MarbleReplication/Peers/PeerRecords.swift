@@ -1,0 +1,446 @@
+package import MarbleRaft
+
+/// What a node knows of its peers, and what follows from it: whom it calls and answers, whether it votes, when it stops.
+///
+/// It only decides. Whoever has changed it carries out `takeActions()`, in their order: `RaftPeers` in production, events
+/// in the simulator.
+package struct PeerRecords: Sendable {
+    package enum Action: Sendable {
+        /// Write this to the disk, then call `saveEnded`.
+        case save(NodeIdentity)
+        case allowVoting
+        case forbidVoting(VotingEligibility.Loss)
+        /// Answer the greeting that has this token. A leader adds what the caller has acknowledged.
+        case answer(token: UInt64, caller: RaftNodeID, Result<RaftHello, Refusal>)
+        /// Keep a link to this peer from now on.
+        case connect(RaftNodeID, endpoint: String)
+        /// A peer has called from there, so there is nothing to pause for.
+        case peerIsUp(RaftNodeID, endpoint: String)
+        /// The members' list has a peer somewhere else now.
+        case peerMoved(RaftNodeID, endpoint: String)
+        /// End all streams to and from a peer, which was removed.
+        case disconnect(RaftNodeID)
+        /// The group must take no further step; `stop` follows.
+        case halt
+        /// The group fails as it does when its disk has.
+        case fail(RaftError)
+        case stop(RaftError)
+    }
+
+    /// Why a greeting isn't accepted.
+    package struct Refusal: Error, Sendable {
+        package enum Kind: Sendable {
+            /// The caller was a member, and is to stop.
+            case removed
+            /// An operator has to change something.
+            case mismatch
+            /// It may work later.
+            case unavailable
+        }
+
+        package var kind: Kind
+        package var message: String
+    }
+
+    /// What came of a greeting of this node.
+    package enum LinkOutcome: Sendable, Equatable {
+        case open
+        /// Somebody else has answered, for the reason that `outages` has.
+        case wrongPeer
+        /// The answer shows that this node can't go on.
+        case stopping
+    }
+
+    package private(set) var identity: NodeIdentity
+    /// Where each peer is reached: as it says itself, until then as the members' list says.
+    package private(set) var endpoints: [RaftNodeID: String]
+    /// Why there is no link to a peer; the others have one.
+    package private(set) var outages: [RaftNodeID: String]
+    /// Where clients reach each peer, as it says; empty where that is its endpoint.
+    package private(set) var clientEndpoints: [RaftNodeID: String] = [:]
+    package private(set) var priorities: [RaftNodeID: UInt64] = [:]
+    /// This node's own.
+    package var leaderPriority: UInt64
+    /// The features that all members have; those that weren't heard of yet count as having none.
+    package private(set) var memberFeatures = RaftFeatures()
+
+    private let settings: MemberSettings
+    /// This start of the node; not known where the disk had no space to count it.
+    private let start: RaftStart
+    /// Where the members' list has each peer.
+    private var listed: [RaftNodeID: String]
+    /// How peers have greeted that called from elsewhere.
+    private var moved: [RaftNodeID: RaftHello] = [:]
+
+    private var eligibility: VotingEligibility
+    /// Once decided, it changes only from voter to learner.
+    private var verdict = VotingEligibility.Verdict.undecided
+    private var isVotingAllowed = false
+
+    private var actions: [Action] = []
+    /// The identity as the disk has it.
+    private var saved: NodeIdentity
+    /// What waits for the identity to be written as it is now.
+    private var waiting: [Action] = []
+    /// What is being written, and what waits for that.
+    private var saving: (identity: NodeIdentity, waiting: [Action])?
+    private var hasSaveFailed = false
+
+    private static let notConnected = "not connected yet"
+
+    package init(_ opened: OpenedNode, settings: MemberSettings) {
+        self.settings = settings
+        leaderPriority = settings.leaderPriority
+        identity = opened.identity
+        saved = opened.identity
+        start = opened.start
+        let peers = opened.members.members.filter { $0.nodeID != opened.identity.nodeID }
+        endpoints = Dictionary(peers.map { ($0.nodeID, $0.endpoint) }) { first, _ in first }
+        listed = endpoints
+        outages = endpoints.mapValues { _ in Self.notConnected }
+        eligibility = VotingEligibility(
+            peers: Set(endpoints.keys), isProven: opened.identity.isProven, loss: opened.loss)
+        actions = peers.map { .connect($0.nodeID, endpoint: $0.endpoint) }
+        memberFeatures = commonFeatures()
+    }
+
+    /// What is to be done after the changes since the last call.
+    package mutating func takeActions() -> [Action] {
+        memberFeatures = commonFeatures()
+        decideOnVoting()
+        if saving == nil, identity == saved {
+            actions += waiting
+            waiting = []
+        } else if saving == nil, !hasSaveFailed || !waiting.isEmpty {
+            actions.append(.save(identity))
+            saving = (identity, waiting)
+            waiting = []
+        }
+        defer { actions = [] }
+        return actions
+    }
+
+    // MARK: Saving
+
+    /// The identity that `Action.save` had is on the disk, or couldn't be written.
+    package mutating func saveEnded(isSaved: Bool) {
+        guard let ended = saving else { return }
+        saving = nil
+        hasSaveFailed = !isSaved
+        if isSaved { saved = ended.identity }
+        actions += ended.waiting.map { action in
+            // Who is answered makes promises, and must be recognised should it lose them.
+            guard case .answer(let token, let caller, .success) = action,
+                saved.incarnation(of: caller) == nil
+            else { return action }
+            let refusal = Refusal(
+                kind: .unavailable,
+                message:
+                    "node \(identity.nodeID) can't write down who its peers are; its log says why")
+            return .answer(token: token, caller: caller, .failure(refusal))
+        }
+    }
+
+    /// Time has passed: a disk that had no space may have some.
+    package mutating func retrySaving() { hasSaveFailed = false }
+
+    // MARK: Voting
+
+    /// The time is over for which a start waits for peers that don't answer.
+    package mutating func waited() { eligibility.waited() }
+
+    /// Why this node is a learner; nil while it isn't.
+    package var learnerReason: String? {
+        guard case .learner(let loss) = verdict else { return nil }
+        return loss.description
+    }
+
+    /// Where the peers are without whose answer this node, whose directory is new, doesn't vote.
+    package var awaitedEndpoints: [String] {
+        verdict == .undecided ? eligibility.awaitedPeers.sorted().compactMap { endpoints[$0] } : []
+    }
+
+    private mutating func decideOnVoting() {
+        let found = eligibility.verdict
+        if found != verdict, found != .undecided {
+            verdict = found
+            identity.isProven = found == .voter
+            if case .learner(let loss) = found {
+                if loss != .directory { identity.hasForgotten = true }
+                actions.append(.forbidVoting(loss))
+            }
+        }
+        // A node that has voted before may, whatever else a full disk doesn't take.
+        guard verdict == .voter, saved.isProven, !isVotingAllowed else { return }
+        isVotingAllowed = true
+        actions.append(.allowVoting)
+    }
+
+    // MARK: Stopping
+
+    /// The leader has another entry at `index` than the one that is committed here.
+    package mutating func diverged(at index: RaftIndex, from core: RaftCore) {
+        guard identity.divergence == nil else { return }
+        let reason =
+            "entry \(index) is committed on node \(identity.nodeID), but node \(core.leader ?? 0), which leads term \(core.term), has another one there: a member has lost acknowledged entries, as one does whose data directory was put back from an old copy"
+        identity.divergence = reason
+        waiting.append(.fail(NodeIdentity.diverged(reason)))
+    }
+
+    /// An entry of the log is damaged.
+    package mutating func logDamaged(_ error: RaftError) {
+        identity.mustCheckLog = true
+        waiting.append(.stop(error))
+    }
+
+    /// Ends this node, which would otherwise answer clients of the other cluster, or mix the two logs.
+    private mutating func claimed(by hello: RaftHello) {
+        let claimant = identity.claimant ?? hello.endpoint
+        identity.claimant = claimant
+        actions.append(.halt)
+        waiting.append(.stop(identity.claimed(by: claimant)))
+    }
+
+    // MARK: Members
+
+    /// The driver has other members, or these are committed now.
+    package mutating func membersChanged(_ members: RaftMembers, isSettled: Bool) {
+        // A node that has joined reads first who the members were before.
+        guard members.lastNodeID >= identity.nodeID else { return }
+        let peers = members.members.filter { $0.nodeID != identity.nodeID }
+        for peer in peers {
+            if listed.updateValue(peer.endpoint, forKey: peer.nodeID) != peer.endpoint {
+                actions.append(.peerMoved(peer.nodeID, endpoint: peer.endpoint))
+            }
+            connect(to: peer.nodeID, at: peer.endpoint)
+        }
+        // Who leaves takes part in the decision until it has fallen.
+        guard isSettled else { return eligibility.peers.formUnion(peers.map(\.nodeID)) }
+        // Members that came later than this list are there as well.
+        for peer in endpoints.keys.sorted() where members.hasRemoved(peer) {
+            endpoints[peer] = nil
+            outages[peer] = nil
+            actions.append(.disconnect(peer))
+        }
+        identity.membership = members
+        eligibility.peers = Set(peers.map(\.nodeID))
+        guard members.hasRemoved(identity.nodeID) else { return }
+        waiting.append(.stop(NodeIdentity.removed(identity.nodeID)))
+    }
+
+    private mutating func connect(to peer: RaftNodeID, at endpoint: String) {
+        guard endpoints[peer] == nil else { return }
+        endpoints[peer] = endpoint
+        outages[peer] = Self.notConnected
+        actions.append(.connect(peer, endpoint: endpoint))
+    }
+
+    /// Whether this node has a link to a peer.
+    package func reaches(_ peer: RaftNodeID) -> Bool {
+        endpoints[peer] != nil && outages[peer] == nil
+    }
+
+    private var ownFeatures: RaftFeatures { settings.leaseReads ? [.own, .leases] : .own }
+
+    private func commonFeatures() -> RaftFeatures {
+        // Nobody joins who doesn't know how members change, and with it all that is older.
+        let hasChanged = identity.membership != nil
+        return endpoints.keys.reduce(ownFeatures) { features, peer in
+            let isFounding = identity.members.isEmpty || peer <= identity.members.count
+            let unheard: RaftFeatures = isFounding && !hasChanged ? [] : .own
+            return features.intersection(
+                identity.peerRecords[String(peer)]?.features ?? unheard)
+        }
+    }
+
+    /// The members' list with the endpoints at which this node reaches them, where they are others.
+    package func moving(_ members: RaftMembers) -> RaftMembers {
+        members.members.reduce(members) { members, member in
+            let isOwn = member.nodeID == identity.nodeID
+            guard isOwn || reaches(member.nodeID),
+                let endpoint = isOwn ? settings.endpoint : endpoints[member.nodeID],
+                endpoint != member.endpoint
+            else { return members }
+            return members.changing(member.nodeID, endpoint: endpoint)
+        }
+    }
+
+    // MARK: Calling
+
+    /// What this node says of itself.
+    package var hello: RaftHello {
+        var hello = RaftHello(
+            clusterID: settings.clusterID, nodeID: identity.nodeID, endpoint: settings.endpoint,
+            incarnation: identity.incarnation)
+        hello.features = ownFeatures
+        hello.leaderPriority = leaderPriority
+        hello.members = identity.members
+        hello.start = start
+        hello.earlierStarts = identity.starts.filter { $0 != start }
+        hello.clientEndpoint = settings.clientEndpoint
+        return hello
+    }
+
+    /// Whom to greet, so that members which have moved are found: who answers at configured endpoints that no member is known
+    /// by, while some are missing; and the others, with the greetings of those that have moved.
+    package func greetings(configured: Set<String>) -> [(endpoint: String, hello: RaftHello)] {
+        var greetings: [(endpoint: String, hello: RaftHello)] = []
+        if !outages.isEmpty {
+            greetings = configured.subtracting(endpoints.values).map { ($0, hello) }
+        }
+        for (moved, hello) in moved where listed[moved] != hello.endpoint {
+            let others = endpoints.filter { $0.key != moved && reaches($0.key) }
+            greetings += others.values.map { ($0, hello) }
+        }
+        return greetings
+    }
+
+    /// The call of `peer` at `endpoint` was answered.
+    ///
+    /// - Parameter core: of this node.
+    package mutating func answered(
+        _ answer: RaftHello, by peer: RaftNodeID, at endpoint: String, core: RaftCore
+    ) -> LinkOutcome {
+        guard answer.nodeID == peer, answer.clusterID == settings.clusterID else {
+            outages[peer] =
+                "node \(answer.nodeID) of cluster \"\(answer.clusterID)\" answers at \(endpoint); check the node list"
+            return .wrongPeer
+        }
+        // It knows this node by another directory, though this one has founded its cluster alone.
+        if identity.members.count == 1,
+            ![0, identity.incarnation].contains(answer.knownIncarnation)
+        {
+            claimed(by: answer)
+            return .stopping
+        }
+        outages[peer] = nil
+        endpoints[peer] = endpoint
+        clientEndpoints[peer] = answer.clientEndpoint
+        priorities[peer] = answer.leaderPriority
+        identity.peerRecords[String(peer), default: .init()].features = answer.features
+        let own = VotingEligibility.Own(hello: hello, term: core.term, lastIndex: core.lastIndex)
+        eligibility.answered(by: peer, answer, own: own)
+        return .open
+    }
+
+    /// The link to a peer has ended, or didn't come about.
+    package mutating func linkBroke(to peer: RaftNodeID, reason: String) {
+        if endpoints[peer] != nil { outages[peer] = reason }
+        eligibility.failedToReach(peer)
+    }
+
+    /// A peer has refused this node as one that was removed.
+    package mutating func wasRemoved() {
+        identity.isRemoved = true
+        waiting.append(.stop(NodeIdentity.removed(identity.nodeID)))
+    }
+
+    // MARK: Answering
+
+    /// Another node has called. One that wasn't known is recorded durably before it gets its answer.
+    ///
+    /// - Parameters:
+    ///   - token: names the greeting in `Action.answer`.
+    ///   - isCallable: whether the endpoint that it gives is one.
+    package mutating func greeted(_ caller: RaftHello, token: UInt64, isCallable: Bool) {
+        let peer = caller.nodeID
+        if let refusal = refusal(of: caller) {
+            return actions.append(.answer(token: token, caller: peer, .failure(refusal)))
+        }
+        // It has joined, but nobody joins a cluster of one node without that node.
+        guard !endpoints.isEmpty || peer == identity.nodeID else {
+            claimed(by: caller)
+            let refusal = Refusal(
+                kind: .mismatch,
+                message:
+                    "the node at \(settings.endpoint) has another data directory now, with which it has begun a cluster of its own; it stops, and says what to do"
+            )
+            return actions.append(.answer(token: token, caller: peer, .failure(refusal)))
+        }
+        waiting.append(.answer(token: token, caller: peer, .success(recognize(caller))))
+        guard isCallable else { return }
+        moved[peer] = listed[peer] != caller.endpoint ? caller : nil
+        connect(to: peer, at: caller.endpoint)
+        actions.append(.peerIsUp(peer, endpoint: caller.endpoint))
+    }
+
+    /// Notes what a peer says of itself, and returns the answer, with what this node knew of it.
+    private mutating func recognize(_ caller: RaftHello) -> RaftHello {
+        let peer = caller.nodeID
+        let known = identity.incarnation(of: peer)
+        var reply = hello
+        reply.knownIncarnation = known ?? 0
+        if known == nil { identity.peers[String(peer)] = caller.incarnation }
+        var record = identity.peerRecords[String(peer)] ?? NodeIdentity.PeerRecord()
+        // Another directory counts its own starts.
+        if known == nil || known == caller.incarnation {
+            reply.knownStart = record.start
+            // What gives an old copy away is kept, since the copy may not get this answer.
+            if caller.start.number > record.start.number, !caller.lacks(record.start) {
+                record.start = caller.start
+            }
+        }
+        record.features = caller.features
+        priorities[peer] = caller.leaderPriority
+        identity.peerRecords[String(peer)] = record
+        return reply
+    }
+
+    /// How one that was removed is refused.
+    package func removalNotice(for peer: RaftNodeID) -> Refusal {
+        Refusal(
+            kind: .removed,
+            message: "node \(peer) was removed from cluster \"\(settings.clusterID)\"")
+    }
+
+    /// Nil if the caller can be a peer. A peer that is known may have moved; an unknown one must
+    /// have the same node list, or two parts of a cluster could each elect a leader.
+    private func refusal(of hello: RaftHello) -> Refusal? {
+        func mismatch(_ message: String) -> Refusal { Refusal(kind: .mismatch, message: message) }
+        guard hello.clusterID == settings.clusterID else {
+            return mismatch(
+                "\(hello.endpoint) is a node of cluster \"\(hello.clusterID)\", but this node (\(settings.endpoint)) belongs to \"\(settings.clusterID)\"; check both nodes' cluster ID and node list"
+            )
+        }
+        guard hello.versionMin <= RaftHello.version, RaftHello.version <= hello.versionMax else {
+            return mismatch(
+                "\(hello.endpoint) speaks versions \(hello.versionMin) to \(hello.versionMax) of the Raft wire format, this node version \(RaftHello.version); upgrade the older of the two"
+            )
+        }
+        let (own, membership) = (identity.members, identity.membership)
+        let isKnown = identity.incarnation(of: hello.nodeID) != nil
+        let isMember = endpoints[hello.nodeID] != nil
+        if let membership, membership.hasRemoved(hello.nodeID) {
+            return removalNotice(for: hello.nodeID)
+        }
+        // Hearing of another start, the node would take itself for an old copy later, and lose its vote.
+        if let endpoint = endpoints[hello.nodeID], endpoint != hello.endpoint,
+            reaches(hello.nodeID), hello.start.isKnown,
+            let start = identity.peerRecords[String(hello.nodeID)]?.start, start.isKnown,
+            start != hello.start
+        {
+            return mismatch(
+                "node \(hello.nodeID) runs at \(endpoint), so the data directory of the one at \(hello.endpoint) is a copy of that node's; stop this one, and remove the copy"
+            )
+        }
+        // A member that came while this node was away: its leader, perhaps, from which it will hear so.
+        let lastKnown = membership?.lastNodeID ?? UInt64(own.count)
+        if hello.nodeID > lastKnown, hello.members.isEmpty, hello.features.contains(.members) {
+            return nil
+        }
+        let isFounding = hello.nodeID > 0 && hello.nodeID <= own.count
+        let agrees =
+            membership != nil || own.isEmpty || !isFounding
+            ? isMember
+            : hello.members.isEmpty
+                ? isMember && (isKnown || own[Int(hello.nodeID) - 1] == hello.endpoint)
+                : isKnown ? hello.members.count == own.count : hello.members == own
+        guard !isMember || !agrees else { return nil }
+        let theirs =
+            hello.members.isEmpty
+            ? "" : ", and that node's list is (\(hello.members.joined(separator: ", ")))"
+        return mismatch(
+            "node \(hello.nodeID) at \(hello.endpoint) isn't a peer in the node list of \(settings.endpoint) (\(own.joined(separator: ", ")))\(theirs); all nodes need the same list in the same order"
+        )
+    }
+}

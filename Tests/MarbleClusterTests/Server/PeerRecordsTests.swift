@@ -1,0 +1,165 @@
+import MarbleEnvironment
+import MarbleRaft
+import Testing
+
+@testable import MarbleReplication
+
+@Suite("PeerRecords")
+struct PeerRecordsTests {
+    /// A founder of a cluster of three, on a disk of its own.
+    private struct Node {
+        let id: RaftNodeID
+        var disk = VirtualFileSystem()
+        var records: PeerRecords!
+
+        init(_ id: RaftNodeID) throws {
+            self.id = id
+            try disk.createDirectory("/node")
+            try start()
+        }
+
+        mutating func start() throws {
+            let settings = MemberSettings(
+                clusterID: "c", founders: RaftMembers(founding: ["n1:1", "n2:1", "n3:1"]),
+                endpoint: "n\(id):1")
+            let opened = try OpenedNode.open(
+                settings: settings, fileSystem: disk, dataDirectory: "/node", stateMachine: Tally(),
+                groupID: 1, layout: .init(segmentByteCount: 4096, fillsSegments: false))
+            try opened.store.close()
+            records = PeerRecords(opened, settings: settings)
+        }
+
+        /// Saves what is to be saved, and returns what else is to be done.
+        @discardableResult
+        mutating func settle() throws -> [PeerRecords.Action] {
+            let actions = records.takeActions()
+            for case .save(let identity) in actions {
+                try identity.save(fileSystem: disk, directory: "/node")
+                records.saveEnded(isSaved: true)
+                return try actions + settle()
+            }
+            return actions
+        }
+
+        mutating func answer(_ hello: RaftHello) throws -> RaftHello {
+            records.greeted(hello, token: 1, isCallable: true)
+            return try #require(settle().answer).get()
+        }
+
+        mutating func call(_ peer: inout Node) throws {
+            let core = RaftCore(
+                configuration: RaftCoreConfiguration(nodeID: id, voters: [1, 2, 3], seed: 1),
+                hardState: RaftHardState(term: 0, votedFor: nil), log: RaftLogSummary(),
+                now: RaftInstant(nanoseconds: 0))
+            let answer = try peer.answer(records.hello)
+            #expect(records.answered(answer, by: peer.id, at: answer.endpoint, core: core) == .open)
+        }
+    }
+
+    private var one: Node
+    private var two: Node
+    private var three: Node
+
+    init() throws { (one, two, three) = try (Node(1), Node(2), Node(3)) }
+
+    private mutating func greetBoth() throws {
+        try one.call(&two)
+        try one.call(&three)
+    }
+
+    @Test mutating func `an unknown caller is answered once the disk knows it, and else refused`()
+        throws
+    {
+        two.records.greeted(one.records.hello, token: 1, isCallable: true)
+        #expect(two.records.takeActions().answer == nil)
+        two.records.saveEnded(isSaved: false)
+        let answer = try #require(two.records.takeActions().answer)
+        #expect(throws: PeerRecords.Refusal.self) { try answer.get() }
+        #expect(try two.answer(one.records.hello).nodeID == 2)
+    }
+
+    @Test mutating func `a new node whose disk was full votes once it has space`() throws {
+        try greetBoth()
+        #expect(!one.records.takeActions().allowsVoting)
+        one.records.saveEnded(isSaved: false)
+        #expect(one.records.takeActions().isEmpty)
+        one.records.retrySaving()
+        #expect(try one.settle().allowsVoting)
+    }
+
+    @Test
+    mutating func
+        `a loss that is found while the identity is written outweighs what was decided before`()
+        throws
+    {
+        try greetBoth()
+        try one.settle()
+        let copy = one.disk.copy()
+        try one.start()
+        try one.call(&three)
+        one.disk = copy
+        try one.start()
+        // It has something new to write down, and only a peer that knows of no later start answers in time.
+        one.records.greeted(two.records.hello, token: 1, isCallable: true)
+        try one.call(&two)
+        one.records.waited()
+        _ = one.records.takeActions()
+        try one.call(&three)
+        one.records.saveEnded(isSaved: true)
+        #expect(try !one.settle().allowsVoting)
+        #expect(one.records.learnerReason?.contains("old copy") == true)
+    }
+
+    @Test
+    mutating func `an old copy is found out, however often it was started, and answers were lost`()
+        throws
+    {
+        try greetBoth()
+        try one.settle()
+        let copy = one.disk.copy()
+        try one.start()
+        try greetBoth()
+        one.disk = copy
+        for _ in 0..<3 {
+            try one.start()
+            _ = try two.answer(one.records.hello)
+            _ = try three.answer(one.records.hello)
+        }
+        try greetBoth()
+        #expect(try !one.settle().allowsVoting)
+        #expect(one.records.learnerReason?.contains("old copy") == true)
+    }
+
+    @Test mutating func `a node that was started very often without its peers keeps its vote`()
+        throws
+    {
+        try greetBoth()
+        try one.settle()
+        for _ in 0..<40 { try one.start() }
+        try greetBoth()
+        #expect(try one.settle().allowsVoting)
+        #expect(one.records.identity.starts.count == 32)
+    }
+
+    @Test mutating func `a lost log stays known after a start that came to nothing`() throws {
+        try greetBoth()
+        try one.settle()
+        for file in try one.disk.list("/node/log") { try one.disk.remove("/node/log/\(file)") }
+        try one.start()
+        try one.start()
+        try greetBoth()
+        #expect(try !one.settle().allowsVoting)
+        #expect(one.records.learnerReason != nil)
+    }
+}
+
+extension [PeerRecords.Action] {
+    fileprivate var allowsVoting: Bool {
+        contains { if case .allowVoting = $0 { true } else { false } }
+    }
+
+    fileprivate var answer: Result<RaftHello, PeerRecords.Refusal>? {
+        for case .answer(_, _, let answer) in self { return answer }
+        return nil
+    }
+}
