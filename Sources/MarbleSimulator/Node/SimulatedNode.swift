@@ -19,6 +19,8 @@ final class SimulatedNode {
     var pausedUntil: VirtualNanoseconds = 0
     /// It was removed, has heard so, and is never started again.
     var isRetired = false
+    /// It isn't started for now.
+    var isHeldDown = false
     /// Whether it was ever allowed to vote.
     var hasVoted = false
     /// Its disk has lost votes or entries. The node isn't told: it has to find that out.

@@ -8,7 +8,7 @@ extension Simulation {
     private static let patience: VirtualNanoseconds = .milliseconds(700)
 
     func startOperation(_ client: Int) {
-        guard clients[client].isIdle, mayStart(client) else { return }
+        guard clients[client].isIdle, isLoadOn else { return }
         let node = pickNode(client)
         guard let process = node.process, node.pausedUntil <= now else {
             clients[client].favourite = nil
@@ -19,17 +19,12 @@ extension Simulation {
         schedule(
             .clientTimeout(client: client, operation: clients[client].operation),
             in: Self.patience)
-        if healedToken == nil, clientRandom.chance(profile.readPerMille, in: 1000) {
+        if clientRandom.chance(profile.readPerMille, in: 1000) {
             read(client, node, process)
         } else {
             propose(client, node, process)
         }
         settle(node)
-    }
-
-    /// Once everything has healed, one client shows that the cluster takes writes.
-    private func mayStart(_ client: Int) -> Bool {
-        healedToken == nil || (client == 0 && healedIndex == nil)
     }
 
     /// Clients keep to a node, so some still ask an old leader when there is another one.
@@ -91,7 +86,7 @@ extension Simulation {
                     for result in results {
                         checker.acknowledged(result)
                         history.ended(result.token)
-                        if let healedToken, result.token >= healedToken {
+                        if let healedToken, result.token >= healedToken, healedIndex == nil {
                             healedIndex = result.index
                         }
                         answered(result.token)

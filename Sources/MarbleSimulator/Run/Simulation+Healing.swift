@@ -4,14 +4,14 @@ internal import MarbleRaft
 internal import MarbleReplication
 internal import MarbleStore
 
-/// After the faults: everything works again, and the cluster must take a write and bring all nodes
-/// to the same state within a bounded time.
+/// After the faults: everything works again, and within a bounded time the cluster must take a write and bring it to all
+/// nodes under load, take another one with a minority down, and end with the same state everywhere.
 extension Simulation {
     private static let healingTimeMax: VirtualNanoseconds = .seconds(30)
 
     func heal() {
         note("everything heals")
-        healedToken = checker.proposals.lastToken + 1
+        awaitWrite()
         network.becomeReliable()
         for node in nodes {
             node.disarm()
@@ -22,21 +22,62 @@ extension Simulation {
             if node.disk.isStopped, node.process != nil { crash(node) }
             if node.process == nil { start(node) }
         }
-        if clients[0].isIdle { schedule(.clientStart(client: 0), in: 1) }
-        let deadline = now + Self.healingTimeMax
-        while checker.violation == nil, !hasConverged || openCallCount > 0 {
-            guard now < deadline else {
-                guard hasConverged else { return checker.fail(.progress, stateOfAll) }
-                return checker.fail(
-                    .callsAreAnswered, "\(openCallCount) calls to nodes that run have no answer")
-            }
-            runStep()
-        }
+        run(until: "a write has reached all nodes") { hasWriteReachedAll }
+        writeWithMinorityDown()
+        isLoadOn = false
+        run(until: "all nodes have the same state") { hasConverged }
+        run(until: "each call is answered", .callsAreAnswered) { openCallCount == 0 }
+        run(until: "all nodes have the same state") { hasConverged }
         guard checker.violation == nil else { return }
         compareStates()
         compareDatabases()
         checker.checkAcknowledged()
         checkHistory()
+    }
+
+    /// From now on, only proposals that are yet to be made show that the cluster works.
+    private func awaitWrite() {
+        healedToken = checker.proposals.lastToken + 1
+        healedIndex = nil
+    }
+
+    private func run(
+        until goal: String, _ invariant: InvariantViolation.Invariant = .progress,
+        _ isReached: () -> Bool
+    ) {
+        let deadline = now + Self.healingTimeMax
+        while checker.violation == nil, !isReached() {
+            guard now < deadline else {
+                return checker.fail(
+                    invariant,
+                    "not within \(Self.healingTimeMax / 1_000_000_000) s of virtual time: \(goal); \(stateOfAll)"
+                )
+            }
+            runStep()
+        }
+    }
+
+    /// Stops the leader, and as many other voters as the group can do without.
+    private func writeWithMinorityDown() {
+        guard checker.violation == nil, let members = settledMembers else { return }
+        let voters = members.filter { self.members[$0.id]?.kind == .voter }
+        let counted = voters.filter { $0.process?.driver.core.mayVote == true }
+        let spareCount = counted.count - (voters.count / 2 + 1)
+        // A witness can't give others what only a stopped node has.
+        guard spareCount > 0, !voters.contains(where: \.isWitness) else { return }
+        let down = (counted.filter(\.isLeading) + counted.filter { !$0.isLeading }).prefix(
+            spareCount)
+        meet(.writeWithMinorityDown)
+        for node in down {
+            crash(node)
+            node.isHeldDown = true
+        }
+        awaitWrite()
+        run(until: "a write is committed with a minority down") { healedIndex != nil }
+        for node in down {
+            node.isHeldDown = false
+            start(node)
+        }
     }
 
     /// Clients read once more from every node; then one order must explain all that they did and saw.
@@ -55,17 +96,23 @@ extension Simulation {
 
     private var openCallCount: Int { openCalls.count { process($0, $1) != nil } }
 
-    /// A write made after the healing is applied everywhere, and nothing is left to do.
-    private var hasConverged: Bool {
-        guard let healedIndex, checker.committedIndex >= healedIndex else { return false }
-        guard let members = settledMembers else { return false }
+    /// A write made after the healing is applied everywhere, and each node has found out whether it may vote.
+    private var hasWriteReachedAll: Bool {
+        guard let healedIndex, let members = settledMembers else { return false }
         return members.allSatisfy { node in
             guard let process = node.process else { return false }
-            // Each has found out whether it may vote.
-            guard process.driver.core.mayVote || node.hasLostPromises else { return false }
-            return process.appliedThrough == checker.committedIndex
-                && process.driver.core.commitIndex == checker.committedIndex
+            return process.appliedThrough >= healedIndex
+                && (process.driver.core.mayVote || node.hasLostPromises)
         }
+    }
+
+    /// Nothing is left to do.
+    private var hasConverged: Bool {
+        hasWriteReachedAll
+            && settledMembers?.allSatisfy { node in
+                node.process?.appliedThrough == checker.committedIndex
+                    && node.process?.driver.core.commitIndex == checker.committedIndex
+            } == true
     }
 
     /// The nodes that belong to the group, by its leader; nil while there is none, or while they change.
@@ -116,8 +163,6 @@ extension Simulation {
             return
                 "node \(node.id) \(core.role) term \(core.term) leader \(core.leader ?? 0) mayVote \(core.mayVote) log \(core.firstIndex)-\(core.lastIndex) members \(core.membership) durable \(core.persistedIndex) commit \(core.commitIndex) applied \(core.appliedIndex) snapshot \(core.snapshotIndex)"
         }
-        return
-            "no write reached all nodes within \(Self.healingTimeMax / 1_000_000_000) s of virtual time; "
-            + states.joined(separator: "; ")
+        return states.joined(separator: "; ")
     }
 }

@@ -5,7 +5,7 @@ internal import MarbleReplication
 /// Processes start, crash, and have their driver's requests carried out.
 extension Simulation {
     func start(_ node: SimulatedNode) {
-        guard node.process == nil, !node.isRetired else { return }
+        guard node.process == nil, !node.isRetired, !node.isHeldDown else { return }
         if node.hasFlippedBits { replaceDamagedSnapshot(node) }
         let process: NodeProcess
         do {

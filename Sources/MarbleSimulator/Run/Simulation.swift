@@ -35,6 +35,8 @@ package final class Simulation {
 
     let inbox = ClientInbox()
     var clients: [SimulatedClient]
+    /// Whether clients begin further operations.
+    var isLoadOn = true
     var clientOfToken: [Int] = []
     var history = ClientHistory()
     var openCalls = OpenCalls()
