@@ -95,13 +95,13 @@ run_tests() {
 run_simulator() {
     local trap seeds
     if ! swift build --package-path "$tree" --scratch-path "$work/scratch" -j 2 \
-        --product marble-sim >"$log" 2>&1; then
+        -c release -debug-info-format none --product marble-sim >"$log" 2>&1; then
         echo "doesn't build"
         return
     fi
     # It begins no further run after so many seconds, and the last ones end soon after.
-    timeout --kill-after=5 $((seconds + 60)) "$work/scratch/debug/marble-sim" \
-        --duration "$seconds" --steps 2000 >"$log" 2>&1
+    timeout --kill-after=5 $((seconds + 60)) "$work/scratch/release/marble-sim" \
+        --duration "$seconds" --steps 3000 >"$log" 2>&1
     case $? in
     0) return ;;
     124 | 137) echo "a run without end" && return ;;

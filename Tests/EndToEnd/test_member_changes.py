@@ -102,6 +102,37 @@ def test_all_nodes_are_replaced_one_by_one_under_load(make_cluster):
     check_rows(cluster, "rows", writers)
 
 
+def test_an_emptied_node_does_not_vote_among_members_that_have_never_met_it(make_cluster):
+    cluster = make_cluster(flags=FAST)
+    fill(cluster.nodes[0], 0, 5)
+    *replaced, away = cluster.nodes
+    arguments = away.arguments()
+    away.kill()
+    for gone in replaced:
+        replace(cluster, gone, cluster.add())
+    away.wipe()
+    away.arguments = lambda: arguments
+    away.start()
+    away.process.wait_for_line("its peers know the node by another one")
+    assert ids(away) == list(range(5))
+
+
+def test_a_removed_node_hears_so_from_a_member_that_it_has_never_met(make_cluster):
+    cluster = make_cluster(flags=FAST)
+    founders = list(cluster.nodes)
+    founders[0].kill()
+    for gone in founders:
+        replace(cluster, gone, cluster.add())
+    for gone in founders[1:]:
+        gone.process.wait(30)
+    returned = founders[0]
+    returned.joined = cluster.nodes[0]
+    cluster.nodes.append(returned)
+    returned.start(wait=False)
+    assert returned.process.wait(30) == 1
+    assert "node 1 was removed from the cluster" in returned.process.output()
+
+
 def test_a_cluster_of_changed_members_moves(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 20)
@@ -321,6 +352,17 @@ def test_a_node_without_its_disk_joins_again_as_a_new_member(make_cluster):
     replace(cluster, wiped, new)
     fill(new, 50, 10)
     assert ids(new) == list(range(60))
+
+
+def test_a_node_that_joins_again_at_its_endpoint_says_whose_place_to_take(make_cluster):
+    cluster = make_cluster(flags=FAST)
+    leader, wiped = cluster.leader(), cluster.followers()[0]
+    wiped.kill()
+    wiped.wipe()
+    wiped.joined = leader
+    wiped.start()
+    for node in (wiped, leader):
+        node.process.wait_for_line(f"marble members replace {wiped.number} 4")
 
 
 def test_a_change_that_would_lose_the_majority_is_refused(make_cluster):

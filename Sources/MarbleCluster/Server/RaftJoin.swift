@@ -45,11 +45,13 @@ struct RaftJoin: Sendable {
         var leader: String?
         var nodeID: RaftNodeID?
         var members: RaftMembers?
+        /// By node ID; nil from releases that didn't send them.
+        var peers: [String: NodeIdentity.Introduction]?
 
         private enum CodingKeys: String, CodingKey {
             case leader
             case nodeID = "node_id"
-            case members
+            case members, peers
         }
 
         func json() throws -> ByteBuffer { ByteBuffer(bytes: try JSONEncoder().encode(self)) }
@@ -83,7 +85,8 @@ struct RaftJoin: Sendable {
                     Reply.self, from: Data(bytes.readableBytesView))
                 if let members = reply.members, let nodeID = reply.nodeID {
                     logger.notice("joined", metadata: ["node": "\(nodeID)", "through": "\(asked)"])
-                    return .joining(as: nodeID, members, settings: settings)
+                    return .joining(
+                        as: nodeID, members, peers: reply.peers ?? [:], settings: settings)
                 }
                 asked = reply.leader ?? endpoint
             } catch {

@@ -158,12 +158,18 @@ final class RaftPeers: @unchecked Sendable {
         let greetings = state.withLockedValue { $0.greetings(configured: configured) }
         guard !isGreeting, !greetings.isEmpty else { return }
         isGreeting = true
+        let removal = state.withLockedValue { $0.removalNotice(for: nodeID) }
         let (transport, eventLoop) = (transport, eventLoop)
         Task {
             for (endpoint, hello) in greetings {
                 let data = FlightData(appMetadata: RaftEnvelope(hello: hello).encoded())
-                _ = try? await transport.client(endpoint).doAction(
-                    FlightAction(type: RaftWire.messageAction, body: data.serialized()))
+                do {
+                    _ = try await transport.client(endpoint).doAction(
+                        FlightAction(type: RaftWire.messageAction, body: data.serialized()))
+                } catch let error as FlightError where error.message == removal.message {
+                    // All whom this node knows may have gone since.
+                    eventLoop.execute { self.update { $0.wasRemoved() } }
+                } catch {}
             }
             eventLoop.execute { self.isGreeting = false }
         }
@@ -292,6 +298,10 @@ final class RaftPeers: @unchecked Sendable {
                 return reply
             }
             callers.removeValue(forKey: token)?.resume(returning: answer)
+        case .peerIsOldCopy(let peer):
+            logger.warning(
+                "a member runs with an old copy of its data directory; if it has helped to elect a leader before it heard so, acknowledged writes may be lost",
+                metadata: ["node": "\(peer)"])
         case .connect(let peer, let endpoint):
             guard !isStopped else { return }
             peerMetrics.withLockedValue { $0[peer] = $0[peer] ?? transport.metrics.peer(endpoint) }
@@ -537,7 +547,8 @@ extension RaftPeers: RaftTransportReceiver {
             ).add(request.endpoint, isWitness: request.isWitness == true) {
                 self.hasHeard(of: $0)
             }
-            return RaftJoin.Reply(nodeID: nodeID, members: members)
+            return RaftJoin.Reply(
+                nodeID: nodeID, members: members, peers: state.withLockedValue { $0.introductions })
         } catch let error as RaftError where error.code == .notLeader {
             let leader = group.published.withLockedValue { $0.leaderID }
             guard let leader, leader != nodeID else {

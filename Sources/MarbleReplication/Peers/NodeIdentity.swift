@@ -17,6 +17,13 @@ package struct NodeIdentity: Sendable, Equatable {
         var features = RaftFeatures()
     }
 
+    /// What a member tells a new one of a node, so that it is recognised also by those who have never met it.
+    package struct Introduction: Sendable, Codable {
+        var incarnation: UInt64
+        var start: RaftStart
+        var features: RaftFeatures
+    }
+
     package var clusterID: String
     package var nodeID: RaftNodeID
     /// Where this node was reached at its last start.
@@ -112,15 +119,18 @@ package struct NodeIdentity: Sendable, Equatable {
     }
 
     /// That of a node which a cluster has taken in.
+    ///
+    /// - Parameter peers: by node ID.
     package static func joining(
-        as nodeID: RaftNodeID, _ members: RaftMembers, settings: MemberSettings,
-        incarnation: UInt64 = randomID()
+        as nodeID: RaftNodeID, _ members: RaftMembers, peers: [String: Introduction],
+        settings: MemberSettings, incarnation: UInt64 = randomID()
     ) -> NodeIdentity {
         NodeIdentity(
             clusterID: settings.clusterID, nodeID: nodeID, endpoint: settings.endpoint,
             members: [], membership: members, incarnation: incarnation,
             // Nobody had this ID before, so it has promised nothing.
-            isProven: true, peers: [:])
+            isProven: true, peers: peers.mapValues(\.incarnation),
+            peerRecords: peers.mapValues { PeerRecord(start: $0.start, features: $0.features) })
     }
 
     /// A number for an incarnation or a start: never 0, and one that signed readers of JSON take.
@@ -162,7 +172,7 @@ package struct NodeIdentity: Sendable, Equatable {
                 if try fileSystem.exists(log), try fileSystem.list(log).contains(where: isSegment) {
                     throw RaftError(
                         damaged: .log,
-                        "\(path) is missing, though the directory has a log; put the file back if you have it"
+                        "\(path) is missing, though the directory has a log (put the file back if you have it; what follows is for when you don't)"
                     )
                 }
                 return nil

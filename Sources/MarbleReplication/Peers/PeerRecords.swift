@@ -12,6 +12,8 @@ package struct PeerRecords: Sendable {
         case forbidVoting(VotingEligibility.Loss)
         /// Answer the greeting that has this token. A leader adds what the caller has acknowledged.
         case answer(token: UInt64, caller: RaftNodeID, Result<RaftHello, Refusal>)
+        /// A peer has called with an old copy of its directory, which its operator should hear of.
+        case peerIsOldCopy(RaftNodeID)
         /// Keep a link to this peer from now on.
         case connect(RaftNodeID, endpoint: String)
         /// A peer has called from there, so there is nothing to pause for.
@@ -71,6 +73,9 @@ package struct PeerRecords: Sendable {
     private var listed: [RaftNodeID: String]
     /// How peers have greeted that called from elsewhere.
     private var moved: [RaftNodeID: RaftHello] = [:]
+
+    /// The starts of each peer, as it told them last. A greeting of one of these has only come late.
+    private var toldStarts: [RaftNodeID: [RaftStart]] = [:]
 
     private var eligibility: VotingEligibility
     /// Once decided, it changes only from voter to learner.
@@ -235,6 +240,23 @@ package struct PeerRecords: Sendable {
         actions.append(.connect(peer, endpoint: endpoint))
     }
 
+    /// What a new member is told of the others, this node among them.
+    package var introductions: [String: NodeIdentity.Introduction] {
+        var records = identity.peerRecords
+        var incarnations = identity.peers.filter {
+            RaftNodeID($0.key).flatMap { endpoints[$0] } != nil
+        }
+        records[String(identity.nodeID)] = .init(start: start, features: ownFeatures)
+        incarnations[String(identity.nodeID)] = identity.incarnation
+        return incarnations.reduce(into: [:]) { all, peer in
+            let record = records[peer.key] ?? .init()
+            // Leases are a setting, which each has to hear for itself.
+            all[peer.key] = .init(
+                incarnation: peer.value, start: record.start,
+                features: record.features.subtracting(.leases))
+        }
+    }
+
     /// Whether this node has a link to a peer.
     package func reaches(_ peer: RaftNodeID) -> Bool {
         endpoints[peer] != nil && outages[peer] == nil
@@ -302,8 +324,13 @@ package struct PeerRecords: Sendable {
         _ answer: RaftHello, by peer: RaftNodeID, at endpoint: String, core: RaftCore
     ) -> LinkOutcome {
         guard answer.nodeID == peer, answer.clusterID == settings.clusterID else {
+            let isSuccessor =
+                answer.clusterID == settings.clusterID && answer.members.isEmpty
+                && answer.nodeID > peer
             outages[peer] =
-                "node \(answer.nodeID) of cluster \"\(answer.clusterID)\" answers at \(endpoint); check the node list"
+                isSuccessor
+                ? Self.succession(of: peer, by: answer.nodeID, at: endpoint)
+                : "node \(answer.nodeID) of cluster \"\(answer.clusterID)\" answers at \(endpoint); check the node list"
             return .wrongPeer
         }
         // It knows this node by another directory, though this one has founded its cluster alone.
@@ -321,6 +348,12 @@ package struct PeerRecords: Sendable {
         let own = VotingEligibility.Own(hello: hello, term: core.term, lastIndex: core.lastIndex)
         eligibility.answered(by: peer, answer, own: own)
         return .open
+    }
+
+    private static func succession(of old: RaftNodeID, by new: RaftNodeID, at endpoint: String)
+        -> String
+    {
+        "node \(new) runs at \(endpoint) now, where node \(old) was; let it take that one's place: marble members replace \(old) \(new)"
     }
 
     /// The link to a peer has ended, or didn't come about.
@@ -376,8 +409,12 @@ package struct PeerRecords: Sendable {
         if known == nil || known == caller.incarnation {
             reply.knownStart = record.start
             // What gives an old copy away is kept, since the copy may not get this answer.
-            if caller.start.number > record.start.number, !caller.lacks(record.start) {
-                record.start = caller.start
+            if !caller.lacks(record.start) {
+                if caller.start.number > record.start.number { record.start = caller.start }
+                toldStarts[peer] = caller.earlierStarts
+            } else if toldStarts[peer]?.contains(caller.start) != true {
+                toldStarts[peer] = [caller.start]
+                actions.append(.peerIsOldCopy(peer))
             }
         }
         record.features = caller.features
@@ -406,6 +443,12 @@ package struct PeerRecords: Sendable {
             return mismatch(
                 "\(hello.endpoint) speaks versions \(hello.versionMin) to \(hello.versionMax) of the Raft wire format, this node version \(RaftHello.version); upgrade the older of the two"
             )
+        }
+        // It has joined at the endpoint of a member that has lost its directory, and calls itself.
+        if hello.nodeID == identity.nodeID, hello.incarnation == identity.incarnation,
+            let old = endpoints.filter({ $0.value == settings.endpoint }).keys.min()
+        {
+            return mismatch(Self.succession(of: old, by: identity.nodeID, at: settings.endpoint))
         }
         let (own, membership) = (identity.members, identity.membership)
         let isKnown = identity.incarnation(of: hello.nodeID) != nil

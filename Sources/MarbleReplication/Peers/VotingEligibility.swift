@@ -94,7 +94,7 @@ extension VotingEligibility.Loss: CustomStringConvertible {
         case .damagedLog:
             "its disk has damaged its log"
         case .laterStarts:
-            "its data directory is an old copy: its peers have seen it started later than that"
+            "its data directory is an old copy, or a copy of it has run since: its peers know of a start that it doesn't"
         case .entries:
             "its log lacks entries that it has acknowledged to the leader"
         case .earlier:

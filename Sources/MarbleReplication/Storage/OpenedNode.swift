@@ -174,7 +174,8 @@ package struct OpenedNode: Sendable {
         if identity.startNumber > 0 {
             return try store.recovery(group: startGroupID).term < identity.startNumber
         }
-        // The first release didn't count starts. Whoever votes has a term.
+        // The first release didn't count starts, and nobody joined it. Whoever votes has a term.
+        guard identity.membership == nil else { return false }
         let log = try store.recovery(group: groupID)
         return identity.isProven && !identity.peers.isEmpty && log.term == 0 && log.lastIndex == 0
     }

@@ -16,6 +16,7 @@ package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
         case exactlyOnce = "a proposal is committed once and answered once"
         case members = "nodes know the group's members"
         case whoMayVote = "a node votes unless it has lost promises"
+        case peersAreRecognised = "who makes promises is known to its peers"
         case linearizableReads = "linearizable reads"
         case linearizableHistory = "what clients did and saw is linearizable"
         case wholeMessagesAreRead = "messages that arrive whole are read"

@@ -33,6 +33,7 @@ final class NodeProcess {
     var attemptCount: UInt64 = 0
     /// Those that wait for the answer to their greeting, by token.
     var callers: [UInt64: SimulatedLink.Attempt] = [:]
+    var savedIdentity: NodeIdentity
     var unsavedIdentity: NodeIdentity?
 
     // The log thread.
@@ -78,6 +79,7 @@ final class NodeProcess {
         snapshots = opened.snapshots
         logRunner = LogJobRunner(store: store)
         recovered = opened.recovered
+        savedIdentity = opened.identity
         hasFoundLoss = opened.loss != nil
         peers = PeerRecords(opened, settings: settings)
         var configuration = configuration

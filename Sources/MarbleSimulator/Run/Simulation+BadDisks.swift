@@ -11,8 +11,8 @@ extension Simulation {
             || counts.memberChanges == 0 && nodes.count(where: \.hasBadDisk) < (nodes.count - 1) / 2
     }
 
-    /// Only peers give an old copy away, so until then all of them stay as they are, and no new ones come.
-    var isOldCopyUnnoticed: Bool {
+    /// Only peers give an old copy away, so until then none of them loses anything.
+    private var isOldCopyUnnoticed: Bool {
         nodes.contains { $0.isOldCopy && $0.identity?.hasForgotten != true }
     }
 
@@ -66,8 +66,7 @@ extension Simulation {
 
     /// What shows a loss must outlast a start that fails, or that reaches nobody.
     private func troubleNextStart(_ node: SimulatedNode) {
-        guard faultRandom.chance(1, in: 2) else { return }
-        node.shortRunCount = 1 + Int(faultRandom.next(below: 3))
+        node.shortRunCount = Int(faultRandom.next(below: 8))
     }
 
     private func replaceDisk(_ node: SimulatedNode) {

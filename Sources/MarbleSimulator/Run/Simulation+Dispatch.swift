@@ -20,8 +20,7 @@ extension Simulation {
         case .greeting(let attempt, let bytes): greet(attempt, bytes)
         case .answer(let attempt, let answer, let incarnation):
             answered(attempt, answer, by: incarnation)
-        case .greetingTimeout(let attempt): greetingTimedOut(attempt)
-        case .connectionBroke(let attempt): connectionBroke(attempt)
+        case .greetingTimeout(let attempt), .connectionBroke(let attempt): connectionBroke(attempt)
         case .redial(let attempt): redial(attempt)
         case .waited(let id, let incarnation):
             process(id, incarnation)?.peers.waited()
@@ -207,5 +206,6 @@ extension Simulation {
             process.driver.stateIsDurable(through: process.durableIndex, now: instant(on: node(id)))
         }
         settle(node(id))
+        if node(id).isLeading { retryChange(node(id)) }
     }
 }

@@ -19,6 +19,12 @@ extension Simulation {
         schedule(.faultAtMoment(node: node.id, incarnation: node.incarnation), in: 1)
     }
 
+    /// An operator whose change was refused tries again when the cluster works.
+    func retryChange(_ node: SimulatedNode) {
+        guard isChangeOverdue, healedToken == nil else { return }
+        isChangeOverdue = !changeMembers(node)
+    }
+
     func strikeAtMoment(_ node: SimulatedNode) {
         guard healedToken == nil else { return }
         if faultRandom.chance(1, in: 2) {
@@ -71,7 +77,7 @@ extension Simulation {
         case .loseLog: loseLog(anyNode())
         case .oldCopy: copyOrPutBack(nodes.first { $0.oldCopy != nil } ?? anyNode())
         case .flipBit: flipBit(faultRandom.chance(1, in: 2) ? leaderOrAny() : anyNode())
-        case .changeMembers: changeMembers()
+        case .changeMembers: isChangeOverdue = !changeMembers(leaderOrAny())
         }
     }
 
@@ -133,24 +139,24 @@ extension Simulation {
         settle(node)
     }
 
-    private func changeMembers() {
-        let node = leaderOrAny()
-        guard let process = node.process, node.pausedUntil <= now else { return }
+    /// Returns whether a change has begun.
+    private func changeMembers(_ node: SimulatedNode) -> Bool {
+        guard let process = node.process, node.pausedUntil <= now, process.driver.areMembersSettled
+        else { return false }
         var next = process.driver.members
-        guard process.driver.areMembersSettled else { return }
         for member in next.members {
             let other = self.node(member.nodeID)
             if faultRandom.chance(1, in: 2) {
                 switch faultRandom.next(below: 8) {
                 case 0 where next.members.count > 2: next = next.removing(other.id)
-                case 0...2: next = next.changing(other.id, to: .learner)
+                case 0...3: next = next.changing(other.id, to: .learner)
                 default: next = next.changing(other.id, to: .voter)
                 }
             }
             // In production a leader refuses to make voters of those that don't count.
             if other.hasBadDisk || !other.hasVoted { next = next.changing(other.id, to: .learner) }
         }
-        if next.lastNodeID < configuration.nodeCount + Self.joinCountMax, !isOldCopyUnnoticed,
+        if next.lastNodeID < configuration.nodeCount + Self.joinCountMax,
             faultRandom.chance(1, in: 2)
         {
             let isWitness = profile.hasWitness && next.membership.witnesses.isEmpty
@@ -170,5 +176,6 @@ extension Simulation {
             }
         }
         settle(node)
+        return rejection == nil
     }
 }

@@ -29,6 +29,7 @@ extension Simulation {
             if node.hasLostPromises {
                 checker.fail(.whoMayVote, "node \(node.id) votes, though it has lost promises")
             }
+            if !node.hasVoted { checkIsKnown(node, process) }
             node.hasVoted = true
             process.driver.allowVoting(now: instant(on: node))
         case .forbidVoting(let loss):
@@ -39,6 +40,11 @@ extension Simulation {
             countRare(loss)
             process.driver.forbidVoting(now: instant(on: node))
         case .answer(let token, let caller, let result):
+            if case .success = result, process.savedIdentity.incarnation(of: caller) == nil {
+                checker.fail(
+                    .peersAreRecognised,
+                    "node \(node.id) answers node \(caller), which its disk doesn't know")
+            }
             guard let attempt = process.callers.removeValue(forKey: token),
                 let delay = network.delay(from: node.id, to: caller)
             else { return }
@@ -65,8 +71,20 @@ extension Simulation {
                 let notice = process.peers.removalNotice(for: peer)
                 schedule(.answer(link.attempt, .failure(notice), incarnation: 0), in: delay)
             }
-        case .peerMoved, .halt: break
+        case .peerIsOldCopy, .peerMoved, .halt: break
         case .fail(let error), .stop(let error): stop(node, error)
+        }
+    }
+
+    /// Before a founder first votes, the others can tell should it lose its disk.
+    private func checkIsKnown(_ node: SimulatedNode, _ process: NodeProcess) {
+        guard node.id <= configuration.nodeCount else { return }
+        for peer in nodes.prefix(configuration.nodeCount)
+        where peer !== node && !peer.hasBadDisk && !members.hasRemoved(peer.id)
+            && peer.identity?.incarnation(of: node.id) != process.peers.identity.incarnation
+        {
+            checker.fail(
+                .peersAreRecognised, "node \(node.id) votes before node \(peer.id) knows it")
         }
     }
 
@@ -87,6 +105,7 @@ extension Simulation {
         do throws(RaftError) {
             try process.unsavedIdentity?.save(
                 fileSystem: node.disk, directory: NodeProcess.directory)
+            process.savedIdentity = process.unsavedIdentity ?? process.savedIdentity
             process.peers.saveEnded(isSaved: true)
         } catch {
             guard error.code == .noSpace, !node.disk.isStopped else { return crash(node) }
@@ -167,8 +186,9 @@ extension Simulation {
         }
     }
 
-    func greetingTimedOut(_ attempt: SimulatedLink.Attempt) {
-        if caller(attempt)?.links[attempt.peer]?.phase == .greeting { connectionBroke(attempt) }
+    /// Whether a connection still waits for the answer to its greeting.
+    func isGreeting(_ attempt: SimulatedLink.Attempt) -> Bool {
+        caller(attempt)?.links[attempt.peer]?.phase == .greeting
     }
 
     func connectionBroke(_ attempt: SimulatedLink.Attempt) {
@@ -197,13 +217,14 @@ extension Simulation {
     // MARK: Members
 
     /// A change of the members is committed. Those that it has taken in get their identity, and are started.
-    func membersSettled(_ settled: RaftMembers, at index: RaftIndex) {
+    func membersSettled(_ settled: RaftMembers, at index: RaftIndex, by leader: NodeProcess) {
         guard index > membersIndex else { return }
         (members, membersIndex) = (settled, index)
         while nodes.count < settled.lastNodeID {
             let node = addNode(isWitness: settled[RaftNodeID(nodes.count + 1)]?.isWitness == true)
             let identity = NodeIdentity.joining(
-                as: node.id, settled, settings: settings(of: node), incarnation: drawID())
+                as: node.id, settled, peers: leader.peers.introductions,
+                settings: settings(of: node), incarnation: drawID())
             try? node.disk.createDirectory(NodeProcess.directory)
             try? node.disk.syncDirectory("/")
             try? identity.save(fileSystem: node.disk, directory: NodeProcess.directory)

@@ -178,7 +178,7 @@ extension Simulation {
             guard isSettled, index > 0 else { return }
             observeCommit(node, process)
             checker.settles(node.id, members)
-            membersSettled(members, at: index)
+            membersSettled(members, at: index, by: process)
         case .roleChanged(let role, let term, let leader):
             note("node \(node.id) is \(role) in term \(term), leader \(leader ?? 0)")
             countRare(node, process.driver.core)

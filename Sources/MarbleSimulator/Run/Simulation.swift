@@ -23,6 +23,8 @@ package final class Simulation {
     /// Who belongs to the group by the last complete change, which is at `membersIndex`.
     var members: RaftMembers
     var membersIndex: RaftIndex = 0
+    /// Whether the last change of the members that was asked for couldn't begin.
+    var isChangeOverdue = false
     var checker: InvariantChecker
     var trace: Trace
     var counts = SimulationReport.Counts()
@@ -107,6 +109,7 @@ package final class Simulation {
         if let node = event.node.flatMap(existingNode), node.pausedUntil > due {
             return queue.schedule(event, at: node.pausedUntil)
         }
+        if case .greetingTimeout(let attempt) = event, !isGreeting(attempt) { return }
         step += 1
         now = max(now, due)
         trace.add(event, at: now, step: step)

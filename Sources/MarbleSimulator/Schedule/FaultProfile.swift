@@ -162,7 +162,7 @@ enum FaultKind: CaseIterable {
         case .connectionBreak: 4
         case .wipeDisk: 1
         case .loseLog: 1
-        case .oldCopy: 6
+        case .oldCopy: 10
         case .flipBit: 6
         case .changeMembers: 14
         }

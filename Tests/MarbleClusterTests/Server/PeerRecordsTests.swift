@@ -120,6 +120,10 @@ struct PeerRecordsTests {
         try one.start()
         try greetBoth()
         one.disk = copy
+        try one.start()
+        two.records.greeted(one.records.hello, token: 1, isCallable: true)
+        #expect(
+            try two.settle().contains { if case .peerIsOldCopy(1) = $0 { true } else { false } })
         for _ in 0..<3 {
             try one.start()
             _ = try two.answer(one.records.hello)
@@ -139,6 +143,14 @@ struct PeerRecordsTests {
         try greetBoth()
         #expect(try one.settle().allowsVoting)
         #expect(one.records.identity.starts.count == 32)
+    }
+
+    @Test mutating func `a greeting that comes late isn't taken for one of an old copy`() throws {
+        let late = one.records.hello
+        try one.start()
+        try one.call(&two)
+        two.records.greeted(late, token: 1, isCallable: true)
+        #expect(try !two.settle().contains { if case .peerIsOldCopy = $0 { true } else { false } })
     }
 
     @Test mutating func `a lost log stays known after a start that came to nothing`() throws {
