@@ -191,6 +191,9 @@ extension RaftCore {
         case .snapshot:
             if peerLastIndex >= log.baseIndex {
                 peers[peer].becomeProbe(nextIndex: min(peerLastIndex, lastIndex) + 1)
+            } else if configuration.isWitness {
+                // It has none to offer, and the peer may have more entries than it knows to agree.
+                peers[peer].becomeProbe(nextIndex: lastIndex + 1)
             } else {
                 offerSnapshot(to: peer)
             }
