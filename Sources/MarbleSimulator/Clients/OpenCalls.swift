@@ -15,6 +15,13 @@ struct OpenCalls {
 
     mutating func end(_ call: Call) { processes[call] = nil }
 
+    func hasProposal(on node: SimulatedNode) -> Bool {
+        processes.contains { call, process in
+            guard case .proposal = call else { return false }
+            return process == (node.id, node.incarnation)
+        }
+    }
+
     /// How many calls wait for processes that run. Those of others are never answered.
     func count(where isRunning: (RaftNodeID, UInt64) -> Bool) -> Int {
         processes.values.count { isRunning($0.node, $0.incarnation) }

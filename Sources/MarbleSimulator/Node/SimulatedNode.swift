@@ -43,6 +43,8 @@ final class SimulatedNode {
     var fillingCount = 0
     /// Whether its process led when last seen.
     var isLeading = false
+    /// When its process has stopped leading, until its proposals are checked.
+    var deposedAt: VirtualNanoseconds?
     /// Where its last membership was when last seen.
     var membershipIndex: RaftIndex = 0
     /// Operations of the disk at which something goes wrong.

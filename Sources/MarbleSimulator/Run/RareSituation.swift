@@ -49,6 +49,7 @@ extension Simulation {
     func countRare(_ node: SimulatedNode, _ core: RaftCore) {
         let ledBefore = node.isLeading
         node.isLeading = core.role == .leader
+        if node.isLeading != ledBefore { node.deposedAt = ledBefore ? now : nil }
         if node.isLeading {
             if !ledBefore, core.membership.isJoint { meet(.changeInherited) }
             if !ledBefore, node.isWitness { meet(.witnessLeads) }

@@ -104,6 +104,14 @@ extension Simulation {
         }
     }
 
+    /// A leader that was deposed answers its proposals soon, also if it hears nothing more.
+    func checkAnswered(byDeposed node: SimulatedNode) {
+        guard let since = node.deposedAt, now - since > Self.patience else { return }
+        node.deposedAt = nil
+        guard openCalls.hasProposal(on: node) else { return }
+        checker.fail(.callsAreAnswered, "node \(node.id) leads no more, and leaves proposals open")
+    }
+
     private func readEnded(_ read: ReadOperation, _ result: Result<RaftIndex, RaftError>) {
         openCalls.end(.read(client: read.client, operation: read.operation))
         if case .success(let index) = result, let process = node(read.node).process {
