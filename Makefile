@@ -30,9 +30,9 @@ mutants: ## plant bugs in a copy of the sources, one at a time, and show what ca
 	@Scripts/setup.sh build
 	@Scripts/mutants.sh $(NAME)
 
-sanitize: ## run the unit tests under the thread sanitizer, on a machine that does nothing else (FILTER=MarbleClusterTests: only those)
+sanitize: ## run the unit tests under the thread and the address sanitizer, on a machine that does nothing else (NAME=thread or address: only that; FILTER=MarbleClusterTests: only those)
 	@Scripts/setup.sh test
-	@Scripts/sanitize.sh
+	@Scripts/sanitize.sh $(NAME)
 
 upgrade: ## run earlier releases beside this version, node by node
 	@Scripts/setup.sh test

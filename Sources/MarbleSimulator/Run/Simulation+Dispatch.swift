@@ -95,6 +95,8 @@ extension Simulation {
         if process.driver.nextDeadline <= instant { process.driver.tick(now: instant) }
         process.driver.maintain(now: instant)
         settle(node(id))
+        deliverLetters()
+        checkAnswered(byDeposed: node(id))
     }
 
     // MARK: Disk

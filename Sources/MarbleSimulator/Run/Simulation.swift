@@ -115,9 +115,6 @@ package final class Simulation {
         trace.add(event, at: now, step: step)
         dispatch(event)
         deliverLetters()
-        if case .tick(let id, let incarnation) = event, process(id, incarnation) != nil {
-            checkAnswered(byDeposed: node(id))
-        }
     }
 
     private func report() -> SimulationReport {

@@ -55,8 +55,9 @@ struct ArrowFlightTransportTests {
             #expect(count(b, "messages_received") == 3)
             #expect(count(b, "messages_sent") == 1)
             #expect(count(a, "messages_received") == 1)
-            #expect(count(a, "bytes_sent") == 256 + 1 << 20)
-            #expect(count(b, "bytes_received") == 256 + 1 << 20)
+            let byteCount = UInt64(all.readableBytes + large.readableBytes)
+            #expect(count(a, "bytes_sent") == byteCount)
+            #expect(count(b, "bytes_received") == byteCount)
         }
     }
 
