@@ -24,7 +24,7 @@ extension RaftGroup: RaftDriverPorts {
 
     func makeSnapshot(index: RaftIndex, term: RaftTerm) {
         let name = SnapshotStore.Name(index: index, term: term)
-        submit(.capture(name, driver.appliedMembers, keeping: driver.offeredIndex, self))
+        submit(.capture(name, driver.appliedMembers, keeping: driver.offeredIndices, self))
     }
 
     /// Has the state machine do what is due though nothing is applied.

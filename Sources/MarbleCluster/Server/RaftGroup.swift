@@ -81,8 +81,8 @@ final class RaftGroup: @unchecked Sendable {
 
     enum ApplyJob: Sendable {
         case apply([RaftEntry], RaftGroup)
-        /// With the members by then, and the index of the snapshot that a member is fetching.
-        case capture(SnapshotStore.Name, RaftMembers?, keeping: RaftIndex?, RaftGroup)
+        /// With the members by then, and the indices of the snapshots that members are fetching.
+        case capture(SnapshotStore.Name, RaftMembers?, keeping: [RaftIndex], RaftGroup)
         case restore(SnapshotStore.Name, RaftGroup)
         case maintain(RaftGroup)
     }
@@ -459,7 +459,7 @@ final class RaftGroup: @unchecked Sendable {
 
     /// What only an older snapshot names may go, once the driver offers the newest one.
     private func removeOldSnapshots(_ newest: SnapshotStore.Name) {
-        let offered = driver.offeredIndex
+        let offered = driver.offeredIndices
         snapshotWorker.submit {
             // What stays is removed with the next one.
             try? self.snapshots.removeOlder(than: newest, keeping: offered, keepsPrevious: false)

@@ -119,9 +119,11 @@ extension RaftCore {
 
     /// The oldest snapshot that a peer may be fetching or installing. The driver keeps its file and the log
     /// entries after it, up to a limit: without them the peer could never catch up.
-    public var offeredSnapshotIndex: RaftIndex? {
-        guard role == .leader else { return nil }
-        return peers.lazy.compactMap { $0.offeredSnapshot?.index }.min()
+    public var offeredSnapshotIndex: RaftIndex? { offeredSnapshotIndices.min() }
+
+    /// All of them: peers that began at different times have different ones.
+    package var offeredSnapshotIndices: [RaftIndex] {
+        role == .leader ? peers.compactMap { $0.offeredSnapshot?.index } : []
     }
 
     mutating func takeSnapshotResponse(from peer: Int, installed: Bool, index: RaftIndex) {

@@ -218,7 +218,7 @@ extension RaftDriver {
     /// one, which has to stay.
     package func requestSnapshot(now: RaftInstant) {
         self.now = now
-        if applying == nil, offeredIndex == nil { makeSnapshot() }
+        if applying == nil, offeredIndices.isEmpty { makeSnapshot() }
     }
 
     /// Makes a snapshot, if the next start would have much to apply again, once nothing has been applied since the last
@@ -227,7 +227,7 @@ extension RaftDriver {
         self.now = now
         let isQuiet = appliedIndex == maintainedIndex
         maintainedIndex = appliedIndex
-        guard isQuiet, applying == nil, offeredIndex == nil, !configuration.isStateDurable,
+        guard isQuiet, applying == nil, offeredIndices.isEmpty, !configuration.isStateDurable,
             byteCountSinceSnapshot >= configuration.quietSnapshotByteDistance,
             byteCountSinceSnapshot >= UInt64(ports.snapshotByteCount ?? 0) / 2
         else { return }
@@ -278,7 +278,7 @@ extension RaftDriver {
         defer { core.setCheckpointed(isCheckpoint) }
         guard index > snapshotIndex else { return }
         snapshotIndex = index
-        let needed = min(offeredIndex ?? index, index)
+        let needed = min(offeredIndices.min() ?? index, index)
         let through = min(trailingStart(of: index), needed)
         snapshotMarks.removeAll { $0.index < needed }
         appliedMarks.removeAll { $0.index < through }
@@ -305,13 +305,14 @@ extension RaftDriver {
         cutLog(through: snapshotIndex)
     }
 
-    /// The oldest snapshot that a member may be installing, while the log behind it isn't too large.
-    package var offeredIndex: RaftIndex? {
-        guard let offered = core.offeredSnapshotIndex else { return nil }
-        // A snapshot without a mark is older than this process.
-        let mark = snapshotMarks.first { $0.index == offered }?.appliedByteCount ?? 0
+    /// The snapshots that members may be installing, while the log behind each isn't too large.
+    package var offeredIndices: [RaftIndex] {
         let byteCountMax = max(configuration.offeredByteCountMax, 2 * snapshotByteCount)
-        return appliedByteCount - mark <= byteCountMax ? offered : nil
+        return core.offeredSnapshotIndices.filter { offered in
+            // A snapshot without a mark is older than this process.
+            let mark = snapshotMarks.first { $0.index == offered }?.appliedByteCount ?? 0
+            return appliedByteCount - mark <= byteCountMax
+        }
     }
 
     /// The snapshot couldn't be made; it is tried again after a while, with the next apply.
@@ -382,7 +383,7 @@ extension RaftDriver {
                 name: SnapshotStore.Name(index: durableIndex, term: term), members: appliedMembers))
     }
 
-    /// A checkpoint is durable: the log's prefix may go, and so may older snapshots but that at `offeredIndex`.
+    /// A checkpoint is durable: the log's prefix may go, and so may older snapshots but those at `offeredIndices`.
     package func checkpointMade(index: RaftIndex, now: RaftInstant) {
         cover(through: index, isCheckpoint: true, now: now)
     }

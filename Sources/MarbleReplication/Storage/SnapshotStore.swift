@@ -67,13 +67,13 @@ package struct SnapshotStore: Sendable {
     ///
     /// - Parameters:
     ///   - members: who belongs to the group by then; nil for those with which it was founded.
-    ///   - offered: a member is fetching the snapshot at this index: it stays.
+    ///   - offered: members are fetching the snapshots at these indices: they stay.
     ///   - pause: called after each of the steps in which the file is synced.
     /// - Returns: the file's bytes.
     @discardableResult
     package func write(
         _ name: Name, _ capture: any RaftSnapshotCapture, members: RaftMembers? = nil,
-        keeping offered: RaftIndex? = nil, pause: @escaping () -> Void = {}
+        keeping offered: [RaftIndex] = [], pause: @escaping () -> Void = {}
     ) throws -> UInt64 {
         let writer = try SnapshotWriter(
             store: self, name: name, members: members?.payload ?? ByteBuffer(), pause: pause)
@@ -141,13 +141,13 @@ package struct SnapshotStore: Sendable {
         try list().compactMap(Self.parse).max { $0.index < $1.index }
     }
 
-    /// - Parameter keepsPrevious: false once nobody is offered an older one any more but that at `offered`.
+    /// - Parameter keepsPrevious: false once nobody is offered an older one any more but those at `offered`.
     package func removeOlder(
-        than name: Name, keeping offered: RaftIndex? = nil, keepsPrevious: Bool = true
+        than name: Name, keeping offered: [RaftIndex] = [], keepsPrevious: Bool = true
     ) throws(RaftError) {
         let older = try list().compactMap(Self.parse).filter { $0.index < name.index }
         for old in older.sorted(by: { $0.index > $1.index }).dropFirst(keepsPrevious ? 1 : 0)
-        where old.index != offered {
+        where !offered.contains(old.index) {
             try remove(Self.fileName(old))
         }
     }

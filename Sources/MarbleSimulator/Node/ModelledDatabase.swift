@@ -86,7 +86,8 @@ final class ModelledDatabase: Sendable {
             model.keyed = nil
             return (try production.dropTableCommand(name: Self.keyedTable), false)
         case 1: return (try production.compactTableCommand(name: Self.keyedTable), false)
-        case 2, 3:
+        // Pins are never given back, and a database keeps a hundred.
+        case 2...3 where index < 1500:
             model.pinned = (index, rows)
             return (try production.pinCommand(for: .seconds(3600)), false)
         case 4..<12:

@@ -146,7 +146,7 @@ final class NodeProcess {
         self.capture = nil
         guard finishFiles() else { return nil }
         do {
-            try snapshots.write(name, capture, members: members, keeping: driver.offeredIndex)
+            try snapshots.write(name, capture, members: members, keeping: driver.offeredIndices)
             machine.snapshotsKept(try snapshots.indices())
         } catch { return nil }
         return name
@@ -156,7 +156,7 @@ final class NodeProcess {
     func removeOldSnapshots(_ newest: SnapshotStore.Name) {
         do {
             try snapshots.removeOlder(
-                than: newest, keeping: driver.offeredIndex, keepsPrevious: false)
+                than: newest, keeping: driver.offeredIndices, keepsPrevious: false)
             machine.snapshotsKept(try snapshots.indices())
         } catch {}
     }

@@ -136,7 +136,7 @@ struct OfferedSnapshotTests {
         #expect(offered > 0)
         leader.write(count: 100)
         #expect(leader.ports.compactedThrough == offered)
-        #expect(leader.driver.offeredIndex == offered)
+        #expect(leader.driver.offeredIndices == [offered])
         leader.hear(.snapshotResponse(installed: true, index: offered), from: 3)
         leader.hear(
             .appendResponse(
@@ -145,6 +145,21 @@ struct OfferedSnapshotTests {
                     countsForQuorum: true)), from: 3)
         leader.write(count: 20)
         #expect(leader.ports.compactedThrough > offered + 80, "it goes when it isn't needed")
+    }
+
+    @Test func `each member's snapshot stays, also when another's has waited too long`() throws {
+        let leader = Leader(offeredByteCountMax: 8000) { $0.core.learners = [4] }
+        for member: RaftNodeID in [3, 4] {
+            leader.write(count: 40)
+            leader.hear(
+                .heartbeatResponse(readSequence: 0, lastIndex: 0, countsForQuorum: true),
+                from: member)
+        }
+        let offered = leader.driver.offeredIndices
+        try #require(Set(offered).count == 2)
+        leader.write(count: 55)
+        #expect(leader.driver.offeredIndices == [offered[1]])
+        #expect(leader.ports.compactedThrough == offered[1])
     }
 
     @Test func `a member that needs a snapshot doesn't get a vote`() throws {
