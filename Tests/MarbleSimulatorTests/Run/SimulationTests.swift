@@ -28,9 +28,9 @@ import Testing
     }
 
     @Test func `runs have in them what they are made for`() async {
-        let result = await SimulationBatch(seedCount: 30, stepCount: 1500).run()
+        let result = await SimulationBatch(seedCount: 60, stepCount: 1500).run()
         #expect(result.failures.map(\.line) == [])
-        #expect(result.runCount == 30)
+        #expect(result.runCount == 60)
         let counts = result.counts
         #expect(counts.elections > 30)
         #expect(counts.crashes > 30)
