@@ -172,7 +172,7 @@ package struct NodeIdentity: Sendable, Equatable {
                 if try fileSystem.exists(log), try fileSystem.list(log).contains(where: isSegment) {
                     throw RaftError(
                         damaged: .log,
-                        "\(path) is missing, though the directory has a log (put the file back if you have it; what follows is for when you don't)"
+                        "\(path) is missing, though the directory has a log, and the node can't start on it unless you put the file back"
                     )
                 }
                 return nil
