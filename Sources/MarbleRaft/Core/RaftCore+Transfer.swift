@@ -7,8 +7,7 @@ extension RaftCore {
         guard role == .leader else { return [] }
         let candidates = peers.filter { peer in
             guard let lastHeard = peer.lastHeard else { return false }
-            return peer.countsForQuorum && peer.isVoter && !peer.isWitness
-                && peer.state != .snapshot
+            return maySucceed(peer) && peer.state != .snapshot
                 && now < lastHeard.advanced(byNanoseconds: electionTimeoutNanoseconds)
         }
         func isPrompt(_ peer: RaftPeer) -> Bool {
@@ -23,6 +22,12 @@ extension RaftCore {
         }.map(\.id)
     }
 
+    /// A witness also takes a voter that is leaving: those that come may need a snapshot, and it has none.
+    private func maySucceed(_ peer: RaftPeer) -> Bool {
+        peer.countsForQuorum && !peer.isWitness
+            && (configuration.isWitness ? peer.isElector : peer.isVoter)
+    }
+
     /// Hands leadership to `target`: proposals are refused, the target is caught up and told to campaign
     /// (thesis, section 3.10). If it hasn't won within an election timeout, this node goes on leading.
     ///
@@ -33,11 +38,7 @@ extension RaftCore {
         guard role == .leader else { return .notLeader(leader: leader) }
         guard target != nodeID else { return .alreadyLeader }
         guard let position = position(of: target) else { return .unknownTarget(target) }
-        guard peers[position].countsForQuorum, peers[position].isVoter,
-            !peers[position].isWitness
-        else {
-            return .targetMayNotVote(target)
-        }
+        guard maySucceed(peers[position]) else { return .targetMayNotVote(target) }
         if let transfer {
             return transfer.target == target ? nil : .transferring(to: transfer.target)
         }

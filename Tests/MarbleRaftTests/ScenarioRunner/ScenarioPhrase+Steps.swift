@@ -247,6 +247,7 @@ extension ScenarioPhrase {
         ScenarioPhrase("node {node} replaces node {nodes} by node {nodes}") { stage, words in
             stage.changeMembers(words.number()) { members in
                 members.voters.removeAll { words.numbers(1).contains($0) }
+                members.witnesses.removeAll { words.numbers(1).contains($0) }
                 members.learners.removeAll { words.numbers(2).contains($0) }
                 members.voters += words.numbers(2)
             }
