@@ -420,12 +420,18 @@ package final class RaftDriver {
 extension RaftMessage {
     /// The message, where it acknowledges entries after `index` without those.
     fileprivate func acknowledging(atMost index: RaftIndex) -> RaftMessage {
-        guard case .appendResponse(var response) = body,
-            case .accepted(let matchIndex) = response.outcome, matchIndex > index
-        else { return self }
         var message = self
-        response.outcome = .accepted(matchIndex: index)
-        message.body = .appendResponse(response)
+        switch body {
+        case .appendResponse(var response):
+            guard case .accepted(let matchIndex) = response.outcome, matchIndex > index else {
+                break
+            }
+            response.outcome = .accepted(matchIndex: index)
+            message.body = .appendResponse(response)
+        case .snapshotResponse(installed: true, let covered) where covered > index:
+            message.body = .snapshotResponse(installed: true, index: index)
+        default: break
+        }
         return message
     }
 }

@@ -70,6 +70,18 @@ struct FullDiskTests {
         #expect(leader.owner.refusals.first?.message.contains("node 2 can't") == true)
     }
 
+    @Test func `what waits for space isn't acknowledged in the answer to a snapshot either`() {
+        let node = DriverFixture()
+        node.hearAppend(1, count: 5, byteCount: 10)
+        node.driver.logPersisted(
+            sequence: node.ports.writes.last?.sequence ?? 0, through: 3, now: node.now)
+        node.flush()
+        node.ports.sent = []
+        node.hear(.snapshotOffer(index: 5, term: 1))
+        #expect(
+            node.ports.sent.map(\.message.body) == [.snapshotResponse(installed: true, index: 3)])
+    }
+
     @Test func `what waits for space isn't acknowledged, and holds up no vote`() {
         let node = DriverFixture()
         node.hearAppend(1, count: 5, byteCount: 10)
