@@ -103,8 +103,11 @@ package struct PeerRecords: Sendable {
         endpoints = Dictionary(peers.map { ($0.nodeID, $0.endpoint) }) { first, _ in first }
         listed = endpoints
         outages = endpoints.mapValues { _ in Self.notConnected }
+        let settled = opened.identity.knownMembers(settings).members.map(\.nodeID)
         eligibility = VotingEligibility(
-            peers: Set(endpoints.keys), isProven: opened.identity.isProven, loss: opened.loss)
+            peers: Set(endpoints.keys),
+            settledPeers: Set(settled).subtracting([opened.identity.nodeID]),
+            isProven: opened.identity.isProven, loss: opened.loss)
         actions = peers.map { .connect($0.nodeID, endpoint: $0.endpoint) }
         memberFeatures = commonFeatures()
     }
@@ -219,8 +222,9 @@ package struct PeerRecords: Sendable {
             }
             connect(to: peer.nodeID, at: peer.endpoint)
         }
+        eligibility.peersChanged(Set(peers.map(\.nodeID)), isSettled: isSettled)
         // Who leaves takes part in the decision until it has fallen.
-        guard isSettled else { return eligibility.peers.formUnion(peers.map(\.nodeID)) }
+        guard isSettled else { return }
         // Members that came later than this list are there as well.
         for peer in endpoints.keys.sorted() where members.hasRemoved(peer) {
             endpoints[peer] = nil
@@ -228,7 +232,6 @@ package struct PeerRecords: Sendable {
             actions.append(.disconnect(peer))
         }
         identity.membership = members
-        eligibility.peers = Set(peers.map(\.nodeID))
         guard members.hasRemoved(identity.nodeID) else { return }
         waiting.append(.stop(NodeIdentity.removed(identity.nodeID)))
     }

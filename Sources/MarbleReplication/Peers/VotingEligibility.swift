@@ -36,8 +36,10 @@ package struct VotingEligibility: Sendable {
         var lastIndex: RaftIndex
     }
 
-    /// Who is asked: the other members.
-    var peers: Set<RaftNodeID>
+    /// Who is asked: the other members, and those that leave, until that is decided.
+    private var peers: Set<RaftNodeID>
+    /// The other members by the last list that is known to be committed, and by the last one in the log.
+    private var lists: (settled: Set<RaftNodeID>, latest: Set<RaftNodeID>)
     /// Whether this directory has voted before; a new one needs an answer from every peer.
     private let isProven: Bool
     private var answered: Set<RaftNodeID> = []
@@ -45,22 +47,43 @@ package struct VotingEligibility: Sendable {
     private var hasWaited = false
     private var loss: Loss?
 
-    init(peers: Set<RaftNodeID>, isProven: Bool, loss: Loss?) {
+    /// - Parameter settledPeers: where `peers` aren't known to be committed, those of before.
+    init(
+        peers: Set<RaftNodeID>, settledPeers: Set<RaftNodeID>? = nil, isProven: Bool, loss: Loss?
+    ) {
         self.peers = peers
+        lists = (settledPeers ?? peers, peers)
         self.isProven = isProven
         self.loss = loss
     }
 
     var verdict: Verdict {
         if let loss { return .learner(loss) }
-        if answered.isSuperset(of: peers) { return .voter }
-        guard isProven, !answered.isEmpty else { return .undecided }
-        return hasWaited || answered.union(unreachable).isSuperset(of: peers) ? .voter : .undecided
+        guard isProven else {
+            // Either will do: a change may need this vote, and who comes by it may not run before, who goes not after.
+            return suffices(lists.settled) || suffices(lists.latest) ? .voter : .undecided
+        }
+        return peers.isEmpty || !answered.isEmpty && hasHeardAllInReach ? .voter : .undecided
+    }
+
+    private var hasHeardAllInReach: Bool {
+        hasWaited || answered.union(unreachable).isSuperset(of: peers)
+    }
+
+    /// Whether enough of a list have answered for a new directory. One without others, from the log's past, shows nothing.
+    private func suffices(_ list: Set<RaftNodeID>) -> Bool {
+        !list.isEmpty && answered.isSuperset(of: list)
     }
 
     /// The peers without whose answer a new directory's node doesn't vote; none once that is decided.
     var awaitedPeers: Set<RaftNodeID> {
-        isProven || verdict != .undecided ? [] : peers.subtracting(answered)
+        isProven || verdict != .undecided ? [] : lists.settled.subtracting(answered)
+    }
+
+    /// The log has other members, or these are committed now.
+    mutating func peersChanged(_ new: Set<RaftNodeID>, isSettled: Bool) {
+        peers = isSettled ? new : peers.union(new)
+        lists = (isSettled ? new : lists.settled, new)
     }
 
     /// A peer has answered this node's greeting.

@@ -46,6 +46,23 @@ struct VotingEligibilityTests {
         #expect(eligibility.verdict == .voter)
     }
 
+    @Test func `a new directory doesn't wait for a member that may never come, or have gone`() {
+        for (latest, answering) in [([2, 3, 4], [2, 3]), ([2], [2])]
+            as [(Set<RaftNodeID>, [RaftNodeID])]
+        {
+            var eligibility = eligibility(isProven: false)
+            eligibility.peersChanged(latest, isSettled: false)
+            for peer in answering { eligibility.answered(by: peer, word(knows: 0), own: own) }
+            #expect(eligibility.verdict == .voter)
+        }
+    }
+
+    @Test func `a new directory doesn't vote for reading that its node was alone once`() {
+        var eligibility = eligibility(isProven: false)
+        eligibility.peersChanged([], isSettled: true)
+        #expect(eligibility.verdict == .undecided)
+    }
+
     @Test func `a new directory of a seat that is known by another one never votes`() {
         var eligibility = eligibility(isProven: false)
         eligibility.answered(by: 2, word(knows: 8), own: own)
