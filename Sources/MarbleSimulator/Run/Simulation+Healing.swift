@@ -8,6 +8,8 @@ internal import MarbleStore
 /// nodes under load, take another one with a minority down, and end with the same state everywhere.
 extension Simulation {
     private static let healingTimeMax: VirtualNanoseconds = .seconds(30)
+    /// With the slowest settings, each entry that a node lacks is read, sent, synced and applied by itself.
+    private static let entryTimeMax: VirtualNanoseconds = .milliseconds(50)
 
     func heal() {
         note("everything heals")
@@ -45,12 +47,15 @@ extension Simulation {
         until goal: String, _ invariant: InvariantViolation.Invariant = .progress,
         _ isReached: () -> Bool
     ) {
-        let deadline = now + Self.healingTimeMax
+        let applied = nodes.compactMap { $0.process?.appliedThrough }.min() ?? 0
+        let lag = checker.committedIndex - min(applied, checker.committedIndex)
+        let timeMax = Self.healingTimeMax + lag * Self.entryTimeMax
+        let deadline = now + timeMax
         while checker.violation == nil, !isReached() {
             guard now < deadline else {
                 return checker.fail(
                     invariant,
-                    "not within \(Self.healingTimeMax / 1_000_000_000) s of virtual time: \(goal); \(stateOfAll)"
+                    "not within \(timeMax / 1_000_000_000) s of virtual time: \(goal); \(stateOfAll)"
                 )
             }
             runStep()
