@@ -25,6 +25,7 @@ struct ServeCommand: AsyncParsableCommand {
 
     @Option(.endpoint) var endpoint: String?
     @Option(.nodeEndpoints) var nodes: String?
+    @Flag(.newCluster) var isNewCluster: Bool?
     @Option(.join) var join: String?
     @Flag(.witness) var isWitness: Bool?
     @Option(.clusterID) var clusterID: String?
@@ -62,6 +63,7 @@ struct ServeCommand: AsyncParsableCommand {
             list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
         }
         settings.join = join
+        settings.isNewCluster = isNewCluster
         settings.isWitness = isWitness
         settings.clusterID = clusterID
         settings.dataDirectory = dataDirectory

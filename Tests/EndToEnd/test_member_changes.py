@@ -40,6 +40,17 @@ def recover(node, *flags):
     )
 
 
+def begin_without_one(make_cluster):
+    """Two nodes of three that have begun a cluster and taken a write, and the third."""
+    cluster = make_cluster(flags=FAST, start=False)
+    for node in cluster.nodes[:2]:
+        node.flags = ["--new-cluster"]
+        node.start()
+    wait_until(cluster.nodes[0].is_serving, 30, "two nodes begin")
+    write(cluster.nodes[0], "rows", events(0, 5))
+    return cluster, *cluster.nodes
+
+
 def replace(cluster, gone, new, asked=None):
     """Has `new` take the place of `gone`, as soon as it has caught up."""
     asked = asked or new
@@ -478,3 +489,28 @@ def test_a_node_that_waits_to_join_can_be_stopped(make_cluster):
     waiting.process.wait_for_line("can't join yet")
     # It would end by itself after half a minute, with an error.
     assert waiting.terminate(25) == 0
+
+
+def test_a_founder_that_comes_late_votes(make_cluster):
+    cluster, first, second, late = begin_without_one(make_cluster)
+    late.start()
+    wait_until(late.is_serving, 30, "the late node serves")
+    first.kill()
+    wait_until(lambda: cluster.leader() in (second, late), 30, "another one leads")
+    write(late, "rows", events(5, 5))
+    assert read(second, "rows").num_rows == 10
+    first.start()
+    first.process.wait_for_line("new_cluster is for a node's first start")
+
+
+def test_a_founder_that_never_comes_is_replaced(make_cluster):
+    cluster, first, second, missing = begin_without_one(make_cluster)
+    new = cluster.add()
+    replace(cluster, missing, new)
+    assert members(second) == {1: "voter", 2: "voter", 4: "voter"}
+    known = json.loads((cluster.leader().data_directory / "identity.json").read_text())
+    own = json.loads((first.data_directory / "identity.json").read_text())
+    assert known["membership"]["members"][0]["incarnation"] == own["incarnation"]
+    cluster.nodes.insert(2, missing)
+    missing.start(wait=False)
+    missing.process.wait_for_line("was removed")

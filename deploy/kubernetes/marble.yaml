@@ -50,7 +50,7 @@ metadata:
 spec:
   serviceName: marble
   replicas: 3
-  # The first start needs all nodes.
+  # A new cluster waits for all its nodes.
   podManagementPolicy: Parallel
   selector:
     matchLabels:

@@ -8,6 +8,10 @@ public struct RaftClusterConfig: Sendable, Equatable {
     /// The initial members' endpoints, `host:port` (`[address]:port` for IPv6). A node's ID is its
     /// endpoint's place in this list, from 1.
     public var nodeEndpoints: [String]
+    /// Whether a new cluster begins with a majority of `nodeEndpoints`, instead of waiting for all. For this node's first start
+    /// only: a node that has lost its data directory would pass for a new one where no peer in reach has met it, and could help
+    /// to lose acknowledged entries. The nodes that come later must run the same version.
+    public var isNewCluster = false
     /// A follower that hears nothing from a leader for this long, or up to twice as long
     /// (randomised), starts an election.
     public var electionTimeout: Duration
@@ -105,6 +109,7 @@ extension RaftClusterConfig: Codable {
     private enum CodingKeys: String, CodingKey {
         case clusterID = "cluster_id"
         case nodeEndpoints = "node_endpoints"
+        case isNewCluster = "new_cluster"
         case electionTimeout = "election_timeout_ms"
         case heartbeatInterval = "heartbeat_interval_ms"
         case snapshotDistance = "snapshot_distance"
@@ -135,6 +140,7 @@ extension RaftClusterConfig: Codable {
         if let enabled = try values.decodeIfPresent(Bool.self, forKey: .enablePreVote) {
             enablePreVote = enabled
         }
+        isNewCluster = try values.decodeIfPresent(Bool.self, forKey: .isNewCluster) ?? false
         leaseReads = try values.decodeIfPresent(Bool.self, forKey: .leaseReads) ?? false
         leaderPriority = try values.decodeIfPresent(UInt64.self, forKey: .leaderPriority) ?? 0
         transferBytesPerSecond =
@@ -165,6 +171,7 @@ extension RaftClusterConfig: Codable {
         try values.encode(heartbeatInterval.wholeMilliseconds, forKey: .heartbeatInterval)
         try values.encode(snapshotDistance, forKey: .snapshotDistance)
         try values.encode(enablePreVote, forKey: .enablePreVote)
+        if isNewCluster { try values.encode(true, forKey: .isNewCluster) }
         if leaseReads { try values.encode(true, forKey: .leaseReads) }
         if leaderPriority > 0 { try values.encode(leaderPriority, forKey: .leaderPriority) }
         if transferBytesPerSecond > 0 {
@@ -195,6 +202,7 @@ extension MemberSettings {
             clusterID: config.clusterID, founders: RaftMembers(founding: config.nodeEndpoints),
             endpoint: endpoint)
         self.isJoining = isJoining
+        isNewCluster = config.isNewCluster
         leaseReads = config.leaseReads
         leaderPriority = config.leaderPriority
     }

@@ -66,8 +66,8 @@ public final class Replica<State: ReplicatedState>: Sendable {
             dataDirectory: directory, logger: logger ?? Self.quietLogger)
     }
 
-    /// Opens the directory and connects to the others. The first start needs all nodes, later ones a majority, which may be
-    /// started one after the other.
+    /// Opens the directory and connects to the others. The first start needs all nodes (but see `RaftClusterConfig.isNewCluster`),
+    /// later ones a majority, which may be started one after the other.
     public func start() async throws(RaftError) {
         try await Self.typed { try await server.start() }
     }

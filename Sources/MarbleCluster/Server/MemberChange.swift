@@ -4,8 +4,7 @@ internal import NIOCore
 /// Changes a group's members on the node that leads it, after checking that the group stays able to work.
 struct MemberChange: Sendable {
     let group: RaftGroup
-    /// What all members can do.
-    let features: @Sendable () -> RaftFeatures
+    let peers: RaftPeers
 
     /// A member that lacks more entries than this has to catch up before it votes.
     private static let lagMax: RaftIndex = 5000
@@ -13,13 +12,9 @@ struct MemberChange: Sendable {
 
     /// Adds a learner, or returns the one that was added for this endpoint and has never come.
     ///
-    /// - Parameters:
-    ///   - isWitness: whether it keeps no state; one that was added as a witness is one in any case.
-    ///   - isKnown: whether a member has been heard of.
-    func add(
-        _ endpoint: String, isWitness: Bool, isKnown: @escaping @Sendable (RaftNodeID) -> Bool
-    ) async throws -> (RaftMembers, RaftNodeID) {
-        guard !isWitness || features().contains(.witnesses) else {
+    /// - Parameter isWitness: whether it keeps no state; one that was added as a witness is one in any case.
+    func add(_ endpoint: String, isWitness: Bool) async throws -> (RaftMembers, RaftNodeID) {
+        guard !isWitness || peers.memberFeatures.contains(.witnesses) else {
             throw RaftError(
                 .unavailable,
                 "not all nodes know witnesses yet: run the same version on all of them, and connect each once"
@@ -28,7 +23,8 @@ struct MemberChange: Sendable {
         let members = try await change { driver throws(RaftError) in
             let there = driver.members.members.filter { $0.endpoint == endpoint }
             if there.contains(where: {
-                $0.kind == .learner && !isKnown($0.nodeID) && ($0.isWitness || !isWitness)
+                $0.kind == .learner && !peers.hasHeard(of: $0.nodeID)
+                    && ($0.isWitness || !isWitness)
             }) {
                 return driver.members
             }
@@ -123,7 +119,7 @@ struct MemberChange: Sendable {
         onlyChecks: Bool = false,
         _ target: @escaping @Sendable (RaftDriver) throws(RaftError) -> RaftMembers
     ) async throws -> RaftMembers {
-        guard features().contains(.members) else {
+        guard peers.memberFeatures.contains(.members) else {
             throw RaftError(
                 .unavailable,
                 "not all nodes know yet how members change: run the same version on all of them, and connect each once"
@@ -138,9 +134,7 @@ struct MemberChange: Sendable {
                 guard let driver = group.driver, !group.isStopped else {
                     throw RaftGroup.notRunning
                 }
-                return try Self.step(driver, isWanted, onlyChecks: onlyChecks, target) {
-                    group.flush()
-                }
+                return try self.step(driver, isWanted, onlyChecks: onlyChecks, target)
             }.get()
             switch step {
             case .done(let members): return members
@@ -171,9 +165,9 @@ struct MemberChange: Sendable {
         case done(RaftMembers)
     }
 
-    private static func step(
+    private func step(
         _ driver: RaftDriver, _ wanted: RaftMembers?, onlyChecks: Bool,
-        _ target: (RaftDriver) throws(RaftError) -> RaftMembers, flush: () -> Void
+        _ target: (RaftDriver) throws(RaftError) -> RaftMembers
     ) throws(RaftError) -> Step {
         if let wanted {
             if driver.areMembersSettled, driver.members == wanted { return .done(wanted) }
@@ -190,11 +184,11 @@ struct MemberChange: Sendable {
         }
         let next = try target(driver)
         if next == driver.members, driver.areMembersSettled { return .done(next) }
-        try checkQuorum(of: next, driver)
+        try Self.checkQuorum(of: next, driver)
         guard driver.core.canSpareWitnessLogs(in: next.membership) else { return .lacking }
         if onlyChecks { return driver.areMembersSettled ? .done(next) : .waiting }
-        let rejection = driver.changeMembers(to: next, now: RaftGroup.now())
-        flush()
+        let rejection = driver.changeMembers(to: peers.identifying(next), now: RaftGroup.now())
+        group.flush()
         switch rejection {
         case nil: return .begun(next)
         case .changing, .notReady: return .waiting

@@ -77,6 +77,11 @@ final class RaftPeers: @unchecked Sendable {
         state.withLockedValue { $0.identity.incarnation(of: peer) != nil }
     }
 
+    /// The members with the incarnations by which this node knows them.
+    func identifying(_ members: RaftMembers) -> RaftMembers {
+        state.withLockedValue { $0.identifying(members) }
+    }
+
     /// Whether the group has other members.
     var hasPeers: Bool { state.withLockedValue { !$0.endpoints.isEmpty } }
 
@@ -542,11 +547,8 @@ extension RaftPeers: RaftTransportReceiver {
                 "this is cluster \"\(config.clusterID)\", not \"\(request.clusterID)\"")
         }
         do {
-            let (members, nodeID) = try await MemberChange(
-                group: group, features: { self.memberFeatures }
-            ).add(request.endpoint, isWitness: request.isWitness == true) {
-                self.hasHeard(of: $0)
-            }
+            let (members, nodeID) = try await MemberChange(group: group, peers: self)
+                .add(request.endpoint, isWitness: request.isWitness == true)
             return RaftJoin.Reply(
                 nodeID: nodeID, members: members, peers: state.withLockedValue { $0.introductions })
         } catch let error as RaftError where error.code == .notLeader {

@@ -90,6 +90,11 @@ extension RaftServer: Service {
                 "the log's last write was unfinished or damaged, and is cut off",
                 metadata: ["bytes": "\(opened.cutByteCount)"])
         }
+        if config.isNewCluster, opened.identity.isProven {
+            logger.warning(
+                "new_cluster is for a node's first start: take it out of the settings, or acknowledged writes may be lost should this node lose its data directory"
+            )
+        }
         let eventLoop = transport.eventLoopGroup.next()
         let writer = LogWriter(store: opened.store, syncTimer: transport.metrics.logSync)
         let peers = RaftPeers(

@@ -28,10 +28,7 @@ extension RaftServer {
         at endpoint: String, isWitness: Bool = false
     ) async throws -> RaftNodeID {
         _ = try Endpoint(endpoint)
-        let peers = peers
-        return try await memberChange.add(endpoint, isWitness: isWitness) {
-            peers?.hasHeard(of: $0) == true
-        }.1
+        return try await memberChange.add(endpoint, isWitness: isWitness).1
     }
 
     /// Lets a member vote that has caught up.
@@ -89,8 +86,8 @@ extension RaftServer {
 
     private var memberChange: MemberChange {
         get throws {
-            guard let group else { throw RaftGroup.notRunning }
-            return MemberChange(group: group) { [weak self] in self?.memberFeatures ?? [] }
+            guard let group, let peers else { throw RaftGroup.notRunning }
+            return MemberChange(group: group, peers: peers)
         }
     }
 }

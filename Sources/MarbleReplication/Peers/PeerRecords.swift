@@ -107,15 +107,16 @@ package struct PeerRecords: Sendable {
         eligibility = VotingEligibility(
             peers: Set(endpoints.keys),
             settledPeers: Set(settled).subtracting([opened.identity.nodeID]),
-            isProven: opened.identity.isProven, loss: opened.loss)
+            isProven: opened.identity.isProven, isNewCluster: settings.isNewCluster,
+            loss: opened.loss)
         actions = peers.map { .connect($0.nodeID, endpoint: $0.endpoint) }
         memberFeatures = commonFeatures()
     }
 
     /// What is to be done after the changes since the last call.
     package mutating func takeActions() -> [Action] {
-        memberFeatures = commonFeatures()
         decideOnVoting()
+        memberFeatures = commonFeatures()
         if saving == nil, identity == saved {
             actions += waiting
             waiting = []
@@ -172,6 +173,7 @@ package struct PeerRecords: Sendable {
         let found = eligibility.verdict
         if found != verdict, found != .undecided {
             verdict = found
+            if found == .voter, !identity.isProven, settings.isNewCluster { expectOwnVersion() }
             identity.isProven = found == .voter
             if case .learner(let loss) = found {
                 if loss != .directory { identity.hasForgotten = true }
@@ -182,6 +184,14 @@ package struct PeerRecords: Sendable {
         guard verdict == .voter, saved.isProven, !isVotingAllowed else { return }
         isVotingAllowed = true
         actions.append(.allowVoting)
+    }
+
+    /// Founders that are yet to come count as running this version. Else nothing newer than the first release could be
+    /// used without them, not even to remove them.
+    private mutating func expectOwnVersion() {
+        for peer in endpoints.keys where identity.peerRecords[String(peer)] == nil {
+            identity.peerRecords[String(peer)] = .init(features: .own)
+        }
     }
 
     // MARK: Stopping
@@ -221,6 +231,12 @@ package struct PeerRecords: Sendable {
                 actions.append(.peerMoved(peer.nodeID, endpoint: peer.endpoint))
             }
             connect(to: peer.nodeID, at: peer.endpoint)
+            if identity.incarnation(of: peer.nodeID) == nil {
+                identity.peers[String(peer.nodeID)] = peer.incarnation
+            }
+        }
+        if let own = members[identity.nodeID]?.incarnation, own != identity.incarnation {
+            eligibility.foundOtherIncarnation()
         }
         eligibility.peersChanged(Set(peers.map(\.nodeID)), isSettled: isSettled)
         // Who leaves takes part in the decision until it has fallen.
@@ -241,6 +257,13 @@ package struct PeerRecords: Sendable {
         endpoints[peer] = endpoint
         outages[peer] = Self.notConnected
         actions.append(.connect(peer, endpoint: endpoint))
+    }
+
+    /// The members as a leader puts them into the log: with the incarnations by which it knows them.
+    package func identifying(_ members: RaftMembers) -> RaftMembers {
+        members.identified {
+            $0 == identity.nodeID ? identity.incarnation : identity.incarnation(of: $0)
+        }
     }
 
     /// What a new member is told of the others, this node among them.
@@ -280,7 +303,7 @@ package struct PeerRecords: Sendable {
 
     /// The members' list with the endpoints at which this node reaches them, where they are others.
     package func moving(_ members: RaftMembers) -> RaftMembers {
-        members.members.reduce(members) { members, member in
+        members.members.reduce(identifying(members)) { members, member in
             let isOwn = member.nodeID == identity.nodeID
             guard isOwn || reaches(member.nodeID),
                 let endpoint = isOwn ? settings.endpoint : endpoints[member.nodeID],

@@ -42,6 +42,8 @@ package struct VotingEligibility: Sendable {
     private var lists: (settled: Set<RaftNodeID>, latest: Set<RaftNodeID>)
     /// Whether this directory has voted before; a new one needs an answer from every peer.
     private let isProven: Bool
+    /// Whether the operator says that a new directory is the node's first, so that a majority's answers will do.
+    private let isNewCluster: Bool
     private var answered: Set<RaftNodeID> = []
     private var unreachable: Set<RaftNodeID> = []
     private var hasWaited = false
@@ -49,11 +51,13 @@ package struct VotingEligibility: Sendable {
 
     /// - Parameter settledPeers: where `peers` aren't known to be committed, those of before.
     init(
-        peers: Set<RaftNodeID>, settledPeers: Set<RaftNodeID>? = nil, isProven: Bool, loss: Loss?
+        peers: Set<RaftNodeID>, settledPeers: Set<RaftNodeID>? = nil, isProven: Bool,
+        isNewCluster: Bool = false, loss: Loss?
     ) {
         self.peers = peers
         lists = (settledPeers ?? peers, peers)
         self.isProven = isProven
+        self.isNewCluster = isNewCluster
         self.loss = loss
     }
 
@@ -72,7 +76,10 @@ package struct VotingEligibility: Sendable {
 
     /// Whether enough of a list have answered for a new directory. One without others, from the log's past, shows nothing.
     private func suffices(_ list: Set<RaftNodeID>) -> Bool {
-        !list.isEmpty && answered.isSuperset(of: list)
+        let count = list.count(where: answered.contains)
+        let isMajority = 2 * (count + 1) > list.count + 1
+        return count > 0
+            && (count == list.count || isNewCluster && isMajority && hasHeardAllInReach)
     }
 
     /// The peers without whose answer a new directory's node doesn't vote; none once that is decided.
@@ -97,6 +104,11 @@ package struct VotingEligibility: Sendable {
         } else if hello.acknowledged.term >= own.term, hello.acknowledged.index > own.lastIndex {
             loss = .entries
         }
+    }
+
+    /// The members' list has this node with another incarnation.
+    mutating func foundOtherIncarnation() {
+        if !isProven, loss == nil { loss = .directory }
     }
 
     /// There is no connection to a peer.

@@ -27,6 +27,8 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         public var kind: Kind
         /// Whether it keeps the log alone, without a state; it stays so.
         public var isWitness: Bool
+        /// Which data directory is the member's; nil before a leader that had met it changed the members.
+        var incarnation: UInt64?
 
         /// Names a member.
         public init(
@@ -38,9 +40,15 @@ public struct RaftMembers: Sendable, Equatable, Codable {
             self.isWitness = isWitness
         }
 
+        /// Whether the two have the same ID and endpoint, and do the same.
+        public static func == (first: Member, second: Member) -> Bool {
+            (first.nodeID, first.endpoint, first.kind, first.isWitness)
+                == (second.nodeID, second.endpoint, second.kind, second.isWitness)
+        }
+
         private enum CodingKeys: String, CodingKey {
             case nodeID = "node_id"
-            case endpoint, kind
+            case endpoint, kind, incarnation
             case isWitness = "witness"
         }
 
@@ -52,6 +60,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
                 endpoint: try values.decode(String.self, forKey: .endpoint),
                 kind: try values.decode(Kind.self, forKey: .kind),
                 isWitness: try values.decodeIfPresent(Bool.self, forKey: .isWitness) ?? false)
+            incarnation = try values.decodeIfPresent(UInt64.self, forKey: .incarnation)
         }
 
         /// Writes a member.
@@ -61,6 +70,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
             try values.encode(endpoint, forKey: .endpoint)
             try values.encode(kind, forKey: .kind)
             if isWitness { try values.encode(true, forKey: .isWitness) }
+            try values.encodeIfPresent(incarnation, forKey: .incarnation)
         }
     }
 
@@ -141,6 +151,15 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         return next
     }
 
+    /// With an incarnation for each member that has none yet, where one is known.
+    func identified(by incarnation: (RaftNodeID) -> UInt64?) -> RaftMembers {
+        var next = self
+        for (position, member) in members.enumerated() where member.incarnation == nil {
+            next.members[position].incarnation = incarnation(member.nodeID)
+        }
+        return next
+    }
+
     /// Without a member.
     public func removing(_ nodeID: RaftNodeID) -> RaftMembers {
         var next = self
@@ -169,9 +188,9 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         let leaving = members.filter { old in
             old.kind == .voter && !target.members.contains { $0.nodeID == old.nodeID }
         }
-        next.members += leaving.map {
-            Member(
-                nodeID: $0.nodeID, endpoint: $0.endpoint, kind: .leaving, isWitness: $0.isWitness)
+        for var member in leaving {
+            member.kind = .leaving
+            next.members.append(member)
         }
         next.members.sort { $0.nodeID < $1.nodeID }
         return next

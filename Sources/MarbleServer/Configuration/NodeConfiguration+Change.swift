@@ -110,6 +110,7 @@ extension NodeConfiguration {
         case .endpoint: text(endpoint.description)
         case .nodeEndpoints: .array(nodeEndpoints.map { .string($0.description) })
         case .join: text(joinedEndpoint?.description)
+        case .newCluster: .bool(isNewCluster)
         case .witness: .bool(isWitness)
         case .clusterID: text(clusterID)
         case .dataDirectory: text(dataDirectory)

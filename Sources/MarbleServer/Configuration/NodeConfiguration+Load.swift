@@ -100,6 +100,13 @@ private struct NodeConfigurationLoader {
                 "witness (--witness) needs join (--join): start the nodes with tables first, and give the endpoint of one of them"
             )
         }
+        configuration.isNewCluster = try await boolean(.newCluster) ?? false
+        guard !configuration.isNewCluster || joined == nil else {
+            throw ServerError(
+                .configuration,
+                "new_cluster (--new-cluster) begins a cluster, and join (--join) enters one that runs: give only one of them"
+            )
+        }
         configuration.leaseReads = try await boolean(.leaseReads) ?? false
         guard configuration.enablePreVote || !configuration.leaseReads else {
             throw ServerError(.configuration, "lease_reads needs enable_pre_vote")

@@ -10,6 +10,8 @@ public struct NodeConfiguration: Sendable {
     public var advertisedEndpoint: Endpoint?
     /// The initial members, in the order that gives them their IDs, the same on all nodes.
     public var nodeEndpoints: [Endpoint]
+    /// Whether a new cluster begins with a majority of its nodes (`RaftClusterConfig.isNewCluster`).
+    public var isNewCluster = false
     /// Any member of the cluster that this node joins when its data directory is new.
     public var joinedEndpoint: Endpoint?
     /// Whether it joins as a witness, which votes and keeps no tables.

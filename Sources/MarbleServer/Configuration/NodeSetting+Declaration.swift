@@ -17,6 +17,14 @@ extension NodeSetting {
                 details:
                     "A node's ID is its place, from 1. The list doesn't count any more once the [members have changed](operating.md#change-the-members)"
             )
+        case .newCluster:
+            Declaration(
+                kind: .boolean, standard: "false",
+                text:
+                    "Begin a new cluster with a majority of {node_endpoints}; for a node's first start only.",
+                details:
+                    "See [begin without all nodes](operating.md#begin-without-all-nodes)"
+            )
         case .join:
             Declaration(
                 placeholder: "HOST:PORT",

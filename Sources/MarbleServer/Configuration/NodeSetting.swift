@@ -8,6 +8,7 @@ internal import MarbleDB
 package enum NodeSetting: String, CaseIterable, Sendable {
     case endpoint
     case nodeEndpoints = "node_endpoints"
+    case newCluster = "new_cluster"
     case join
     case witness
     case clusterID = "cluster_id"

@@ -5,6 +5,7 @@ public struct NodeSettings: Sendable {
     public var endpoint: String?
     public var advertisedEndpoint: String?
     public var nodeEndpoints: [String]?
+    public var isNewCluster: Bool?
     public var join: String?
     public var isWitness: Bool?
     public var clusterID: String?
@@ -51,6 +52,7 @@ public struct NodeSettings: Sendable {
         set(.advertisedEndpoint, advertisedEndpoint.map { .string($0) })
         set(.nodeEndpoints, nodeEndpoints.map { .stringArray($0) })
         set(.join, join.map { .string($0) })
+        set(.newCluster, isNewCluster.map { .bool($0) })
         set(.witness, isWitness.map { .bool($0) })
         set(.clusterID, clusterID.map { .string($0) })
         set(.dataDirectory, dataDirectory.map { .string($0) })

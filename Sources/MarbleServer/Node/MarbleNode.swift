@@ -149,8 +149,8 @@ public final class MarbleNode: Service {
 
     /// Waits until a linearizable read has worked on this node.
     ///
-    /// A cluster's first start needs all of its nodes, and any other one a majority, which may be started one
-    /// after the other. So this also returns, and the log says what the node waits for, when it has no connection
+    /// A cluster's first start needs all of its nodes (but see `NodeConfiguration.isNewCluster`), and any other one a majority, which may be
+    /// started one after the other. So this also returns, and the log says what the node waits for, when it has no connection
     /// to a majority after an election timeout, and when there is no leader after three.
     ///
     /// - Returns: false where the node stops before that.
@@ -240,6 +240,7 @@ extension NodeConfiguration {
             heartbeatInterval: heartbeatInterval,
             snapshotDistance: UInt64(snapshotDistance),
             enablePreVote: enablePreVote)
+        config.isNewCluster = isNewCluster
         config.leaseReads = leaseReads
         config.leaderPriority = UInt64(leaderPriority)
         config.transferBytesPerSecond = transferBytesPerSecond

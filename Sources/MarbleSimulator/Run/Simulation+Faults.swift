@@ -163,7 +163,8 @@ extension Simulation {
             next = next.adding(SimulatedNode.endpoint(next.lastNodeID + 1), isWitness: isWitness)
         }
         let target = next.membership
-        let rejection = process.driver.changeMembers(to: next, now: instant(on: node))
+        let rejection = process.driver.changeMembers(
+            to: process.peers.identifying(next), now: instant(on: node))
         if rejection == nil {
             counts.memberChanges += 1
             note("node \(node.id) changes the members: \(target)")

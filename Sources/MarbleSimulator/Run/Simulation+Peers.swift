@@ -79,13 +79,15 @@ extension Simulation {
     /// Before a founder first votes, the others can tell should it lose its disk.
     private func checkIsKnown(_ node: SimulatedNode, _ process: NodeProcess) {
         guard node.id <= configuration.nodeCount else { return }
-        for peer in nodes.prefix(configuration.nodeCount)
-        where peer !== node && !peer.hasBadDisk && !members.hasRemoved(peer.id)
-            && peer.identity?.incarnation(of: node.id) != process.peers.identity.incarnation
-        {
-            checker.fail(
-                .peersAreRecognised, "node \(node.id) votes before node \(peer.id) knows it")
+        let unaware = nodes.prefix(configuration.nodeCount).filter { peer in
+            peer !== node && !peer.hasBadDisk && !members.hasRemoved(peer.id)
+                && peer.identity?.incarnation(of: node.id) != process.peers.identity.incarnation
         }
+        guard let peer = unaware.first else { return }
+        if profile.isNewCluster, 2 * unaware.count < configuration.nodeCount {
+            return meet(.votesBeforeAllKnow)
+        }
+        checker.fail(.peersAreRecognised, "node \(node.id) votes before node \(peer.id) knows it")
     }
 
     /// Only a node that was removed has a reason to.
@@ -239,6 +241,7 @@ extension Simulation {
         var settings = MemberSettings(
             clusterID: "simulated", founders: founders, endpoint: SimulatedNode.endpoint(node.id))
         settings.isJoining = node.id > configuration.nodeCount
+        settings.isNewCluster = profile.isNewCluster && !node.hasLostPromises
         settings.leaseReads = profile.leaseReads
         return settings
     }

@@ -94,7 +94,12 @@ package final class Simulation {
 
     /// Runs to the end, or to the first violated invariant.
     package func run() -> SimulationReport {
-        for node in nodes { start(node) }
+        for node in nodes.dropFirst(profile.isNewCluster ? 1 : 0) { start(node) }
+        if profile.isNewCluster {
+            schedule(
+                .restart(node: 1, incarnation: node(1).incarnation),
+                in: nodeRandom.next(below: .seconds(3)) + 1)
+        }
         for client in clients.indices {
             schedule(.clientStart(client: client), in: .milliseconds(50))
         }

@@ -44,6 +44,8 @@ struct FaultProfile {
     var leaseReads: Bool
     /// Whether one node is a witness, where there are three or more.
     var hasWitness: Bool
+    /// Whether a majority of the founders begins without the others.
+    var isNewCluster: Bool
 
     /// After so many changed rows tables are sealed; nil for a run without a database.
     var sealedRowCount: Int?
@@ -103,6 +105,7 @@ struct FaultProfile {
         hasWitness = random.chance(1, in: 3)
         quietSnapshotByteDistance = pick([.max, .max, 1000, 1])
         isStateDurable = random.chance(1, in: 4) && sealedRowCount == nil
+        isNewCluster = random.chance(1, in: 3)
     }
 }
 

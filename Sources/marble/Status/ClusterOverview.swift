@@ -144,7 +144,8 @@ struct ClusterOverview: Sendable {
         let ableCount = voters.count(where: { $0.kind == "voter" })
         if leader == nil, let missing = missingFounders {
             problems.append(
-                "no node leads: a new cluster needs all its nodes once, to begin; start \(missing)")
+                "no node leads: a new cluster needs all its nodes once, to begin; start \(missing), or start a majority with --new-cluster"
+            )
         } else if leader == nil {
             problems.append(
                 ableCount > voters.count / 2

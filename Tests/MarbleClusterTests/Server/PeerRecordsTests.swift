@@ -153,6 +153,25 @@ struct PeerRecordsTests {
         #expect(try !two.settle().contains { if case .peerIsOldCopy = $0 { true } else { false } })
     }
 
+    @Test mutating func `the members in the log tell of a lost directory that no peer has met`()
+        throws
+    {
+        try one.call(&two)
+        let entry = two.records.identifying(two.records.identity.lastMembers.adding("n4:1")).payload
+        let members = try #require(RaftMembers(payload: entry))
+        three.records.membersChanged(members, isSettled: true)
+        // It reads them itself.
+        one = try Node(1)
+        one.records.membersChanged(members, isSettled: true)
+        try one.settle()
+        #expect(one.records.learnerReason?.contains("directory is new") == true)
+        // Or hears it from one who has.
+        one = try Node(1)
+        try one.call(&three)
+        try one.settle()
+        #expect(one.records.learnerReason?.contains("directory is new") == true)
+    }
+
     @Test mutating func `a lost log stays known after a start that came to nothing`() throws {
         try greetBoth()
         try one.settle()

@@ -63,6 +63,19 @@ struct VotingEligibilityTests {
         #expect(eligibility.verdict == .undecided)
     }
 
+    @Test func `a new cluster begins with a majority, once nobody else is in reach`() {
+        var eligibility = VotingEligibility(
+            peers: [2, 3, 4], isProven: false, isNewCluster: true, loss: nil)
+        eligibility.answered(by: 2, word(knows: 0), own: own)
+        var half = eligibility
+        half.waited()
+        #expect(half.verdict == .undecided)
+        eligibility.answered(by: 3, word(knows: 0), own: own)
+        #expect(eligibility.verdict == .undecided, "node 4 may know better")
+        eligibility.failedToReach(4)
+        #expect(eligibility.verdict == .voter)
+    }
+
     @Test func `a new directory of a seat that is known by another one never votes`() {
         var eligibility = eligibility(isProven: false)
         eligibility.answered(by: 2, word(knows: 8), own: own)
