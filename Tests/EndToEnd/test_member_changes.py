@@ -40,13 +40,21 @@ def recover(node, *flags):
     )
 
 
+def begin(*nodes):
+    """Starts nodes, the first one with the setting by which a majority begins a cluster."""
+    nodes[0].flags = ["--new-cluster"]
+    for node in nodes:
+        node.start(wait=False)
+    nodes[0].process.wait_for_line("the cluster begins without all of its nodes")
+    for node in nodes:
+        node.wait_ready()
+        wait_until(node.is_serving, 30, "the majority begins")
+
+
 def begin_without_one(make_cluster):
     """Two nodes of three that have begun a cluster and taken a write, and the third."""
     cluster = make_cluster(flags=FAST, start=False)
-    for node in cluster.nodes[:2]:
-        node.flags = ["--new-cluster"]
-        node.start()
-    wait_until(cluster.nodes[0].is_serving, 30, "two nodes begin")
+    begin(*cluster.nodes[:2])
     write(cluster.nodes[0], "rows", events(0, 5))
     return cluster, *cluster.nodes
 
@@ -514,3 +522,47 @@ def test_a_founder_that_never_comes_is_replaced(make_cluster):
     cluster.nodes.insert(2, missing)
     missing.start(wait=False)
     missing.process.wait_for_line("was removed")
+
+
+def test_a_late_founder_votes_once_the_one_that_never_comes_is_removed(make_cluster):
+    cluster = make_cluster(size=5, flags=FAST, start=False)
+    *first, late, missing = cluster.nodes
+    begin(*first)
+    late.flags = ["--new-cluster"]
+    late.start()
+    wait_until(late.is_serving, 30, "the late node serves")
+    assert missing.endpoint in act(late, "health")["components"]["vote"]["reason"]
+    status = subprocess.run(
+        [binary("marble"), "status", "--endpoint", late.endpoint],
+        capture_output=True, check=False, text=True, timeout=60,
+    )  # fmt: skip
+    assert "3 of 5 voters work" in status.stdout
+    act(cluster.leader(), "remove_member", {"node_id": missing.number})
+    wait_until(lambda: act(late, "health")["components"]["vote"]["healthy"], 30, "it votes")
+
+
+@pytest.mark.parametrize("began_with_all", [False, True])
+def test_a_cluster_that_is_begun_again_leaves_the_first_one_alone(make_cluster, began_with_all):
+    cluster = make_cluster(flags=FAST, start=began_with_all)
+    intact, second, third = cluster.nodes
+    if not began_with_all:
+        begin(intact, second)
+    write(intact, "rows", events(0, 5))
+    cluster.wait_applied()
+    for node in cluster.nodes:
+        if node.running:
+            node.kill()
+            if node is not intact:
+                node.wipe()
+    begin(second, third)
+    write(second, "rows", events(100, 2))
+    intact.start(wait=False)
+    for node in cluster.nodes:
+        node.process.wait_for_line("there are two clusters")
+    write(third, "rows", events(102, 1))
+    assert read(second, "rows").num_rows == 3
+
+    cluster.stop()
+    assert recover(intact, "--yes").returncode == 0
+    intact.start()
+    assert sorted(read(intact, "rows").column("id").to_pylist()) == list(range(5))

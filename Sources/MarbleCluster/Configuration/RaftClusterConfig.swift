@@ -8,9 +8,9 @@ public struct RaftClusterConfig: Sendable, Equatable {
     /// The initial members' endpoints, `host:port` (`[address]:port` for IPv6). A node's ID is its
     /// endpoint's place in this list, from 1.
     public var nodeEndpoints: [String]
-    /// Whether a new cluster begins with a majority of `nodeEndpoints`, instead of waiting for all. For this node's first start
-    /// only: a node that has lost its data directory would pass for a new one where no peer in reach has met it, and could help
-    /// to lose acknowledged entries. The nodes that come later must run the same version.
+    /// Whether a new cluster begins with a majority of `nodeEndpoints`, instead of waiting for all. One node needs it,
+    /// for its first start only: among nodes that have lost their data directories it would begin a second, empty cluster. The
+    /// nodes that come later must run the same version.
     public var isNewCluster = false
     /// A follower that hears nothing from a leader for this long, or up to twice as long
     /// (randomised), starts an election.

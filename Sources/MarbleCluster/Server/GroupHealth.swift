@@ -36,7 +36,7 @@ struct GroupHealth {
             guard awaitedEndpoints.isEmpty else {
                 return .unhealthy(
                     reason:
-                        "no leader is known; a new cluster needs all its nodes once, to begin: start \(awaitedEndpoints.joined(separator: ", ")), or start a majority with new_cluster (--new-cluster). If the cluster has begun already, this node has lost its data directory: let it join as a new member"
+                        "no leader is known; a new cluster needs all its nodes once, to begin: start \(awaitedEndpoints.joined(separator: ", ")). Only if the cluster has never run, new_cluster (--new-cluster) lets a majority begin. If it has, this node has lost its data directory: let it join as a new member"
                 )
             }
             return .unhealthy(

@@ -71,6 +71,7 @@ public struct LostQuorum: Sendable {
             try opened.store.sync()
             var identity = opened.identity
             identity.membership = alone
+            identity.firstMajority = nil
             identity.peers = [:]
             identity.peerRecords = [:]
             identity.isProven = true

@@ -35,7 +35,7 @@ final class RaftPeers: @unchecked Sendable {
     /// Other nodes' endpoints as this node's settings have them.
     private let configured: Set<String>
     private var isGreeting = false
-    /// The peers that are yet to hear that this node's priority has changed.
+    /// The peers that are yet to hear that this node's greeting has changed.
     private var unawarePeers: Set<RaftNodeID> = []
     private var isInforming = false
     private var group: RaftGroup!
@@ -190,7 +190,7 @@ final class RaftPeers: @unchecked Sendable {
         }
     }
 
-    /// Greets peers that know this node by an older priority. Those that can't be reached are greeted again later.
+    /// Greets peers that know this node by an older greeting. Those that can't be reached are greeted again later.
     private func informPeers() {
         guard !isInforming, !isStopped, !unawarePeers.isEmpty else { return }
         isInforming = true
@@ -208,7 +208,7 @@ final class RaftPeers: @unchecked Sendable {
             }
             eventLoop.execute { [informed] in
                 self.isInforming = false
-                guard self.ownHello.leaderPriority == hello.leaderPriority else {
+                guard self.ownHello == hello else {
                     return self.informPeers()
                 }
                 self.unawarePeers.subtract(informed)
@@ -267,6 +267,9 @@ final class RaftPeers: @unchecked Sendable {
     /// Where the peers are without whose answer this node, whose directory is new, doesn't vote.
     var awaitedEndpoints: [String] { state.withLockedValue { $0.awaitedEndpoints } }
 
+    /// Whether the cluster has begun without this node.
+    var isLate: Bool { state.withLockedValue { $0.isLate } }
+
     var health: [HealthComponent: HealthStatus] {
         let (endpoints, outages) = state.withLockedValue { ($0.endpoints, $0.outages) }
         var named: [HealthComponent: HealthStatus] = [:]
@@ -307,6 +310,12 @@ final class RaftPeers: @unchecked Sendable {
             logger.warning(
                 "a member runs with an old copy of its data directory; if it has helped to elect a leader before it heard so, acknowledged writes may be lost",
                 metadata: ["node": "\(peer)"])
+        case .began(let peers):
+            logger.warning(
+                "the cluster begins without all of its nodes; take new_cluster out of the settings now",
+                metadata: ["with": "\(peers.map(endpoint(of:)).joined(separator: ", "))"])
+            unawarePeers.formUnion(peers)
+            informPeers()
         case .connect(let peer, let endpoint):
             guard !isStopped else { return }
             peerMetrics.withLockedValue { $0[peer] = $0[peer] ?? transport.metrics.peer(endpoint) }

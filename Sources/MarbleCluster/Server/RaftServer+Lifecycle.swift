@@ -92,7 +92,7 @@ extension RaftServer: Service {
         }
         if config.isNewCluster, opened.identity.isProven {
             logger.warning(
-                "new_cluster is for a node's first start: take it out of the settings, or acknowledged writes may be lost should this node lose its data directory"
+                "new_cluster is for a node's first start: take it out of the settings, or this node may begin a second cluster should it lose its data directory"
             )
         }
         let eventLoop = transport.eventLoopGroup.next()

@@ -139,6 +139,12 @@ public final class RaftServer: Sendable {
     /// Why this node follows as a learner; nil where it votes, or may come to. Cheap, from any thread.
     package var learnerReason: String? { peers?.learnerReason }
 
+    /// Where the peers are that this node waits for before it votes, if the cluster has begun without it.
+    package var endpointsAwaitedLate: [String] {
+        guard let peers, peers.isLate else { return [] }
+        return peers.awaitedEndpoints
+    }
+
     /// Changes what can change while the node runs, and keeps what has that value already. From any thread.
     ///
     /// - Parameters:
@@ -297,7 +303,7 @@ public final class RaftServer: Sendable {
         let published = group.published.withLockedValue { $0 }
         let judge = GroupHealth(
             published: published, config: config, storageName: storageName, now: RaftGroup.now(),
-            awaitedEndpoints: peers.awaitedEndpoints,
+            awaitedEndpoints: peers.isLate ? [] : peers.awaitedEndpoints,
             isLedByWitness: published.leaderID.map(peers.isWitness) ?? false)
         health[.log] = judge.log
         health[.leader] = judge.leader

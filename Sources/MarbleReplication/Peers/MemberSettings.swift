@@ -11,7 +11,7 @@ package struct MemberSettings: Sendable {
     package var clientEndpoint = ""
     /// Whether it names a member to join instead of the node list.
     package var isJoining = false
-    /// Whether an empty data directory is known to be the node's first.
+    /// Whether the cluster is known never to have run, so that a majority may begin it.
     package var isNewCluster = false
     package var leaseReads = false
     package var leaderPriority: UInt64 = 0

@@ -33,8 +33,10 @@ package struct NodeIdentity: Sendable, Equatable {
     var members: [String]
     /// Who belonged to the group when that was last committed; nil while these are its founding members.
     package var membership: RaftMembers?
+    /// Who has begun the cluster, where that weren't all of its nodes.
+    package var firstMajority: FirstMajority?
     package var incarnation: UInt64
-    /// Every other member has said that it knows this node by this incarnation, or not at all.
+    /// Every other member, or the first majority, has said that it knows this node by this incarnation, or not at all.
     package var isProven: Bool
     /// This node has forgotten what it had promised: it must never vote again under this identity.
     package var hasForgotten = false
@@ -283,7 +285,30 @@ package struct NodeIdentity: Sendable, Equatable {
         }
     }
 
-    package func incarnation(of peer: RaftNodeID) -> UInt64? { peers[String(peer)] }
+    /// The incarnation by which this node knows a member, or itself.
+    package func incarnation(of member: RaftNodeID) -> UInt64? {
+        member == nodeID ? incarnation : peers[String(member)]
+    }
+
+    /// Takes over what a peer says of how the cluster has begun. That outweighs whom this node has met first.
+    mutating func learn(_ other: FirstMajority) {
+        let merged = firstMajority?.merging(other) ?? other
+        firstMajority = merged
+        for peer in merged.nodeIDs where peer != nodeID && merged[peer] != incarnation(of: peer) {
+            peers[String(peer)] = merged[peer]
+            peerRecords[String(peer)]?.start = RaftStart()
+        }
+    }
+
+    /// Why a node whose cluster has begun with `other` belongs to another one than this node; nil where nothing shows that.
+    func secondCluster(_ other: FirstMajority?, at otherEndpoint: String) -> String? {
+        let differing = other?.firstNode { member in
+            firstMajority.map { $0[member] } ?? (isProven ? incarnation(of: member) : nil)
+        }
+        return differing.map {
+            "there are two clusters named \"\(clusterID)\", each with its own data: those of \(endpoint) and of \(otherEndpoint) have begun with different data directories of node \($0), as when new_cluster is given to a node that has lost its own. They stay apart; stop the nodes of the one that isn't wanted, and let them join the other with empty directories, after marble recover if that has no majority"
+        }
+    }
 }
 
 extension NodeIdentity: Codable {
@@ -293,6 +318,7 @@ extension NodeIdentity: Codable {
         case endpoint
         case members
         case membership
+        case firstMajority = "first_majority"
         case incarnation
         case isProven = "proven"
         case hasForgotten = "has_forgotten"
@@ -318,6 +344,7 @@ extension NodeIdentity: Codable {
         // The first release didn't write these.
         members = try values.decodeIfPresent([String].self, forKey: .members) ?? []
         membership = try values.decodeIfPresent(RaftMembers.self, forKey: .membership)
+        firstMajority = try values.decodeIfPresent(FirstMajority.self, forKey: .firstMajority)
         hasForgotten = try values.decodeIfPresent(Bool.self, forKey: .hasForgotten) ?? false
         divergence = try values.decodeIfPresent(String.self, forKey: .divergence)
         claimant = try values.decodeIfPresent(String.self, forKey: .claimant)

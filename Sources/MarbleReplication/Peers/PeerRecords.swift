@@ -14,6 +14,8 @@ package struct PeerRecords: Sendable {
         case answer(token: UInt64, caller: RaftNodeID, Result<RaftHello, Refusal>)
         /// A peer has called with an old copy of its directory, which its operator should hear of.
         case peerIsOldCopy(RaftNodeID)
+        /// This node has begun the cluster with these peers: greet them again, so that they hear so.
+        case began(with: [RaftNodeID])
         /// Keep a link to this peer from now on.
         case connect(RaftNodeID, endpoint: String)
         /// A peer has called from there, so there is nothing to pause for.
@@ -107,7 +109,7 @@ package struct PeerRecords: Sendable {
         eligibility = VotingEligibility(
             peers: Set(endpoints.keys),
             settledPeers: Set(settled).subtracting([opened.identity.nodeID]),
-            isProven: opened.identity.isProven, isNewCluster: settings.isNewCluster,
+            isProven: opened.identity.isProven,
             loss: opened.loss)
         actions = peers.map { .connect($0.nodeID, endpoint: $0.endpoint) }
         memberFeatures = commonFeatures()
@@ -169,11 +171,33 @@ package struct PeerRecords: Sendable {
         verdict == .undecided ? eligibility.awaitedPeers.sorted().compactMap { endpoints[$0] } : []
     }
 
+    /// Whether the cluster has begun without this node.
+    package var isLate: Bool {
+        identity.firstMajority.map { $0[identity.nodeID] == nil } ?? false
+    }
+
+    /// With `new_cluster`, and where nobody in reach knows of an earlier beginning.
+    private mutating func beginWithMajority() {
+        guard settings.isNewCluster, identity.firstMajority == nil, identity.membership == nil,
+            let peers = eligibility.majorityInReach
+        else { return }
+        identity.learn(
+            FirstMajority(nodeCount: identity.members.count) { [identity] member in
+                guard member == identity.nodeID || peers[member] != nil else { return nil }
+                return identity.incarnation(of: member) ?? peers[member]
+            })
+        waiting.append(.began(with: peers.keys.sorted()))
+    }
+
     private mutating func decideOnVoting() {
+        beginWithMajority()
+        if let own = identity.firstMajority?[identity.nodeID] {
+            eligibility.isOfFirstMajority = own == identity.incarnation
+            if own != identity.incarnation { eligibility.foundOtherIncarnation() }
+        }
         let found = eligibility.verdict
         if found != verdict, found != .undecided {
             verdict = found
-            if found == .voter, !identity.isProven, settings.isNewCluster { expectOwnVersion() }
             identity.isProven = found == .voter
             if case .learner(let loss) = found {
                 if loss != .directory { identity.hasForgotten = true }
@@ -184,14 +208,6 @@ package struct PeerRecords: Sendable {
         guard verdict == .voter, saved.isProven, !isVotingAllowed else { return }
         isVotingAllowed = true
         actions.append(.allowVoting)
-    }
-
-    /// Founders that are yet to come count as running this version. Else nothing newer than the first release could be
-    /// used without them, not even to remove them.
-    private mutating func expectOwnVersion() {
-        for peer in endpoints.keys where identity.peerRecords[String(peer)] == nil {
-            identity.peerRecords[String(peer)] = .init(features: .own)
-        }
     }
 
     // MARK: Stopping
@@ -261,9 +277,7 @@ package struct PeerRecords: Sendable {
 
     /// The members as a leader puts them into the log: with the incarnations by which it knows them.
     package func identifying(_ members: RaftMembers) -> RaftMembers {
-        members.identified {
-            $0 == identity.nodeID ? identity.incarnation : identity.incarnation(of: $0)
-        }
+        members.identified(by: identity.incarnation(of:))
     }
 
     /// What a new member is told of the others, this node among them.
@@ -291,8 +305,9 @@ package struct PeerRecords: Sendable {
     private var ownFeatures: RaftFeatures { settings.leaseReads ? [.own, .leases] : .own }
 
     private func commonFeatures() -> RaftFeatures {
-        // Nobody joins who doesn't know how members change, and with it all that is older.
-        let hasChanged = identity.membership != nil
+        // Nobody joins who doesn't know how members change, and with it all that is older. The same is asked of founders that
+        // come late: else nothing could be used without them, not even their removal.
+        let hasChanged = identity.membership != nil || identity.firstMajority != nil
         return endpoints.keys.reduce(ownFeatures) { features, peer in
             let isFounding = identity.members.isEmpty || peer <= identity.members.count
             let unheard: RaftFeatures = isFounding && !hasChanged ? [] : .own
@@ -323,6 +338,7 @@ package struct PeerRecords: Sendable {
         hello.features = ownFeatures
         hello.leaderPriority = leaderPriority
         hello.members = identity.members
+        hello.firstMajority = identity.firstMajority
         hello.start = start
         hello.earlierStarts = identity.starts.filter { $0 != start }
         hello.clientEndpoint = settings.clientEndpoint
@@ -366,7 +382,9 @@ package struct PeerRecords: Sendable {
             claimed(by: answer)
             return .stopping
         }
-        outages[peer] = nil
+        outages[peer] = identity.secondCluster(answer.firstMajority, at: endpoint)
+        guard outages[peer] == nil else { return .wrongPeer }
+        if let first = answer.firstMajority { identity.learn(first) }
         endpoints[peer] = endpoint
         clientEndpoints[peer] = answer.clientEndpoint
         priorities[peer] = answer.leaderPriority
@@ -416,6 +434,11 @@ package struct PeerRecords: Sendable {
             )
             return actions.append(.answer(token: token, caller: peer, .failure(refusal)))
         }
+        if let reason = identity.secondCluster(caller.firstMajority, at: caller.endpoint) {
+            let refusal = Refusal(kind: .mismatch, message: reason)
+            return actions.append(.answer(token: token, caller: peer, .failure(refusal)))
+        }
+        if let first = caller.firstMajority { identity.learn(first) }
         waiting.append(.answer(token: token, caller: peer, .success(recognize(caller))))
         guard isCallable else { return }
         moved[peer] = listed[peer] != caller.endpoint ? caller : nil

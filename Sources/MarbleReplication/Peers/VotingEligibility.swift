@@ -42,22 +42,21 @@ package struct VotingEligibility: Sendable {
     private var lists: (settled: Set<RaftNodeID>, latest: Set<RaftNodeID>)
     /// Whether this directory has voted before; a new one needs an answer from every peer.
     private let isProven: Bool
-    /// Whether the operator says that a new directory is the node's first, so that a majority's answers will do.
-    private let isNewCluster: Bool
-    private var answered: Set<RaftNodeID> = []
+    /// Whether the cluster has begun with this directory, so that a majority's answers will do.
+    var isOfFirstMajority = false
+    /// With the incarnation of each.
+    private var answered: [RaftNodeID: UInt64] = [:]
     private var unreachable: Set<RaftNodeID> = []
     private var hasWaited = false
     private var loss: Loss?
 
     /// - Parameter settledPeers: where `peers` aren't known to be committed, those of before.
     init(
-        peers: Set<RaftNodeID>, settledPeers: Set<RaftNodeID>? = nil, isProven: Bool,
-        isNewCluster: Bool = false, loss: Loss?
+        peers: Set<RaftNodeID>, settledPeers: Set<RaftNodeID>? = nil, isProven: Bool, loss: Loss?
     ) {
         self.peers = peers
         lists = (settledPeers ?? peers, peers)
         self.isProven = isProven
-        self.isNewCluster = isNewCluster
         self.loss = loss
     }
 
@@ -71,20 +70,28 @@ package struct VotingEligibility: Sendable {
     }
 
     private var hasHeardAllInReach: Bool {
-        hasWaited || answered.union(unreachable).isSuperset(of: peers)
+        hasWaited || unreachable.union(answered.keys).isSuperset(of: peers)
     }
 
     /// Whether enough of a list have answered for a new directory. One without others, from the log's past, shows nothing.
     private func suffices(_ list: Set<RaftNodeID>) -> Bool {
-        let count = list.count(where: answered.contains)
-        let isMajority = 2 * (count + 1) > list.count + 1
-        return count > 0
-            && (count == list.count || isNewCluster && isMajority && hasHeardAllInReach)
+        guard !list.isEmpty else { return false }
+        return list.isSubset(of: answered.keys) || isOfFirstMajority && hasMajority(of: list)
+    }
+
+    private func hasMajority(of list: Set<RaftNodeID>) -> Bool {
+        2 * (list.intersection(answered.keys).count + 1) > list.count + 1
+    }
+
+    /// The peers with which this node could begin a cluster instead of waiting for the others, and their incarnations.
+    var majorityInReach: [RaftNodeID: UInt64]? {
+        let isWaiting = !isProven && verdict == .undecided && hasWaited
+        return isWaiting && hasMajority(of: lists.settled) ? answered : nil
     }
 
     /// The peers without whose answer a new directory's node doesn't vote; none once that is decided.
     var awaitedPeers: Set<RaftNodeID> {
-        isProven || verdict != .undecided ? [] : lists.settled.subtracting(answered)
+        isProven || verdict != .undecided ? [] : lists.settled.subtracting(answered.keys)
     }
 
     /// The log has other members, or these are committed now.
@@ -95,7 +102,7 @@ package struct VotingEligibility: Sendable {
 
     /// A peer has answered this node's greeting.
     mutating func answered(by peer: RaftNodeID, _ hello: RaftHello, own: Own) {
-        answered.insert(peer)
+        answered[peer] = hello.incarnation
         guard loss == nil else { return }
         if !isProven, hello.knownIncarnation != 0, hello.knownIncarnation != own.hello.incarnation {
             loss = .directory
@@ -106,7 +113,7 @@ package struct VotingEligibility: Sendable {
         }
     }
 
-    /// The members' list has this node with another incarnation.
+    /// The members' list, or the first majority, has this node with another incarnation.
     mutating func foundOtherIncarnation() {
         if !isProven, loss == nil { loss = .directory }
     }

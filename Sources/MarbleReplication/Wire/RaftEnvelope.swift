@@ -49,6 +49,11 @@ package struct RaftEnvelope: Sendable {
             fields.unsigned(2, start.id)
             writer.message(18, fields.buffer)
         }
+        var packed = ByteBuffer()
+        for incarnation in hello.firstMajority?.incarnations ?? [] {
+            packed.writeInteger(incarnation, endianness: .little)
+        }
+        writer.bytes(19, packed)
         return writer.buffer
     }
 
@@ -138,10 +143,20 @@ package struct RaftEnvelope: Sendable {
             case 16: hello.clientEndpoint = try reader.string(type)
             case 17: hello.leaderPriority = try reader.unsigned(type)
             case 18: hello.earlierStarts.append(try decodeStart(reader.bytes(type)))
+            case 19: hello.firstMajority = decodeFirstMajority(try reader.bytes(type))
             default: try reader.skip(type)
             }
         }
         return hello
+    }
+
+    private static func decodeFirstMajority(_ packed: ByteBuffer) -> FirstMajority? {
+        var packed = packed
+        var incarnations: [UInt64] = []
+        while let incarnation = packed.readInteger(endianness: .little, as: UInt64.self) {
+            incarnations.append(incarnation)
+        }
+        return incarnations.isEmpty ? nil : FirstMajority(incarnations: incarnations)
     }
 
     private static func decodeStart(_ bytes: ByteBuffer) throws(RaftError) -> RaftStart {

@@ -20,6 +20,8 @@ package struct RaftHello: Sendable, Equatable {
     package var knownIncarnation: UInt64 = 0
     /// The sender's node list, in the order of the node IDs; empty from the first release.
     package var members: [String] = []
+    /// Nil for a cluster that has begun with all of its nodes, or hasn't yet.
+    package var firstMajority: FirstMajority?
     /// Which of the sender's starts this is.
     package var start = RaftStart()
     /// The sender's last starts before that, the oldest first; none from releases that didn't keep them.

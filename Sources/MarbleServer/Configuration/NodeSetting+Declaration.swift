@@ -21,7 +21,7 @@ extension NodeSetting {
             Declaration(
                 kind: .boolean, standard: "false",
                 text:
-                    "Begin a new cluster with a majority of {node_endpoints}; for a node's first start only.",
+                    "Begin a new cluster with a majority of {node_endpoints}; for one node, at its first start only.",
                 details:
                     "See [begin without all nodes](operating.md#begin-without-all-nodes)"
             )

@@ -56,15 +56,23 @@ struct NodeHealth {
                 )
             } ?? .healthy
         components.append(Component(name: "tables", status: files, isNeeded: false))
-        let vote =
-            raft.learnerReason.map { reason in
-                HealthStatus.unhealthy(
-                    reason:
-                        "the node is a learner, which follows, serves reads, and doesn't vote: \(reason)"
-                )
-            } ?? .healthy
-        components.append(Component(name: "vote", status: vote, isNeeded: false))
+        components.append(Component(name: "vote", status: Self.vote(raft), isNeeded: false))
         self.init(components: components.sorted { $0.name < $1.name })
+    }
+
+    private static func vote(_ raft: RaftServer) -> HealthStatus {
+        if let reason = raft.learnerReason {
+            return .unhealthy(
+                reason:
+                    "the node is a learner, which follows, serves reads, and doesn't vote: \(reason)"
+            )
+        }
+        let awaited = raft.endpointsAwaitedLate
+        guard !awaited.isEmpty else { return .healthy }
+        return .unhealthy(
+            reason:
+                "the cluster has begun without this node, which votes once it has met all members: start \(awaited.joined(separator: ", ")), or remove what won't come"
+        )
     }
 
     private static func connections(open: Int, max: Int) -> HealthStatus {

@@ -20,7 +20,7 @@ package enum RareSituation: String, CaseIterable, Sendable {
     case changeInherited = "a leader finds a joint membership"
     case changeRolledBack = "a change of the members rolled back"
     case leaderRemoved = "a leader removes itself"
-    case votesBeforeAllKnow = "a founder votes before all have met it"
+    case majorityBegins = "a majority begins the cluster"
     case nodeJoined = "a new node joins"
     case removedNodeStops = "a removed node hears so, and stops"
     case identityWithoutSpace = "no space to write down a peer"

@@ -71,6 +71,9 @@ extension Simulation {
                 let notice = process.peers.removalNotice(for: peer)
                 schedule(.answer(link.attempt, .failure(notice), incarnation: 0), in: delay)
             }
+        case .began(let peers):
+            meet(.majorityBegins)
+            for peer in peers { breakLink(of: node, to: peer, in: 1) }
         case .peerIsOldCopy, .peerMoved, .halt: break
         case .fail(let error), .stop(let error): stop(node, error)
         }
@@ -81,12 +84,12 @@ extension Simulation {
         guard node.id <= configuration.nodeCount else { return }
         let unaware = nodes.prefix(configuration.nodeCount).filter { peer in
             peer !== node && !peer.hasBadDisk && !members.hasRemoved(peer.id)
+                && process.driver.members[peer.id] != nil
                 && peer.identity?.incarnation(of: node.id) != process.peers.identity.incarnation
         }
         guard let peer = unaware.first else { return }
-        if profile.isNewCluster, 2 * unaware.count < configuration.nodeCount {
-            return meet(.votesBeforeAllKnow)
-        }
+        let isOfFirstMajority = process.peers.identity.firstMajority != nil && !process.peers.isLate
+        if isOfFirstMajority, 2 * unaware.count < configuration.nodeCount { return }
         checker.fail(.peersAreRecognised, "node \(node.id) votes before node \(peer.id) knows it")
     }
 
@@ -171,6 +174,9 @@ extension Simulation {
         switch answer {
         case .failure(let refusal):
             note("node \(peer) refuses node \(node.id): \(refusal.message)")
+            if refusal.kind == .mismatch, refusal.message.contains("two clusters") {
+                checker.fail(.peersAreRecognised, refusal.message)
+            }
             if refusal.kind == .removed { process.peers.wasRemoved() }
             return connectionBroke(attempt)
         case .success(let bytes):
@@ -241,7 +247,7 @@ extension Simulation {
         var settings = MemberSettings(
             clusterID: "simulated", founders: founders, endpoint: SimulatedNode.endpoint(node.id))
         settings.isJoining = node.id > configuration.nodeCount
-        settings.isNewCluster = profile.isNewCluster && !node.hasLostPromises
+        settings.isNewCluster = profile.isNewCluster && node.id % 2 == 0 && !node.hasLostPromises
         settings.leaseReads = profile.leaseReads
         return settings
     }

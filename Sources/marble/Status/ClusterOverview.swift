@@ -96,7 +96,7 @@ struct ClusterOverview: Sendable {
         voters.count { node in
             guard node.kind == "voter", let status = node.status else { return false }
             return isOwn(status, node.member)
-                && !status.problems.contains { ["log", "state"].contains($0.component) }
+                && !status.problems.contains { ["log", "state", "vote"].contains($0.component) }
         }
     }
 
@@ -144,7 +144,7 @@ struct ClusterOverview: Sendable {
         let ableCount = voters.count(where: { $0.kind == "voter" })
         if leader == nil, let missing = missingFounders {
             problems.append(
-                "no node leads: a new cluster needs all its nodes once, to begin; start \(missing), or start a majority with --new-cluster"
+                "no node leads: a new cluster needs all its nodes once, to begin; start \(missing). Only if the cluster has never run, --new-cluster lets a majority begin; if it has, these nodes have lost their data, and the missing ones may have it"
             )
         } else if leader == nil {
             problems.append(

@@ -63,16 +63,18 @@ struct VotingEligibilityTests {
         #expect(eligibility.verdict == .undecided)
     }
 
-    @Test func `a new cluster begins with a majority, once nobody else is in reach`() {
-        var eligibility = VotingEligibility(
-            peers: [2, 3, 4], isProven: false, isNewCluster: true, loss: nil)
+    @Test func `a majority may begin a cluster, once the others have had their time`() {
+        var eligibility = VotingEligibility(peers: [2, 3, 4], isProven: false, loss: nil)
         eligibility.answered(by: 2, word(knows: 0), own: own)
         var half = eligibility
         half.waited()
-        #expect(half.verdict == .undecided)
+        #expect(half.majorityInReach == nil)
         eligibility.answered(by: 3, word(knows: 0), own: own)
-        #expect(eligibility.verdict == .undecided, "node 4 may know better")
-        eligibility.failedToReach(4)
+        #expect(eligibility.majorityInReach == nil, "node 4 may know better")
+        eligibility.waited()
+        #expect(eligibility.majorityInReach == [2: 9, 3: 9])
+        #expect(eligibility.verdict == .undecided)
+        eligibility.isOfFirstMajority = true
         #expect(eligibility.verdict == .voter)
     }
 
