@@ -312,7 +312,7 @@ def test_a_session_goes_on_at_a_batch_that_was_refused(cluster, table):
 def test_a_write_that_depends_on_what_was_read_is_refused_once_that_has_changed(cluster, table):
     index = write(cluster.nodes[0], table, events(0, 1))[0]["index"]
     put(cluster.nodes[1], table, events(1, 1), unchanged_since=index)
-    with pytest.raises(REFUSED, match=f'"{table}" has changed since index {index}'):
+    with pytest.raises(flight.FlightInternalError, match=f'aborted.*"{table}" has changed since index {index}'):
         put(cluster.nodes[1], table, events(2, 1), unchanged_since=index)
     other = f"{table}_other"
     write(cluster.nodes[0], other, events(0, 1))

@@ -155,7 +155,7 @@ struct MemberChange: Sendable {
     }
 
     private static let lacking =
-        "the nodes with tables lack entries that the witness may not have any more either; try again when they have caught up"
+        "the nodes with tables lack entries that the witness may not have any more either; start those that are down, and try again when marble status shows that all have caught up"
 
     private enum Step: Sendable {
         case waiting

@@ -149,7 +149,7 @@ extension RaftDriver {
     /// What is in the log may be committed all the same: the other nodes may have it, or get it after a restart.
     private static let stoppedBeforeOutcome = RaftError(
         .outcomeUnknown,
-        "the node is shutting down before the entry was committed; the write may or may not take effect: read it back, or retry it with a session"
+        "the node is shutting down before the entry was committed; the write may or may not take effect, also a moment later: retry it with a session"
     )
 
     private static let stopped = RaftError(

@@ -241,7 +241,7 @@ package final class RaftDriver {
         proposals.failAll(
             RaftError(
                 .outcomeUnknown,
-                "too few nodes can write their logs\(names.isEmpty ? "" : " (\(names) can't)"); the write takes effect once a majority can, or never: see what marble status says, and read it back"
+                "too few nodes can write their logs\(names.isEmpty ? "" : " (\(names) can't)"); the write takes effect once a majority can, or never: see what marble status says, and retry it with a session"
             ))
     }
 
@@ -413,7 +413,7 @@ package final class RaftDriver {
 
     static let lostLeadership = RaftError(
         .outcomeUnknown,
-        "this node stopped leading the group before the entry was committed; the write may or may not take effect: read it back, or retry it with a session"
+        "this node stopped leading the group before the entry was committed; the write may or may not take effect, also a moment later: retry it with a session"
     )
 }
 

@@ -67,8 +67,9 @@ extension FlightStatusCode {
             StatusMeaning(
                 when:
                     "a table has changed since the index that [a write](writing.md#options-of-a-batch) depends on",
-                remedy: "read it again, and make the write anew",
-                exception: "pyarrow.ArrowException")
+                remedy:
+                    "read it again, and make the write anew. In pyarrow only the message (\"aborted\") tells it from `INTERNAL`",
+                exception: "pyarrow.flight.FlightInternalError")
         case .outOfRange:
             StatusMeaning(
                 when: "[changes](changes.md#how-far-back) that the node doesn't keep any more",
