@@ -51,7 +51,9 @@ extension LostQuorum {
             "its log ends in term \(lastTerm) at entry \(lastIndex)",
         ]
         if isOutsider {
-            lines.append("the node is no member: it was removed, or had only begun to follow")
+            return lines + [
+                "the node is no member: it was removed, or had only begun to follow; recover another one's directory"
+            ]
         } else if isWitness {
             return lines + [
                 "the node is a witness, and has no tables: recover another one's directory"

@@ -30,6 +30,16 @@ def command(node, *arguments):
     )
 
 
+def status(node):
+    return subprocess.run(
+        [binary("marble"), "status", "--endpoint", node.endpoint],
+        capture_output=True,
+        check=False,
+        text=True,
+        timeout=60,
+    )
+
+
 def recover(node, *flags):
     return subprocess.run(
         [binary("marble"), "recover", node.data_directory, *flags],
@@ -532,22 +542,23 @@ def test_a_late_founder_votes_once_the_one_that_never_comes_is_removed(make_clus
     late.start()
     wait_until(late.is_serving, 30, "the late node serves")
     assert missing.endpoint in act(late, "health")["components"]["vote"]["reason"]
-    status = subprocess.run(
-        [binary("marble"), "status", "--endpoint", late.endpoint],
-        capture_output=True, check=False, text=True, timeout=60,
-    )  # fmt: skip
-    assert "3 of 5 voters work" in status.stdout
+    assert "3 of 5 voters work" in status(late).stdout
     act(cluster.leader(), "remove_member", {"node_id": missing.number})
     wait_until(lambda: act(late, "health")["components"]["vote"]["healthy"], 30, "it votes")
 
 
-@pytest.mark.parametrize("began_with_all", [False, True])
-def test_a_cluster_that_is_begun_again_leaves_the_first_one_alone(make_cluster, began_with_all):
-    cluster = make_cluster(flags=FAST, start=began_with_all)
+@pytest.mark.parametrize("case", ["began with a majority", "began with all", "refilled", "removed"])
+def test_a_cluster_that_is_begun_again_leaves_the_first_one_alone(make_cluster, case):
+    cluster = make_cluster(flags=FAST, start=case != "began with a majority")
     intact, second, third = cluster.nodes
-    if not began_with_all:
+    if not intact.running:
         begin(intact, second)
     write(intact, "rows", events(0, 5))
+    if case == "refilled":
+        intact.kill()
+        intact.wipe()
+        intact.start()
+    assert ids(intact) == list(range(5))
     cluster.wait_applied()
     for node in cluster.nodes:
         if node.running:
@@ -556,13 +567,15 @@ def test_a_cluster_that_is_begun_again_leaves_the_first_one_alone(make_cluster, 
                 node.wipe()
     begin(second, third)
     write(second, "rows", events(100, 2))
-    intact.start(wait=False)
-    for node in cluster.nodes:
-        node.process.wait_for_line("there are two clusters")
+    if case == "removed":
+        act(second, "remove_member", {"node_id": intact.number})
+    intact.start()
+    intact.process.wait_for_line("there are two clusters")
+    shown = status(intact)
+    assert shown.returncode == 2 and "these nodes aren't one cluster" in shown.stdout, shown
     write(third, "rows", events(102, 1))
-    assert read(second, "rows").num_rows == 3
+    assert ids(second) == [100, 101, 102]
 
     cluster.stop()
     assert recover(intact, "--yes").returncode == 0
-    intact.start()
-    assert sorted(read(intact, "rows").column("id").to_pylist()) == list(range(5))
+    assert ids(intact.start()) == list(range(5))

@@ -30,8 +30,8 @@ package struct FirstMajority: Sendable, Equatable, Codable {
         FirstMajority(nodeCount: incarnations.count) { self[$0] ?? other[$0] }
     }
 
-    /// A node that was there with another directory than `incarnation` gives for it.
-    func firstNode(differingFrom incarnation: (RaftNodeID) -> UInt64?) -> RaftNodeID? {
-        nodeIDs.first { nodeID in incarnation(nodeID).map { $0 != self[nodeID] } ?? false }
+    /// Whether a node was there with another directory than `incarnation` gives for it.
+    func contradicts(_ incarnation: (RaftNodeID) -> UInt64?) -> Bool {
+        nodeIDs.contains { nodeID in incarnation(nodeID).map { $0 != self[nodeID] } ?? false }
     }
 }

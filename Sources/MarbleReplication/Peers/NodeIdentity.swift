@@ -292,21 +292,12 @@ package struct NodeIdentity: Sendable, Equatable {
 
     /// Takes over what a peer says of how the cluster has begun. That outweighs whom this node has met first.
     mutating func learn(_ other: FirstMajority) {
+        guard other.incarnations.count <= lastMembers.lastNodeID else { return }
         let merged = firstMajority?.merging(other) ?? other
         firstMajority = merged
         for peer in merged.nodeIDs where peer != nodeID && merged[peer] != incarnation(of: peer) {
             peers[String(peer)] = merged[peer]
             peerRecords[String(peer)]?.start = RaftStart()
-        }
-    }
-
-    /// Why a node whose cluster has begun with `other` belongs to another one than this node; nil where nothing shows that.
-    func secondCluster(_ other: FirstMajority?, at otherEndpoint: String) -> String? {
-        let differing = other?.firstNode { member in
-            firstMajority.map { $0[member] } ?? (isProven ? incarnation(of: member) : nil)
-        }
-        return differing.map {
-            "there are two clusters named \"\(clusterID)\", each with its own data: those of \(endpoint) and of \(otherEndpoint) have begun with different data directories of node \($0), as when new_cluster is given to a node that has lost its own. They stay apart; stop the nodes of the one that isn't wanted, and let them join the other with empty directories, after marble recover if that has no majority"
         }
     }
 }

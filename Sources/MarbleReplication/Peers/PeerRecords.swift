@@ -71,6 +71,8 @@ package struct PeerRecords: Sendable {
     private let settings: MemberSettings
     /// This start of the node; not known where the disk had no space to count it.
     private let start: RaftStart
+    /// Whether the log had entries then.
+    private let hadEntries: Bool
     /// Where the members' list has each peer.
     private var listed: [RaftNodeID: String]
     /// How peers have greeted that called from elsewhere.
@@ -101,6 +103,7 @@ package struct PeerRecords: Sendable {
         identity = opened.identity
         saved = opened.identity
         start = opened.start
+        hadEntries = opened.recovered.log.lastIndex > 0
         let peers = opened.members.members.filter { $0.nodeID != opened.identity.nodeID }
         endpoints = Dictionary(peers.map { ($0.nodeID, $0.endpoint) }) { first, _ in first }
         listed = endpoints
@@ -171,6 +174,8 @@ package struct PeerRecords: Sendable {
         verdict == .undecided ? eligibility.awaitedPeers.sorted().compactMap { endpoints[$0] } : []
     }
 
+    private var hasTakenPart: Bool { identity.isProven || hadEntries || learnerReason != nil }
+
     /// Whether the cluster has begun without this node.
     package var isLate: Bool {
         identity.firstMajority.map { $0[identity.nodeID] == nil } ?? false
@@ -178,7 +183,7 @@ package struct PeerRecords: Sendable {
 
     /// With `new_cluster`, and where nobody in reach knows of an earlier beginning.
     private mutating func beginWithMajority() {
-        guard settings.isNewCluster, identity.firstMajority == nil, identity.membership == nil,
+        guard settings.isNewCluster, identity.firstMajority == nil, !hasTakenPart,
             let peers = eligibility.majorityInReach
         else { return }
         identity.learn(
@@ -339,6 +344,7 @@ package struct PeerRecords: Sendable {
         hello.leaderPriority = leaderPriority
         hello.members = identity.members
         hello.firstMajority = identity.firstMajority
+        hello.hasTakenPart = hasTakenPart
         hello.start = start
         hello.earlierStarts = identity.starts.filter { $0 != start }
         hello.clientEndpoint = settings.clientEndpoint
@@ -371,7 +377,7 @@ package struct PeerRecords: Sendable {
                 && answer.nodeID > peer
             outages[peer] =
                 isSuccessor
-                ? Self.succession(of: peer, by: answer.nodeID, at: endpoint)
+                ? GreetingCheck.succession(of: peer, by: answer.nodeID, at: endpoint)
                 : "node \(answer.nodeID) of cluster \"\(answer.clusterID)\" answers at \(endpoint); check the node list"
             return .wrongPeer
         }
@@ -382,7 +388,7 @@ package struct PeerRecords: Sendable {
             claimed(by: answer)
             return .stopping
         }
-        outages[peer] = identity.secondCluster(answer.firstMajority, at: endpoint)
+        outages[peer] = check.secondCluster(of: answer)
         guard outages[peer] == nil else { return .wrongPeer }
         if let first = answer.firstMajority { identity.learn(first) }
         endpoints[peer] = endpoint
@@ -392,12 +398,6 @@ package struct PeerRecords: Sendable {
         let own = VotingEligibility.Own(hello: hello, term: core.term, lastIndex: core.lastIndex)
         eligibility.answered(by: peer, answer, own: own)
         return .open
-    }
-
-    private static func succession(of old: RaftNodeID, by new: RaftNodeID, at endpoint: String)
-        -> String
-    {
-        "node \(new) runs at \(endpoint) now, where node \(old) was; let it take that one's place: marble members replace \(old) \(new)"
     }
 
     /// The link to a peer has ended, or didn't come about.
@@ -421,7 +421,7 @@ package struct PeerRecords: Sendable {
     ///   - isCallable: whether the endpoint that it gives is one.
     package mutating func greeted(_ caller: RaftHello, token: UInt64, isCallable: Bool) {
         let peer = caller.nodeID
-        if let refusal = refusal(of: caller) {
+        if let refusal = check.refusal(of: caller) {
             return actions.append(.answer(token: token, caller: peer, .failure(refusal)))
         }
         // It has joined, but nobody joins a cluster of one node without that node.
@@ -432,10 +432,6 @@ package struct PeerRecords: Sendable {
                 message:
                     "the node at \(settings.endpoint) has another data directory now, with which it has begun a cluster of its own; it stops, and says what to do"
             )
-            return actions.append(.answer(token: token, caller: peer, .failure(refusal)))
-        }
-        if let reason = identity.secondCluster(caller.firstMajority, at: caller.endpoint) {
-            let refusal = Refusal(kind: .mismatch, message: reason)
             return actions.append(.answer(token: token, caller: peer, .failure(refusal)))
         }
         if let first = caller.firstMajority { identity.learn(first) }
@@ -473,66 +469,11 @@ package struct PeerRecords: Sendable {
     }
 
     /// How one that was removed is refused.
-    package func removalNotice(for peer: RaftNodeID) -> Refusal {
-        Refusal(
-            kind: .removed,
-            message: "node \(peer) was removed from cluster \"\(settings.clusterID)\"")
-    }
+    package func removalNotice(for peer: RaftNodeID) -> Refusal { check.removalNotice(for: peer) }
 
-    /// Nil if the caller can be a peer. A peer that is known may have moved; an unknown one must
-    /// have the same node list, or two parts of a cluster could each elect a leader.
-    private func refusal(of hello: RaftHello) -> Refusal? {
-        func mismatch(_ message: String) -> Refusal { Refusal(kind: .mismatch, message: message) }
-        guard hello.clusterID == settings.clusterID else {
-            return mismatch(
-                "\(hello.endpoint) is a node of cluster \"\(hello.clusterID)\", but this node (\(settings.endpoint)) belongs to \"\(settings.clusterID)\"; check both nodes' cluster ID and node list"
-            )
-        }
-        guard hello.versionMin <= RaftHello.version, RaftHello.version <= hello.versionMax else {
-            return mismatch(
-                "\(hello.endpoint) speaks versions \(hello.versionMin) to \(hello.versionMax) of the Raft wire format, this node version \(RaftHello.version); upgrade the older of the two"
-            )
-        }
-        // It has joined at the endpoint of a member that has lost its directory, and calls itself.
-        if hello.nodeID == identity.nodeID, hello.incarnation == identity.incarnation,
-            let old = endpoints.filter({ $0.value == settings.endpoint }).keys.min()
-        {
-            return mismatch(Self.succession(of: old, by: identity.nodeID, at: settings.endpoint))
-        }
-        let (own, membership) = (identity.members, identity.membership)
-        let isKnown = identity.incarnation(of: hello.nodeID) != nil
-        let isMember = endpoints[hello.nodeID] != nil
-        if let membership, membership.hasRemoved(hello.nodeID) {
-            return removalNotice(for: hello.nodeID)
-        }
-        // Hearing of another start, the node would take itself for an old copy later, and lose its vote.
-        if let endpoint = endpoints[hello.nodeID], endpoint != hello.endpoint,
-            reaches(hello.nodeID), hello.start.isKnown,
-            let start = identity.peerRecords[String(hello.nodeID)]?.start, start.isKnown,
-            start != hello.start
-        {
-            return mismatch(
-                "node \(hello.nodeID) runs at \(endpoint), so the data directory of the one at \(hello.endpoint) is a copy of that node's; stop this one, and remove the copy"
-            )
-        }
-        // A member that came while this node was away: its leader, perhaps, from which it will hear so.
-        let lastKnown = membership?.lastNodeID ?? UInt64(own.count)
-        if hello.nodeID > lastKnown, hello.members.isEmpty, hello.features.contains(.members) {
-            return nil
-        }
-        let isFounding = hello.nodeID > 0 && hello.nodeID <= own.count
-        let agrees =
-            membership != nil || own.isEmpty || !isFounding
-            ? isMember
-            : hello.members.isEmpty
-                ? isMember && (isKnown || own[Int(hello.nodeID) - 1] == hello.endpoint)
-                : isKnown ? hello.members.count == own.count : hello.members == own
-        guard !isMember || !agrees else { return nil }
-        let theirs =
-            hello.members.isEmpty
-            ? "" : ", and that node's list is (\(hello.members.joined(separator: ", ")))"
-        return mismatch(
-            "node \(hello.nodeID) at \(hello.endpoint) isn't a peer in the node list of \(settings.endpoint) (\(own.joined(separator: ", ")))\(theirs); all nodes need the same list in the same order"
-        )
+    private var check: GreetingCheck {
+        GreetingCheck(
+            identity: identity, settings: settings, endpoints: endpoints, outages: outages,
+            hasTakenPart: hasTakenPart)
     }
 }

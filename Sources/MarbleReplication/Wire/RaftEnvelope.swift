@@ -54,6 +54,7 @@ package struct RaftEnvelope: Sendable {
             packed.writeInteger(incarnation, endianness: .little)
         }
         writer.bytes(19, packed)
+        writer.flag(20, hello.hasTakenPart)
         return writer.buffer
     }
 
@@ -144,6 +145,7 @@ package struct RaftEnvelope: Sendable {
             case 17: hello.leaderPriority = try reader.unsigned(type)
             case 18: hello.earlierStarts.append(try decodeStart(reader.bytes(type)))
             case 19: hello.firstMajority = decodeFirstMajority(try reader.bytes(type))
+            case 20: hello.hasTakenPart = try reader.unsigned(type) != 0
             default: try reader.skip(type)
             }
         }

@@ -22,6 +22,8 @@ package struct RaftHello: Sendable, Equatable {
     package var members: [String] = []
     /// Nil for a cluster that has begun with all of its nodes, or hasn't yet.
     package var firstMajority: FirstMajority?
+    /// Whether the sender has voted or followed in its cluster.
+    package var hasTakenPart = false
     /// Which of the sender's starts this is.
     package var start = RaftStart()
     /// The sender's last starts before that, the oldest first; none from releases that didn't keep them.

@@ -82,13 +82,20 @@ struct ClusterOverview: Sendable {
         }.map { NodeStatus.Leader(nodeID: $0.member.nodeID, endpoint: $0.member.endpoint) }
     }
 
+    /// What a node says that has met another cluster of this name among the members. Then nothing can be counted.
+    private var secondCluster: String? {
+        ownStatuses.flatMap(\.problems).map(\.reason).first {
+            $0.contains("there are two clusters")
+        }
+    }
+
     /// The members that are to vote.
     private var voters: [Node] { nodes.filter(\.member.isVoter) }
 
     /// Whether there is a leader, and a majority of the voters votes and can serve clients.
     var isHealthy: Bool {
         let wellCount = ownStatuses.count(where: { $0.isReady && $0.kind == "voter" })
-        return leader != nil && wellCount > voters.count / 2
+        return leader != nil && secondCluster == nil && wellCount > voters.count / 2
     }
 
     /// The voters that answer, vote, can write their logs, and aren't catching up.
@@ -105,11 +112,13 @@ struct ClusterOverview: Sendable {
 
     /// How many more voters may fail before the cluster stops; none where it has stopped.
     var spareCount: Int {
-        leader == nil ? 0 : max(0, spareableCount - (voters.count - workingCount))
+        leader == nil || secondCluster != nil
+            ? 0 : max(0, spareableCount - (voters.count - workingCount))
     }
 
     /// The same for people.
     var spareText: String {
+        guard secondCluster == nil else { return "these nodes aren't one cluster" }
         guard leader != nil else {
             return
                 "the cluster takes no writes: it needs a leader, and \(voters.count - spareableCount) of its \(voters.count) voters"
@@ -132,12 +141,13 @@ struct ClusterOverview: Sendable {
 
     /// Problems that show only when the nodes' answers are compared or counted.
     var problems: [String] {
+        if let secondCluster { return [secondCluster] }
         var problems: [String] = []
         for node in nodes {
             guard let status = node.status, !isOwn(status, node.member) else { continue }
             problems.append(
                 status.clusterID == clusterID
-                    ? "node \(node.member.nodeID) calls itself node \(status.nodeID): if it has joined anew, remove node \(node.member.nodeID); else all nodes need the same node list, in the same order"
+                    ? "node \(node.member.nodeID) calls itself node \(status.nodeID): if it has joined anew, let it take that one's place (marble members replace \(node.member.nodeID) \(status.nodeID)); else all nodes need the same node list, in the same order"
                     : "node \(node.member.nodeID) belongs to the cluster \"\(status.clusterID)\", not to \"\(clusterID)\": check both nodes' cluster IDs and node lists"
             )
         }

@@ -64,6 +64,7 @@ struct RaftEnvelopeTests {
         hello.knownStart = RaftStart(number: .max, id: 9)
         hello.acknowledged = RaftAcknowledgement(term: 10, index: 11)
         hello.clientEndpoint = "gateway:1"
+        hello.hasTakenPart = true
         hello.firstMajority = FirstMajority(incarnations: [.max, 0, 6])
         return hello
     }()
