@@ -19,10 +19,20 @@ struct GreetingCheck {
         switch (identity.firstMajority, hello.firstMajority) {
         case (let own?, let other?): differs = other.contradicts { own[$0] }
         case (nil, let other?):
-            differs = hasTakenPart && other.contradicts(identity.incarnation(of:))
+            // A node that has never voted may have lost the directory with which its cluster has begun.
+            differs =
+                hasTakenPart
+                && other.contradicts {
+                    $0 != identity.nodeID || identity.isProven ? identity.incarnation(of: $0) : nil
+                }
         // The other one finds out by the answer, unless that says that it was removed.
         case (_?, nil):
-            differs = hello.hasTakenPart && identity.membership?.hasRemoved(hello.nodeID) == true
+            let isUnknownFounder =
+                !hello.members.isEmpty
+                && identity.incarnation(of: hello.nodeID) != hello.incarnation
+            differs =
+                isUnknownFounder && hello.hasTakenPart
+                && identity.membership?.hasRemoved(hello.nodeID) == true
         case (nil, nil): differs = false
         }
         guard differs else { return nil }

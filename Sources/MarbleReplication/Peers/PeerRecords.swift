@@ -73,6 +73,8 @@ package struct PeerRecords: Sendable {
     private let start: RaftStart
     /// Whether the log had entries then.
     private let hadEntries: Bool
+    /// Whether a peer has answered that has taken part in the cluster.
+    private var hasMetCluster = false
     /// Where the members' list has each peer.
     private var listed: [RaftNodeID: String]
     /// How peers have greeted that called from elsewhere.
@@ -174,7 +176,9 @@ package struct PeerRecords: Sendable {
         verdict == .undecided ? eligibility.awaitedPeers.sorted().compactMap { endpoints[$0] } : []
     }
 
-    private var hasTakenPart: Bool { identity.isProven || hadEntries || learnerReason != nil }
+    private var hasTakenPart: Bool {
+        identity.isProven || hadEntries || hasMetCluster && learnerReason != nil
+    }
 
     /// Whether the cluster has begun without this node.
     package var isLate: Bool {
@@ -391,6 +395,7 @@ package struct PeerRecords: Sendable {
         outages[peer] = check.secondCluster(of: answer)
         guard outages[peer] == nil else { return .wrongPeer }
         if let first = answer.firstMajority { identity.learn(first) }
+        if answer.hasTakenPart { hasMetCluster = true }
         endpoints[peer] = endpoint
         clientEndpoints[peer] = answer.clientEndpoint
         priorities[peer] = answer.leaderPriority

@@ -172,6 +172,49 @@ struct PeerRecordsTests {
         #expect(one.records.learnerReason?.contains("directory is new") == true)
     }
 
+    @Test
+    mutating func
+        `a removed node is of another cluster only if it is a founder that was never met`() throws
+    {
+        var hello = two.records.hello
+        hello.firstMajority = FirstMajority(incarnations: [
+            one.records.hello.incarnation, hello.incarnation, 0,
+        ])
+        _ = try one.answer(hello)
+        let members = one.records.identity.lastMembers.adding("n4:1").removing(3).removing(4)
+        one.records.membersChanged(members, isSettled: true)
+        var founder = three.records.hello
+        let joiner = RaftHello(clusterID: "c", nodeID: 4, endpoint: "n4:1", incarnation: 44)
+        func refusal(_ caller: RaftHello) -> PeerRecords.Refusal.Kind? {
+            #expect(throws: PeerRecords.Refusal.self) { try one.answer(caller) }?.kind
+        }
+        #expect(refusal(founder) == .removed)
+        founder.hasTakenPart = true
+        #expect(refusal(founder) == .mismatch)
+        var started = joiner
+        started.hasTakenPart = true
+        #expect(refusal(started) == .removed)
+    }
+
+    @Test
+    mutating func `a learner with a new directory is of the cluster that its old one has begun`()
+        throws
+    {
+        var hello = two.records.hello
+        hello.firstMajority = FirstMajority(incarnations: [
+            one.records.hello.incarnation, hello.incarnation, 0,
+        ])
+        try one.call(&three)
+        try three.call(&one)
+        try three.call(&two)
+        try three.settle()
+        one = try Node(1)
+        try one.call(&three)
+        try one.settle()
+        #expect(one.records.hello.hasTakenPart)
+        #expect(try one.answer(hello).firstMajority == hello.firstMajority)
+    }
+
     @Test mutating func `a lost log stays known after a start that came to nothing`() throws {
         try greetBoth()
         try one.settle()
