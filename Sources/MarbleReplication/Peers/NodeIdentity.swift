@@ -292,6 +292,7 @@ package struct NodeIdentity: Sendable, Equatable {
 
     /// Takes over what a peer says of how the cluster has begun. That outweighs whom this node has met first.
     mutating func learn(_ other: FirstMajority) {
+        // No cluster has more founders than IDs, and the identity's file has a limit.
         guard other.incarnations.count <= lastMembers.lastNodeID else { return }
         let merged = firstMajority?.merging(other) ?? other
         firstMajority = merged

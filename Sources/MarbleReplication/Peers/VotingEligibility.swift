@@ -40,7 +40,7 @@ package struct VotingEligibility: Sendable {
     private var peers: Set<RaftNodeID>
     /// The other members by the last list that is known to be committed, and by the last one in the log.
     private var lists: (settled: Set<RaftNodeID>, latest: Set<RaftNodeID>)
-    /// Whether this directory has voted before; a new one needs an answer from every peer.
+    /// Whether this directory has voted before; a new one needs an answer from every peer, unless it is of the first majority.
     private let isProven: Bool
     /// Whether the cluster has begun with this directory, so that a majority's answers will do.
     var isOfFirstMajority = false
@@ -63,7 +63,8 @@ package struct VotingEligibility: Sendable {
     var verdict: Verdict {
         if let loss { return .learner(loss) }
         guard isProven else {
-            // Either will do: a change may need this vote, and who comes by it may not run before, who goes not after.
+            // Either list will do, as the change may need this vote: a new member starts only once it is committed, and a
+            // removed one may have stopped already.
             return suffices(lists.settled) || suffices(lists.latest) ? .voter : .undecided
         }
         return peers.isEmpty || !answered.isEmpty && hasHeardAllInReach ? .voter : .undecided
@@ -73,7 +74,7 @@ package struct VotingEligibility: Sendable {
         hasWaited || unreachable.union(answered.keys).isSuperset(of: peers)
     }
 
-    /// Whether enough of a list have answered for a new directory. One without others, from the log's past, shows nothing.
+    /// Whether enough of a list have answered for a new directory. An old list that has only this node proves nothing.
     private func suffices(_ list: Set<RaftNodeID>) -> Bool {
         guard !list.isEmpty else { return false }
         return list.isSubset(of: answered.keys) || isOfFirstMajority && hasMajority(of: list)
