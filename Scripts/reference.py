@@ -62,7 +62,7 @@ def command_rows(command: Command, name: str, settings: set[str]) -> Iterator[Ro
     for each in below or [command]:
         for argument in own_arguments(each):
             if settings & set(flags_of(argument)):
-                titles["[Settings](configuration.md)"] = "`--endpoint`, …"
+                titles["[Settings](../reference/configuration.md)"] = "`--endpoint`, …"
             elif title := argument.get("sectionTitle"):
                 link = f"[{title}](#{title.lower().replace(' ', '-')})"
                 titles.setdefault(link, f"`{flags(argument)[0]}`, …")

@@ -183,7 +183,7 @@ class Client(threading.Thread):
         return self.random.choice(good or nodes)
 
     def _answered(self, node: IsolatedNode, call: Any, *arguments: Any) -> Any:
-        """What the call returns; errors as what they mean for its effect (docs/errors.md)."""
+        """What the call returns; errors as what they mean for its effect (docs/reference/errors.md)."""
         try:
             return call(self._connections[node], *arguments)
         except (flight.FlightError, pa.ArrowException) as error:

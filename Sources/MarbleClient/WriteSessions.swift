@@ -1,7 +1,7 @@
 internal import Foundation
 internal import Synchronization
 
-/// Names each write, so that one that is repeated takes effect once (`docs/writing.md`, Sessions).
+/// Names each write, so that one that is repeated takes effect once (`docs/usage/writing.md`, Sessions).
 ///
 /// A session is one write's at a time: so its sequences come in order, however many writes are under way.
 final class WriteSessions: Sendable {

@@ -12,7 +12,7 @@ extension ArrowRecordBatch {
     ///
     /// These are the rows for which the condition is true: neither false nor null.
     /// - Parameters:
-    ///   - condition: Comparisons of columns and values, with `and`, `or` and `not` between them; `docs/conditions.md` has
+    ///   - condition: Comparisons of columns and values, with `and`, `or` and `not` between them; `docs/reference/conditions.md` has
     ///     all that can be said.
     ///   - parameters: The values of the condition's `?`: booleans, numbers, texts, dates, `Data`, `UUID`.
     /// - Throws: `invalidArgument` for a condition that can't be read, or that doesn't fit the columns. The message names

@@ -1,6 +1,6 @@
 package import MarbleArrow
 
-/// A condition in SQL's expression syntax (`docs/conditions.md`), bound to a table's columns.
+/// A condition in SQL's expression syntax (`docs/reference/conditions.md`), bound to a table's columns.
 ///
 /// ```swift
 /// let condition = try RowCondition("price > ?", parameters: [.number("100")], schema: schema)

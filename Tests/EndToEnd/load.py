@@ -14,7 +14,7 @@ from rig.client import TIMEOUT, connected, read
 from rig.processes import wait_until
 
 BATCHES_IN_FLIGHT = 8
-# After these a client tries again; any other error is one for its user (docs/errors.md).
+# After these a client tries again; any other error is one for its user (docs/reference/errors.md).
 RETRIED = (flight.FlightUnavailableError, flight.FlightTimedOutError)
 
 

@@ -1,4 +1,4 @@
-"""The cluster of docs/installing.md: its commands as they stand, on machines that are namespaces of this one."""
+"""The cluster of docs/operations/installing.md: its commands as they stand, on machines that are namespaces of this one."""
 
 import os
 import re
@@ -64,7 +64,7 @@ def test_the_page_s_commands_make_a_cluster_with_tls_and_tokens(tmp_path):
         (tools / name).write_text(text)
         (tools / name).chmod(0o755)
 
-    (section,) = SECTION.findall((ROOT / "docs/installing.md").read_text())
+    (section,) = SECTION.findall((ROOT / "docs/operations/installing.md").read_text())
     steps = []
     for language, text in BLOCK.findall(section):
         if language == "python":

@@ -48,7 +48,7 @@ def test_every_flag_of_a_node_is_a_documented_setting():
     # The page has the names in the file, and the rule by which flags are made of them.
     known = {
         "--" + key.replace("_", "-")
-        for line in settings_of("configuration.md")
+        for line in settings_of("reference/configuration.md")
         for key in CODE.findall(line)
     }
     known = known - {"--node-endpoints"} | {"--nodes"}
@@ -80,7 +80,7 @@ def test_nodes_have_the_metrics_in_the_tables(cluster):
             found.add((name, metric["kind"], frozenset(labels)))
     table = re.findall(
         r"^\| `(\w+)` \| (counter|gauge|histogram) \| (.*?) \|",
-        (ROOT / "docs/metrics.md").read_text(),
+        (ROOT / "docs/reference/metrics.md").read_text(),
         re.MULTILINE,
     )
     documented = {(name, kind, frozenset(CODE.findall(labels))) for name, kind, labels in table}
@@ -96,7 +96,7 @@ def test_the_table_of_errors_has_what_nodes_answer_with():
     codes = (ROOT / "Sources/MarbleDB/DatabaseError.swift").read_text()
     thrown = re.findall(r"FlightError\(\s*\.(\w+)", text) + re.findall(r"case (\w+) = \d+", codes)
     names = {re.sub(r"(?<!^)(?=[A-Z])", "_", code).upper() for code in thrown}
-    table = re.findall(r"^\| `([A-Z_]+)` \|", (ROOT / "docs/errors.md").read_text(), re.MULTILINE)
+    table = re.findall(r"^\| `([A-Z_]+)` \|", (ROOT / "docs/reference/errors.md").read_text(), re.MULTILINE)
     # Whoever cancels a call knows; an unknown status comes from other servers; the third is INTERNAL by another name.
     assert names - {"CANCELLED", "UNKNOWN", "INTERNAL_ERROR"} <= set(table)
     for name in table:
@@ -111,7 +111,7 @@ def anchors(page):
 
 
 def test_every_link_between_pages_leads_somewhere():
-    pages = [ROOT / "README.md", ROOT / "Fuzz/README.md", *ROOT.glob("docs/**/*.md")]
+    pages = [*ROOT.glob("*.md"), ROOT / "Fuzz/README.md", *ROOT.glob("docs/**/*.md")]
     assert len(pages) > 20
     lost = []
     for page in pages:

@@ -1,7 +1,7 @@
 """Real peers against a Flight server of this library that keeps streams whole (Examples/FlightEcho).
 
 Every case is one of peer × call × what it carries. What ran is printed as a table at the end
-(`pytest Tests/EndToEnd/test_peers.py -s`); docs/peers.md sums it up.
+(`pytest Tests/EndToEnd/test_peers.py -s`); docs/internals/peers.md sums it up.
 """
 
 import datetime

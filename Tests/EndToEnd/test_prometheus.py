@@ -142,7 +142,7 @@ def test_the_action_and_the_system_flight_show_the_same_metrics(cluster):
 
 def test_every_metric_is_in_the_documentation(cluster, table):
     write(cluster.leader(), table, events(0, 10))
-    documented = (ROOT / "docs" / "metrics.md").read_text()
+    documented = (ROOT / "docs/reference/metrics.md").read_text()
     for node in cluster.nodes:
         text = metrics_of(node)
         for name in re.findall(r"^# TYPE (\w+) ", text, re.MULTILINE):

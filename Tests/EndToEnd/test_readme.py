@@ -10,7 +10,7 @@ import pytest
 from rig.client import create_table, drop_table, read, read_system, write
 from rig.processes import ROOT, Process, binary
 
-FIRST_STEPS = ROOT / "docs/first-steps.md"
+FIRST_STEPS = ROOT / "docs/usage/first-steps.md"
 BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
@@ -40,11 +40,11 @@ def demo(tmp_path):
     "page",
     [
         "README.md",
-        "docs/changes.md",
-        "docs/first-steps.md",
-        "docs/reading.md",
-        "docs/sql.md",
-        "docs/writing.md",
+        "docs/usage/changes.md",
+        "docs/usage/first-steps.md",
+        "docs/usage/reading.md",
+        "docs/usage/sql.md",
+        "docs/usage/writing.md",
     ],
 )
 def test_the_python_of_a_page_runs_from_top_to_bottom(demo, tmp_path, page):
@@ -65,7 +65,7 @@ writer.write_table(pa.table({"id": [3], "price": [3.5]}, schema=rows.schema))
 writer.close()
 keep(until=lambda: len(copy) == 3)
 """
-    blocks = BLOCK.findall((ROOT / "docs/changes.md").read_text())
+    blocks = BLOCK.findall((ROOT / "docs/usage/changes.md").read_text())
     done = run_python("\n".join([*blocks, change]), tmp_path)
     assert done.returncode == 0, done.stderr
 
@@ -84,7 +84,7 @@ def described(node):
 
 def test_what_the_backup_program_saves_the_other_one_brings_back(demo, tmp_path):
     node = "grpc://localhost:5001"
-    save, restore = BLOCK.findall((ROOT / "docs/backup.md").read_text())
+    save, restore = BLOCK.findall((ROOT / "docs/operations/backup.md").read_text())
     numbers = pa.table({"id": range(200_000), "text": ["a"] * 200_000})
     write(node, "in the schema", numbers.replace_schema_metadata({"marble.primary_key": "id"}))
     create_table(node, "by/the action", numbers.schema, ["text", "id"])

@@ -6,7 +6,7 @@ internal import Synchronization
 /// What a node's Raft and transport count, by name (`messages_sent`, `messages_received`, …).
 ///
 /// The counts can be read here, and go to swift-metrics as well, with more detail: `raft_messages_sent` by
-/// peer, for instance. `docs/metrics.md` has them all.
+/// peer, for instance. `docs/reference/metrics.md` has them all.
 public final class RaftMetrics: Sendable {
     /// A number that only grows.
     public final class Counter: Sendable {

@@ -49,7 +49,7 @@ public struct ScanRequest: Sendable, Equatable {
     public var table: String
     /// The columns in the order wanted; nil for all.
     public var columns: [String]?
-    /// Which rows are wanted, in SQL's syntax for expressions (`docs/conditions.md`); nil for all.
+    /// Which rows are wanted, in SQL's syntax for expressions (`docs/reference/conditions.md`); nil for all.
     public var condition: String?
     /// The values of the condition's parameters.
     public var parameters: [ScanParameter] = []

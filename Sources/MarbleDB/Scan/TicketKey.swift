@@ -1,6 +1,6 @@
 internal import MarbleJSON
 
-/// The keys of a ticket for a table's rows, as `docs/reading.md` explains them.
+/// The keys of a ticket for a table's rows, as `docs/usage/reading.md` explains them.
 package enum TicketKey: String, CaseIterable, Sendable {
     case table
     case columns
@@ -23,14 +23,14 @@ package enum TicketKey: String, CaseIterable, Sendable {
         switch self {
         case .table: "The table's name"
         case .columns: "The columns wanted, in this order"
-        case .condition: "Which rows: [a condition in SQL's syntax](conditions.md)"
+        case .condition: "Which rows: [a condition in SQL's syntax](../reference/conditions.md)"
         case .parameters: "The values of the condition's `?`"
         case .order:
             #"`"key"` or `"-key"` (descending). Tables with a primary key come in key order anyway, others in the order of the log; those can't be ordered. `"none"`: in any order, which is the fastest"#
         case .limit: "How many rows at most"
         case .offset: "How many rows to leave out before ([pages](#one-moment))"
         case .consistency:
-            #"`"linearizable"` (the default): everything that was acknowledged before the read began. `"lease"`: the same ([`lease_reads`](configuration.md#times-limits-and-logs) makes both faster). `"stale"`: what the node has"#
+            #"`"linearizable"` (the default): everything that was acknowledged before the read began. `"lease"`: the same ([`lease_reads`](../reference/configuration.md#times-limits-and-logs) makes both faster). `"stale"`: what the node has"#
         case .stalenessMax:
             #"With `"stale"`: how old that may be. If it is older, the read is a linearizable one, and fails where that does"#
         case .isExplained: "`true`: only say what would have to be read"
@@ -39,7 +39,7 @@ package enum TicketKey: String, CaseIterable, Sendable {
         case .endpoints:
             "For `get_flight_info`: into how many parts the rows may be divided ([flights](#flights))"
         case .index:
-            #"The log index that the state must have reached at least: with `"stale"` and the index of a [write's result](writing.md), any node shows what you have written, without asking the others"#
+            #"The log index that the state must have reached at least: with `"stale"` and the index of a [write's result](../usage/writing.md), any node shows what you have written, without asking the others"#
         case .keys, .rows:
             "Which part of the rows: stands in tickets of `get_flight_info`, which are to be sent as they came"
         }

@@ -2,7 +2,7 @@ import CoreMetrics
 import NIOConcurrencyHelpers
 import NIOHTTP1
 
-/// What a server, or a client of one server, counts: the instruments, made once. `docs/metrics.md` has them
+/// What a server, or a client of one server, counts: the instruments, made once. `docs/reference/metrics.md` has them
 /// in a table.
 ///
 /// The hot path adds up in plain integers and brings them here once for each read and each write.

@@ -1,6 +1,6 @@
 internal import Foundation
 
-/// The value of a `?`, as `docs/conditions.md` wants it: null, a boolean, a number, or a text for all else.
+/// The value of a `?`, as `docs/reference/conditions.md` wants it: null, a boolean, a number, or a text for all else.
 package struct ConditionParameter: Encodable {
     private let value: any Encodable
 

@@ -4,7 +4,7 @@
 ///
 /// Source: D. Ongaro, J. Ousterhout, "In search of an understandable consensus algorithm" (extended
 /// version, 2014), and D. Ongaro, "Consensus: bridging theory and practice" (thesis, 2014).
-/// `docs/raft.md` says where this differs.
+/// `docs/internals/raft.md` says where this differs.
 public struct RaftCore: Sendable {
     /// This node's ID.
     public let nodeID: RaftNodeID

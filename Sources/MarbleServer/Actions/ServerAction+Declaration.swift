@@ -2,7 +2,7 @@ internal import MarbleFlight
 internal import MarbleSQL
 
 extension ServerAction {
-    /// What `list_actions` says about an action, and the table in `docs/actions.md`.
+    /// What `list_actions` says about an action, and the table in `docs/reference/actions.md`.
     struct Declaration {
         /// What it does, in a sentence.
         var purpose: String
@@ -56,7 +56,7 @@ extension ServerAction {
                 purpose: "Writes to several tables at once, or not at all.",
                 body:
                     #"{"writes": [{"table", "operation", "rows": base64 of an IPC stream}, …], "unchanged_since", "unchanged_tables"}"#,
-                details: "The others are [a batch's options](writing.md#options-of-a-batch)",
+                details: "The others are [a batch's options](../usage/writing.md#options-of-a-batch)",
                 result: #"`{"index", "rows"}`"#)
         case .status:
             Declaration(
@@ -72,7 +72,7 @@ extension ServerAction {
             Declaration(
                 purpose: "Says this node's metrics.",
                 result:
-                    #"`{"counters": {name: count}, "metrics": [{"name", "kind", "labels": {}, "value"}]}`; histograms have `count` and `sum` instead of `value` ([metrics](metrics.md))"#
+                    #"`{"counters": {name: count}, "metrics": [{"name", "kind", "labels": {}, "value"}]}`; histograms have `count` and `sum` instead of `value` ([metrics](../reference/metrics.md))"#
             )
         case .setLogLevel:
             Declaration(
@@ -91,7 +91,7 @@ extension ServerAction {
                 purpose: "Changes a setting of this node until it stops.",
                 body: #"{"setting", "value"}"#,
                 details:
-                    "The value is as in the [configuration file](configuration.md#change-settings-while-a-node-runs), or a text",
+                    "The value is as in the [configuration file](../reference/configuration.md#change-settings-while-a-node-runs), or a text",
                 result: #"`{"node_id", "setting", "value", "previous", "notes": [text]}`"#)
         case .reloadSettings:
             Declaration(
@@ -107,7 +107,7 @@ extension ServerAction {
                 details:
                     "`seconds` is 300 by default, and up to 86,400. `index` names a state that is kept already, for longer; its time is never shortened",
                 result:
-                    #"`{"index", "until"}`: all nodes keep [the state](reading.md#one-moment) at this index"#
+                    #"`{"index", "until"}`: all nodes keep [the state](../usage/reading.md#one-moment) at this index"#
             )
         case .unpin:
             Declaration(
@@ -121,7 +121,7 @@ extension ServerAction {
         case .session:
             Declaration(
                 purpose: "Says how far a session of numbered batches is.",
-                body: #"{"session"}"#, details: "See [sessions](writing.md#sessions)",
+                body: #"{"session"}"#, details: "See [sessions](../usage/writing.md#sessions)",
                 result:
                     #"`{"session", "last_sequence", "index"}`: `index` is that of its last write. Null where it has written nothing"#
             )
@@ -134,7 +134,7 @@ extension ServerAction {
             Declaration(
                 purpose: "Adds a node that doesn't vote yet.", body: #"{"endpoint", "witness"}"#,
                 details:
-                    "It follows once it is started with [`join`](configuration.md). With `true` as `witness` it [keeps no tables](operating.md#a-third-vote-without-a-third-copy)",
+                    "It follows once it is started with [`join`](../reference/configuration.md). With `true` as `witness` it [keeps no tables](../operations/operating.md#a-third-vote-without-a-third-copy)",
                 result: "As `members`, with the new member's `node_id`")
         case .promoteMember:
             Declaration(
@@ -157,7 +157,7 @@ extension ServerAction {
             Declaration(
                 purpose: "Says who belongs to the cluster, and how many nodes may fail.",
                 result:
-                    #"`{"members": [{"node_id", "endpoint", "kind", "witness"}], "voters", "majority", "copies"}`; kinds are `voter`, `learner`, and `leaving` while a change is under way. `witness` is there, and `true`, where a member [keeps no tables](operating.md#a-third-vote-without-a-third-copy); `copies` are the voters that do"#
+                    #"`{"members": [{"node_id", "endpoint", "kind", "witness"}], "voters", "majority", "copies"}`; kinds are `voter`, `learner`, and `leaving` while a change is under way. `witness` is there, and `true`, where a member [keeps no tables](../operations/operating.md#a-third-vote-without-a-third-copy); `copies` are the voters that do"#
             )
         }
     }

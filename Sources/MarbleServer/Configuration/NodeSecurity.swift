@@ -1,6 +1,6 @@
 /// How a node protects what travels to and from it, and who may call it.
 ///
-/// What the settings mean together is described in `docs/security.md`.
+/// What the settings mean together is described in `docs/operations/security.md`.
 public struct NodeSecurity: Sendable, Equatable {
     /// What is asked of clients that connect with TLS.
     public enum ClientAuthentication: String, Sendable, CaseIterable {

@@ -8,14 +8,14 @@ extension NodeSetting {
             Declaration(
                 placeholder: "HOST:PORT", standard: "**required**",
                 text: "Where this node listens, as it is written in {node_endpoints}.",
-                details: "See [addresses](operating.md#ports-and-addresses)")
+                details: "See [addresses](../operations/operating.md#ports-and-addresses)")
         case .nodeEndpoints:
             Declaration(
                 kind: .list, placeholder: "HOST:PORT,HOST:PORT,…",
                 standard: "**required** without `join`",
                 text: "All nodes of the cluster, the same and in the same order on each.",
                 details:
-                    "A node's ID is its place, from 1. The list doesn't count any more once the [members have changed](operating.md#change-the-members)"
+                    "A node's ID is its place, from 1. The list doesn't count any more once the [members have changed](../operations/operating.md#change-the-members)"
             )
         case .newCluster:
             Declaration(
@@ -23,7 +23,7 @@ extension NodeSetting {
                 text:
                     "Begin a new cluster with a majority of {node_endpoints}; for one node, at its first start only.",
                 details:
-                    "See [begin without all nodes](operating.md#begin-without-all-nodes)"
+                    "See [begin without all nodes](../operations/operating.md#begin-without-all-nodes)"
             )
         case .join:
             Declaration(
@@ -31,14 +31,14 @@ extension NodeSetting {
                 text:
                     "Any node of a running cluster that this one joins, instead of {node_endpoints}.",
                 details:
-                    "With an empty `data_dir` it becomes [a new member](operating.md#change-the-members); later starts pass over the setting"
+                    "With an empty `data_dir` it becomes [a new member](../operations/operating.md#change-the-members); later starts pass over the setting"
             )
         case .witness:
             Declaration(
                 kind: .boolean, standard: "false",
                 text: "Join as a witness, which votes and keeps no tables.",
                 details:
-                    "See [a third vote without a third copy](operating.md#a-third-vote-without-a-third-copy); needs `join`. Later starts pass over the setting"
+                    "See [a third vote without a third copy](../operations/operating.md#a-third-vote-without-a-third-copy); needs `join`. Later starts pass over the setting"
             )
         case .clusterID:
             Declaration(
@@ -126,7 +126,7 @@ extension NodeSetting {
                 standard: "\(DatabaseConfiguration().changesByteCountMax)",
                 text: "How much memory the newest changes may take that clients can go back to.",
                 details:
-                    "At least \(1 << 20). See [changes](changes.md#how-far-back). Up to four times as much while connected clients haven't taken them",
+                    "At least \(1 << 20). See [changes](../usage/changes.md#how-far-back). Up to four times as much while connected clients haven't taken them",
                 canChange: true)
         case .logLevel:
             Declaration(
@@ -142,7 +142,7 @@ extension NodeSetting {
             Declaration(
                 placeholder: "FILE", standard: "beside `marble`, else the system's",
                 text: "DuckDB's library, which SQL needs.",
-                details: "[Where to get it](sql.md#set-it-up)")
+                details: "[Where to get it](../usage/sql.md#set-it-up)")
         case .sqlMemoryByteCountMax:
             Declaration(
                 kind: .number(128 << 20...Int.max), placeholder: "BYTES",
@@ -172,7 +172,7 @@ extension NodeSetting {
             Declaration(
                 placeholder: "FILE", standard: "required with `enable_ssl`",
                 text: "This node's certificate chain (PEM).",
-                details: "[For its names](security.md#set-it-up)")
+                details: "[For its names](../operations/security.md#set-it-up)")
         case .tlsKeyPath:
             Declaration(
                 placeholder: "FILE", standard: "required with `enable_ssl`",
@@ -189,7 +189,7 @@ extension NodeSetting {
             Declaration(
                 placeholder: "FILE",
                 text: "The access list; with it, every call needs credentials.",
-                details: "[Its format](formats/access-list.md)")
+                details: "[Its format](../formats/access-list.md)")
         case .jwtKeysPath:
             Declaration(
                 placeholder: "FILE",

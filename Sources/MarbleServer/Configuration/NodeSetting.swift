@@ -2,7 +2,7 @@ internal import MarbleCluster
 internal import MarbleDB
 
 /// The settings of a node: names, values that they take, defaults, and what they do. Command line, environment,
-/// configuration file, checks and `docs/configuration.md` have them from here.
+/// configuration file, checks and `docs/reference/configuration.md` have them from here.
 ///
 /// The raw value is the key in the configuration file.
 package enum NodeSetting: String, CaseIterable, Sendable {
@@ -95,7 +95,7 @@ extension NodeSetting {
         return "\(text.dropLast()) (default: \(standard))."
     }
 
-    /// The tables in `docs/configuration.md`, in the order of the settings.
+    /// The tables in `docs/reference/configuration.md`, in the order of the settings.
     static var manualTables: [ManualTable] {
         var tables: [ManualTable] = []
         for setting in allCases {

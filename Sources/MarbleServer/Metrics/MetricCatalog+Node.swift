@@ -51,7 +51,7 @@ extension MetricCatalog {
         counter("read_rows_returned", meaning: "Rows that reads have returned."),
         gauge(
             "change_subscriptions", meaning: "Clients that follow a table's changes.",
-            details: "See [changes](changes.md)"),
+            details: "See [changes](../usage/changes.md)"),
         gauge("marble_info", by: "version", meaning: "1; its label says the version."),
     ]
 }

@@ -1,7 +1,7 @@
 internal import CoreMetrics
 internal import MarbleMetrics
 
-/// What a node measures. The metrics' `HELP` lines and the tables in `docs/metrics.md` are made of it.
+/// What a node measures. The metrics' `HELP` lines and the tables in `docs/reference/metrics.md` are made of it.
 package enum MetricCatalog {
     struct Entry: Sendable {
         /// As instruments are made with.

@@ -1,6 +1,6 @@
 internal import MarbleFlight
 
-/// What a node means by a status; `docs/errors.md` has a table of it.
+/// What a node means by a status; `docs/reference/errors.md` has a table of it.
 struct StatusMeaning {
     var when: String
     var remedy: String
@@ -52,7 +52,7 @@ extension FlightStatusCode {
         case .resourceExhausted:
             StatusMeaning(
                 when:
-                    "a message or batch over the limit, more than 10,000 tables, too much waiting, [results that nobody reads](writing.md#results), a full disk",
+                    "a message or batch over the limit, more than 10,000 tables, too much waiting, [results that nobody reads](../usage/writing.md#results), a full disk",
                 remedy:
                     "write smaller batches, read the results while writing, free the disk that the message names",
                 exception: "pyarrow.ArrowInvalid")
@@ -61,18 +61,18 @@ extension FlightStatusCode {
                 when:
                     "the schema doesn't fit the table's; a delete, or an order, without a primary key; a forgotten sequence",
                 remedy:
-                    "the message has the table's columns; the system flight [`tables`](reading.md#system-flights) has its key",
+                    "the message has the table's columns; the system flight [`tables`](../usage/reading.md#system-flights) has its key",
                 exception: "pyarrow.ArrowInvalid")
         case .aborted:
             StatusMeaning(
                 when:
-                    "a table has changed since the index that [a write](writing.md#options-of-a-batch) depends on",
+                    "a table has changed since the index that [a write](../usage/writing.md#options-of-a-batch) depends on",
                 remedy:
                     "read it again, and make the write anew. In pyarrow only the message (\"aborted\") tells it from `INTERNAL`",
                 exception: "pyarrow.flight.FlightInternalError")
         case .outOfRange:
             StatusMeaning(
-                when: "[changes](changes.md#how-far-back) that the node doesn't keep any more",
+                when: "[changes](../usage/changes.md#how-far-back) that the node doesn't keep any more",
                 remedy: "read the table, and go on after that read's index",
                 exception: "pyarrow.ArrowInvalid")
         case .unimplemented:
@@ -96,7 +96,7 @@ extension FlightStatusCode {
         case .unauthenticated:
             StatusMeaning(
                 when: "credentials are missing, unknown or expired",
-                remedy: "send a valid token ([security](security.md))",
+                remedy: "send a valid token ([security](../operations/security.md))",
                 exception: "pyarrow.flight.FlightUnauthenticatedError")
         }
     }

@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    /// The program of `docs/swift.md`, with what it prints collected.
+    /// The program of `docs/usage/swift.md`, with what it prints collected.
     @Test func `a stream that was just written is read as Swift values`() throws {
         let schema = ArrowSchema([
             ArrowField("city", .dictionary(of: .utf8)),

@@ -55,7 +55,7 @@ package struct RestorePoint: Sendable {
         segments = run.segments.filter { $0.last > start && $0.first <= end }
     }
 
-    /// So much of what was written before a time may be missing in its state (`docs/backup.md`), and some patience.
+    /// So much of what was written before a time may be missing in its state (`docs/operations/backup.md`), and some patience.
     static let lackMax: TimeInterval = 2
 
     /// The last entry that was committed by a time. Throws where that isn't known well enough.
