@@ -7,12 +7,12 @@ import NIOCore
 struct ConfigCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config",
-        abstract: "Shows the settings of a node, and changes them while it runs.",
+        abstract: "Shows a node's settings and changes them at run time.",
         subcommands: [Show.self, Set.self, Reload.self], defaultSubcommand: Show.self)
 
     /// Which node, and how it is asked.
     struct Target: ParsableArguments {
-        @Option(help: "The node: HOST:PORT.")
+        @Option(help: "The node to connect to: HOST:PORT.")
         var endpoint = "localhost:5001"
 
         @Flag(help: "Print JSON.")
@@ -36,7 +36,7 @@ struct ConfigCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows the settings in effect, and where they come from.")
+            abstract: "Shows the effective settings and their sources.")
         @OptionGroup var target: Target
 
         func run() async throws {
@@ -59,10 +59,11 @@ struct ConfigCommand: AsyncParsableCommand {
 
     struct Set: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Changes a setting of a node until it ends.",
+            abstract: "Changes a setting until the node restarts.",
             discussion:
-                "Only the node that is asked changes. marble config says which settings can.")
-        @Argument(help: "The setting, as the configuration file has it.") var name: String
+                "Affects only the node at --endpoint. marble config shows which settings can change at run time."
+        )
+        @Argument(help: "The setting's key in the configuration file.") var name: String
         @Argument(help: "The value; lists are comma-separated.") var value: String
         @OptionGroup var target: Target
 
@@ -85,9 +86,9 @@ struct ConfigCommand: AsyncParsableCommand {
 
     struct Reload: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Has a node read its configuration file again.",
+            abstract: "Reloads a node's configuration file.",
             discussion:
-                "Settings that can change while it runs do, the others wait for a restart. What marble config set has changed is as in the file again."
+                "Applies the settings that can change at run time; the others take effect at the next restart. Changes made with marble config set are reverted."
         )
         @OptionGroup var target: Target
 

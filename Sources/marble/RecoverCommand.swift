@@ -6,17 +6,18 @@ import MarbleServer
 struct RecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Lets one node go on alone whose cluster has lost the majority of its disks.",
+        abstract:
+            "Turns a surviving node into a single-node cluster after a permanent loss of quorum.",
         discussion: """
-            The node must be stopped. Without --yes, this only says what the directory holds. Compare all \
-            directories that are left, and recover the one with the highest term, and among those of one term the \
-            one with the highest entry.
+            The node must be stopped. Without --yes, only reports what the directory contains. \
+            Compare all surviving directories and recover the one with the highest term; if \
+            terms are equal, choose the one with the highest log entry.
             """)
 
     @Argument(help: "The node's data directory.")
     var directory: String
 
-    @Flag(help: "Do it. What only the other nodes had is lost.")
+    @Flag(help: "Perform the recovery. Writes stored only on other nodes are lost.")
     var yes = false
 
     func run() throws {

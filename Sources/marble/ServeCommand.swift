@@ -13,11 +13,11 @@ struct ServeCommand: AsyncParsableCommand {
         commandName: "serve",
         abstract: "Runs one node of a cluster.",
         discussion: """
-            Every option may also be set by an environment variable (MARBLE_ENDPOINT, \
-            MARBLE_NODE_ENDPOINTS, MARBLE_CLUSTER_ID, MARBLE_DATA_DIR, …) or in the JSON file that \
-            --config or MARBLE_CONFIG names ("endpoint", "node_endpoints", "cluster_id", \
-            "data_dir", …). The command line wins over the environment, the environment over the \
-            file.
+            Every option can also be set in an environment variable (MARBLE_ENDPOINT, \
+            MARBLE_NODE_ENDPOINTS, MARBLE_CLUSTER_ID, MARBLE_DATA_DIR, …) or in the JSON file \
+            specified by --config or MARBLE_CONFIG ("endpoint", "node_endpoints", "cluster_id", \
+            "data_dir", …). Flags take precedence over the environment, and the environment over \
+            the file.
             """)
 
     @Option(help: "A configuration file (JSON).")

@@ -8,16 +8,16 @@ import MarbleJSON
 struct WatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch",
-        abstract: "Shows what is written to a table, as it happens: a line of JSON for each row.",
+        abstract: "Streams a table's changes as one line of JSON per row.",
         discussion:
-            "Besides the table's columns a line has the operation and the index in the log. Ctrl-C ends it."
+            "Each line contains the table's columns, the operation and the log index. Press Ctrl-C to stop."
     )
 
-    @Argument(help: "The table.") var table: String
+    @Argument(help: "The table name.") var table: String
 
     @Option(
         help: ArgumentHelp(
-            "The index after which changes are wanted; 0 for the table's beginning (default: from now on).",
+            "Start after this log index; 0 starts at the table's creation (default: new changes only).",
             valueName: "index"))
     var after: Int?
 

@@ -21,27 +21,27 @@ package enum TicketKey: String, CaseIterable, Sendable {
     /// In Markdown.
     package var meaning: String {
         switch self {
-        case .table: "The table's name"
-        case .columns: "The columns wanted, in this order"
-        case .condition: "Which rows: [a condition in SQL's syntax](../reference/conditions.md)"
-        case .parameters: "The values of the condition's `?`"
+        case .table: "The table name"
+        case .columns: "The columns to return, in this order"
+        case .condition: "A row filter: [a condition in SQL syntax](../reference/conditions.md)"
+        case .parameters: "The values of the `?` placeholders in `where`"
         case .order:
-            #"`"key"` or `"-key"` (descending). Tables with a primary key come in key order anyway, others in the order of the log; those can't be ordered. `"none"`: in any order, which is the fastest"#
-        case .limit: "How many rows at most"
-        case .offset: "How many rows to leave out before ([pages](#one-moment))"
+            #"`"key"` (ascending), `"-key"` (descending) or `"none"` (any order, fastest). The default is key order, or log order for a table without a primary key, which cannot be sorted"#
+        case .limit: "The maximum number of rows to return"
+        case .offset: "The number of rows to skip (see [pagination](#one-moment))"
         case .consistency:
-            #"`"linearizable"` (the default): everything that was acknowledged before the read began. `"lease"`: the same ([`lease_reads`](../reference/configuration.md#times-limits-and-logs) makes both faster). `"stale"`: what the node has"#
+            #"`"linearizable"` (default) includes every write acknowledged before the read began. `"lease"` is equivalent; [`lease_reads`](../reference/configuration.md#times-limits-and-logs) speeds up both. `"stale"` reads the node's local state"#
         case .stalenessMax:
-            #"With `"stale"`: how old that may be. If it is older, the read is a linearizable one, and fails where that does"#
-        case .isExplained: "`true`: only say what would have to be read"
+            #"The maximum staleness of a `"stale"` read. If the node's state is older, the read becomes linearizable and can fail like one"#
+        case .isExplained: "If `true`, report what the read would scan instead of returning rows"
         case .pinnedIndex:
-            "The index of a [state that is kept](#one-moment), which is read instead of the present one"
+            "The index of a [pinned snapshot](#one-moment) to read instead of the current state"
         case .endpoints:
-            "For `get_flight_info`: into how many parts the rows may be divided ([flights](#flights))"
+            "For `get_flight_info`: the maximum number of partitions (see [flights](#flights))"
         case .index:
-            #"The log index that the state must have reached at least: with `"stale"` and the index of a [write's result](../usage/writing.md), any node shows what you have written, without asking the others"#
+            #"The minimum log index that the node must have applied. With `"stale"` and the index from a [write result](../usage/writing.md), any node provides read-your-writes consistency without contacting other nodes"#
         case .keys, .rows:
-            "Which part of the rows: stands in tickets of `get_flight_info`, which are to be sent as they came"
+            "The partition to read. Set by `get_flight_info`, whose tickets must be sent unchanged"
         }
     }
 }

@@ -20,7 +20,7 @@ extension ServerAction {
         switch self {
         case .tables:
             Declaration(
-                purpose: "Says which tables there are, with their columns and sizes.",
+                purpose: "Lists the tables with their columns and sizes.",
                 result:
                     #"`{"tables": [{"name", "rows", "bytes", "primary_key": [column], "columns": [{"name", "type", "nullable"}]}]}`"#
             )
@@ -30,134 +30,140 @@ extension ServerAction {
                 body:
                     #"{"table", "schema": base64 of the IPC schema message, "primary_key": [column, …]}"#,
                 details:
-                    "The message is in Python that of `schema.serialize()`. Without `primary_key`, the schema's metadata counts",
+                    "In Python, `schema.serialize()` returns the schema message. If `primary_key` is omitted, the key is taken from the schema's metadata",
                 result: #"`{"table", "index"}`"#)
         case .dropTable:
             Declaration(
-                purpose: "Removes a table and its rows.", body: #"{"table"}"#,
+                purpose: "Drops a table and its rows.", body: #"{"table"}"#,
                 details:
-                    "The disk space comes back once nobody reads the table, on a busy cluster with the next snapshot",
+                    "Disk space is reclaimed once no read uses the table; on a busy cluster, at the next snapshot",
                 result: #"`{"table", "index"}`"#)
         case .truncateTable:
             Declaration(
-                purpose: "Removes all rows of a table.", body: #"{"table"}"#,
-                details: "They go at once. Streams that write to the table end with `NOT_FOUND`",
+                purpose: "Deletes all rows of a table.", body: #"{"table"}"#,
+                details:
+                    "The rows are deleted atomically. Open write streams to the table fail with `NOT_FOUND`",
                 result: #"`{"table", "index", "rows"}`"#)
         case .alterTable:
             Declaration(
-                purpose: "Renames a table, or gives it other columns.",
+                purpose: "Renames a table or changes its columns.",
                 body:
                     #"{"table", "rename_to"}, or {"table", "schema", "renamed": {new: old}, "defaults": base64 of an IPC stream with one row}"#,
                 details:
-                    "`schema` is as for `create_table`; `renamed` has the former names of columns, `defaults` what new columns hold. Columns are found by name; others go. Streams that write to a table with changed columns end with `NOT_FOUND`",
+                    "`schema` is encoded as for `create_table`. `renamed` maps new column names to old ones, and `defaults` holds the values of added columns. Columns are matched by name, and omitted columns are dropped. After a column change, open write streams to the table fail with `NOT_FOUND`",
                 result: #"`{"table", "index"}`"#)
         case .writeTables:
             Declaration(
-                purpose: "Writes to several tables at once, or not at all.",
+                purpose: "Writes to several tables atomically.",
                 body:
                     #"{"writes": [{"table", "operation", "rows": base64 of an IPC stream}, …], "unchanged_since", "unchanged_tables"}"#,
-                details: "The others are [a batch's options](../usage/writing.md#options-of-a-batch)",
+                details:
+                    "`unchanged_since` and `unchanged_tables` work as in the [batch options](../usage/writing.md#options-of-a-batch)",
                 result: #"`{"index", "rows"}`"#)
         case .status:
             Declaration(
-                purpose: "Says who leads, and how far this node's log and state are.",
+                purpose: "Reports the current leader and this node's log and apply progress.",
                 result: "[Status](#status)")
         case .health:
             Declaration(
-                purpose: "Says whether this node and its parts are well, and why not.",
+                purpose: "Reports the health of this node and its components.",
                 result:
                     #"`{"healthy", "ready", "components": {name: {"healthy", "reason"}}}`: [Health](#health)"#
             )
         case .metrics:
             Declaration(
-                purpose: "Says this node's metrics.",
+                purpose: "Returns this node's metrics.",
                 result:
                     #"`{"counters": {name: count}, "metrics": [{"name", "kind", "labels": {}, "value"}]}`; histograms have `count` and `sum` instead of `value` ([metrics](../reference/metrics.md))"#
             )
         case .setLogLevel:
             Declaration(
-                purpose: "Changes what this node logs until it stops.",
+                purpose: "Sets this node's log level until it restarts.",
                 body: #"{"component", "level"}"#,
-                details: "Without `component`, all parts have the level",
+                details: "If `component` is omitted, the level applies to all components",
                 result: #"`{"levels": {component: level}}`"#)
         case .settings:
             Declaration(
-                purpose: "Says this node's settings, and which can change while it runs.",
+                purpose: "Lists this node's settings and whether each can change at run time.",
                 result:
-                    #"`{"node_id", "config_file", "settings": [{"setting", "value", "source", "can_change"}]}`. `source` is `flag`, `environment`, `file`, `default`, `program` (a Swift program that runs the node) or `changed`"#
+                    #"`{"node_id", "config_file", "settings": [{"setting", "value", "source", "can_change"}]}`. `source` is `flag`, `environment`, `file`, `default`, `program` (set by a Swift program that embeds the node) or `changed`"#
             )
         case .changeSetting:
             Declaration(
-                purpose: "Changes a setting of this node until it stops.",
+                purpose: "Changes a setting on this node until it restarts.",
                 body: #"{"setting", "value"}"#,
                 details:
-                    "The value is as in the [configuration file](../reference/configuration.md#change-settings-while-a-node-runs), or a text",
+                    "`value` is a JSON value as in the [configuration file](../reference/configuration.md#change-settings-while-a-node-runs), or a string",
                 result: #"`{"node_id", "setting", "value", "previous", "notes": [text]}`"#)
         case .reloadSettings:
             Declaration(
                 purpose:
-                    "Reads this node's settings anew, and takes what can change while it runs.",
+                    "Reloads this node's configuration and applies the settings that can change at run time.",
                 result:
-                    #"`{"node_id", "changed": [{"setting", "value"}], "waiting": [{"setting", "value"}]}`: `waiting` has those that need a restart"#
+                    #"`{"node_id", "changed": [{"setting", "value"}], "waiting": [{"setting", "value"}]}`: `waiting` lists the settings that require a restart"#
             )
         case .pin:
             Declaration(
-                purpose: "Keeps the state of now for a while, to be read by its index.",
+                purpose: "Pins a snapshot of the current state for later reads by its index.",
                 body: #"{"seconds", "index"}"#,
                 details:
-                    "`seconds` is 300 by default, and up to 86,400. `index` names a state that is kept already, for longer; its time is never shortened",
+                    "`seconds` defaults to 300 and is at most 86,400. Specify `index` to extend an existing pin; a pin is never shortened",
                 result:
-                    #"`{"index", "until"}`: all nodes keep [the state](../usage/reading.md#one-moment) at this index"#
+                    #"`{"index", "until"}`: every node retains [the snapshot](../usage/reading.md#one-moment) at this index"#
             )
         case .unpin:
             Declaration(
-                purpose: "Lets go of a state that pin keeps.", body: #"{"index"}"#,
+                purpose: "Releases a pinned snapshot.", body: #"{"index"}"#,
                 result: #"`{"index"}`"#)
         case .compact:
             Declaration(
-                purpose: "Merges a table's files, without overwritten and deleted rows.",
-                body: #"{"table"}"#, details: "All nodes do, after the answer",
+                purpose: "Compacts a table's files, discarding overwritten and deleted rows.",
+                body: #"{"table"}"#,
+                details:
+                    "The action returns immediately, and every node compacts in the background",
                 result: #"`{"table", "index"}`"#)
         case .session:
             Declaration(
-                purpose: "Says how far a session of numbered batches is.",
+                purpose: "Returns the last sequence number that a write session committed.",
                 body: #"{"session"}"#, details: "See [sessions](../usage/writing.md#sessions)",
                 result:
-                    #"`{"session", "last_sequence", "index"}`: `index` is that of its last write. Null where it has written nothing"#
+                    #"`{"session", "last_sequence", "index"}`: `index` is the log index of the session's last write. The values are null if the session has not written"#
             )
         case .transferLeadership:
             Declaration(
-                purpose: "Hands the leadership over.",
-                body: #"{"node_id"}"#, details: "Without it, to the most up-to-date node",
+                purpose: "Transfers leadership to another node.",
+                body: #"{"node_id"}"#,
+                details: "If `node_id` is omitted, the most up-to-date node is chosen",
                 result: #"`{"leader": {"node_id"}}`"#)
         case .addMember:
             Declaration(
-                purpose: "Adds a node that doesn't vote yet.", body: #"{"endpoint", "witness"}"#,
+                purpose: "Adds a node as a non-voting learner.", body: #"{"endpoint", "witness"}"#,
                 details:
-                    "It follows once it is started with [`join`](../reference/configuration.md). With `true` as `witness` it [keeps no tables](../operations/operating.md#a-third-vote-without-a-third-copy)",
-                result: "As `members`, with the new member's `node_id`")
+                    "Replication begins when the node is started with [`join`](../reference/configuration.md). Set `witness` to `true` to add a [witness](../operations/witness.md)",
+                result: "Same as `members`, plus the new member's `node_id`")
         case .promoteMember:
             Declaration(
-                purpose: "Lets a node vote that has caught up.", body: #"{"node_id", "dry_run"}"#,
+                purpose: "Promotes a learner that has caught up to a voter.",
+                body: #"{"node_id", "dry_run"}"#,
                 details:
-                    "With `true` as `dry_run`, here and in the next two, nothing changes: the answer is what the change would lead to, or why it would be refused",
-                result: "As `members`, once the change is complete")
+                    "With `dry_run` set to `true`, this action, `remove_member` and `replace_member` only report the resulting membership, or why the change would be rejected",
+                result: "Same as `members`, after the change completes")
         case .removeMember:
             Declaration(
-                purpose: "Removes a node from the cluster for good.",
+                purpose: "Permanently removes a node from the cluster.",
                 body: #"{"node_id", "dry_run"}"#,
-                details: "Refused where it would cost the cluster its majority",
-                result: "As `members`, once the change is complete")
+                details: "Rejected if the cluster would lose its quorum",
+                result: "Same as `members`, after the change completes")
         case .replaceMember:
             Declaration(
-                purpose: "Lets a node vote in the place of another, which is removed.",
+                purpose: "Promotes a learner and removes another node in one membership change.",
                 body: #"{"node_id", "by", "dry_run"}"#,
-                details: "`by` votes in the place of `node_id`", result: "As `members`")
+                details: "Node `by` replaces node `node_id`", result: "Same as `members`")
         case .members:
             Declaration(
-                purpose: "Says who belongs to the cluster, and how many nodes may fail.",
+                purpose: "Lists the cluster's members and its quorum size.",
                 result:
-                    #"`{"members": [{"node_id", "endpoint", "kind", "witness"}], "voters", "majority", "copies"}`; kinds are `voter`, `learner`, and `leaving` while a change is under way. `witness` is there, and `true`, where a member [keeps no tables](../operations/operating.md#a-third-vote-without-a-third-copy); `copies` are the voters that do"#
+                    #"`{"members": [{"node_id", "endpoint", "kind", "witness"}], "voters", "majority", "copies"}`. `kind` is `voter`, `learner`, or `leaving` during a membership change. `witness` is present only for a [witness](../operations/witness.md). `copies` is the number of voters that store tables"#
             )
         }
     }
@@ -168,7 +174,7 @@ extension ServerAction {
         [
             ManualTable(
                 name: "actions",
-                columns: ["action", "role", "what it does, and its body", "result"],
+                columns: ["action", "role", "description and request body", "result"],
                 rows: allCases.map { action in
                     let declaration = action.declaration
                     let body = declaration.body.isEmpty ? "" : ": `\(declaration.body)`"
@@ -180,7 +186,7 @@ extension ServerAction {
                     ]
                 }),
             ManualTable(
-                name: "actions of Flight and SQL", columns: ["action", "what it does"],
+                name: "actions of Flight and SQL", columns: ["action", "description"],
                 rows: (DatabaseFlightService.standardActions + FlightSQLAction.types).map {
                     ["`\($0.type)`", String($0.description.dropLast())]
                 }),

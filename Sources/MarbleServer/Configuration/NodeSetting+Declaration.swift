@@ -7,212 +7,224 @@ extension NodeSetting {
         case .endpoint:
             Declaration(
                 placeholder: "HOST:PORT", standard: "**required**",
-                text: "Where this node listens, as it is written in {node_endpoints}.",
-                details: "See [addresses](../operations/operating.md#ports-and-addresses)")
+                text:
+                    "The address that this node listens on, exactly as it appears in {node_endpoints}.",
+                details:
+                    "See [Ports and addresses](../operations/deployment.md#ports-and-addresses)")
         case .nodeEndpoints:
             Declaration(
                 kind: .list, placeholder: "HOST:PORT,HOST:PORT,…",
                 standard: "**required** without `join`",
-                text: "All nodes of the cluster, the same and in the same order on each.",
+                text: "The initial members of the cluster, in the same order on every node.",
                 details:
-                    "A node's ID is its place, from 1. The list doesn't count any more once the [members have changed](../operations/operating.md#change-the-members)"
+                    "A node's ID is its position in the list, starting at 1. After a [membership change](../operations/membership.md), the stored membership takes precedence"
             )
         case .newCluster:
             Declaration(
                 kind: .boolean, standard: "false",
                 text:
-                    "Begin a new cluster with a majority of {node_endpoints}; for one node, at its first start only.",
+                    "Bootstrap a new cluster with only a majority of {node_endpoints}; set it on one node, for its first start only.",
                 details:
-                    "See [begin without all nodes](../operations/operating.md#begin-without-all-nodes)"
+                    "See [Bootstrap with a majority](../operations/deployment.md#bootstrap-with-a-majority)"
             )
         case .join:
             Declaration(
                 placeholder: "HOST:PORT",
                 text:
-                    "Any node of a running cluster that this one joins, instead of {node_endpoints}.",
+                    "Join a running cluster through this node, instead of specifying {node_endpoints}.",
                 details:
-                    "With an empty `data_dir` it becomes [a new member](../operations/operating.md#change-the-members); later starts pass over the setting"
+                    "A node with an empty `data_dir` becomes [a new member](../operations/membership.md#add-a-node). Ignored on later starts"
             )
         case .witness:
             Declaration(
                 kind: .boolean, standard: "false",
-                text: "Join as a witness, which votes and keeps no tables.",
+                text: "Join as a witness, which votes but stores no tables.",
                 details:
-                    "See [a third vote without a third copy](../operations/operating.md#a-third-vote-without-a-third-copy); needs `join`. Later starts pass over the setting"
+                    "Requires `join`, and is ignored on later starts. See [Witness nodes](../operations/witness.md)"
             )
         case .clusterID:
             Declaration(
                 placeholder: "NAME", standard: "**required**",
-                text: "The cluster's name, the same on all nodes.",
-                details: "1 to 255 bytes without spaces. Nodes of other clusters are refused")
+                text: "The cluster name, identical on all nodes.",
+                details: "1 to 255 bytes, without spaces. Nodes of other clusters are rejected")
         case .dataDirectory:
             Declaration(
                 placeholder: "DIR", standard: "**required**",
-                text: "The directory of this node's data.",
-                details: "It is made where it is missing"
+                text: "The node's data directory.",
+                details: "Created if it does not exist"
             )
         case .advertisedEndpoint:
             Declaration(
                 placeholder: "HOST:PORT", standard: "`endpoint`",
-                text: "Where clients reach this node, if not by its endpoint.",
+                text:
+                    "The address that clients use to reach this node, if it differs from the endpoint.",
                 details:
-                    "As behind NAT, or in a container. All nodes name it in flights; among themselves they use the endpoint"
+                    "Needed with NAT or containers. Flight endpoints contain this address; traffic between nodes uses `endpoint`"
             )
         case .electionTimeout:
             Declaration(
                 kind: .number(1...3_600_000), placeholder: "MS",
                 standard: "\(NodeConfiguration.electionTimeoutDefault.wholeMilliseconds)",
-                text: "How long a follower waits for its leader before an election.",
+                text:
+                    "How long a follower waits without hearing from the leader before it starts an election.",
                 details:
-                    "It may wait up to twice that. At least twice the heartbeat interval, so that one lost heartbeat doesn't start an election. After a leader's process has ended, one or two heartbeats are enough"
+                    "The actual wait is randomized up to twice this value. Must be at least twice the heartbeat interval, so that one lost heartbeat does not start an election. See [Failover time](../operations/deployment.md#failover-time)"
             )
         case .heartbeatInterval:
             Declaration(
                 kind: .number(1...3_600_000), placeholder: "MS",
                 standard: "\(NodeConfiguration.heartbeatIntervalDefault.wholeMilliseconds)",
-                text: "How often a leader says that it is there.")
+                text: "The interval between the leader's heartbeats.")
         case .snapshotDistance:
             Declaration(
                 kind: .number(1...Int.max), placeholder: "ENTRIES",
                 standard: "\(NodeConfiguration.snapshotDistanceDefault)",
-                text: "How many entries are applied between two snapshots.",
+                text: "The number of log entries applied between snapshots.",
                 details:
-                    "After 64 MiB of them the next one comes earlier. One that would hold more than 1 MiB of rows mostly waits until they are in files",
+                    "A snapshot is taken earlier after 64 MiB of entries. A snapshot that would contain more than 1 MiB of rows is usually deferred until the rows are flushed to table files",
                 canChange: true)
         case .enablePreVote:
             Declaration(
                 kind: .boolean, standard: "true",
-                text: "Ask before an election whether it can be won.")
+                text: "Run a pre-vote round before starting an election.")
         case .leaseReads:
             Declaration(
                 kind: .boolean, standard: "false",
-                text: "A leader answers reads without asking the others.",
+                text:
+                    "Let the leader serve linearizable reads under a lease, without contacting a quorum.",
                 details:
-                    "It does while it knows that nobody else leads. Takes effect when all nodes have it. After the leader's process has ended, writes go on after one to two election timeouts instead of a few heartbeats. The nodes' clocks may run at most 10 % faster or slower than each other, and no machine may be suspended and go on, or a read may miss the latest writes"
+                    "Takes effect once all nodes enable it. Slows failover and depends on bounded clock drift; see [Lease reads](../operations/deployment.md#lease-reads)"
             )
         case .leaderPriority:
             Declaration(
                 kind: .number(0...1000), placeholder: "NUMBER", standard: "0",
-                text: "A leader hands over to a node that has a higher one.",
+                text:
+                    "Election priority: the leader transfers leadership to a node with a higher value.",
                 details:
-                    "Once that has caught up, and also after `marble members transfer`; up to 1000. May differ from node to node",
+                    "From 0 to 1000, and may differ between nodes. The transfer happens once that node has caught up, even after `marble members transfer`",
                 canChange: true)
         case .transferBytesPerSecond:
             Declaration(
                 kind: .number(0...Int.max), placeholder: "BYTES", standard: "0, no limit",
-                text: "How fast this node sends snapshots and tables' files.",
+                text: "The rate limit for snapshots and table files that this node sends.",
                 details:
-                    "To all nodes that catch up and all backups together. Keep it well above what clients write, or a node never catches up",
+                    "Shared by all catching-up nodes and backups. Keep it well above the write throughput, or a lagging node never catches up",
                 canChange: true)
         case .messageByteCountMax:
             Declaration(
                 kind: .number(64 << 10...NodeConfiguration.messageByteCountMaxLimit),
                 placeholder: "BYTES", standard: "\(NodeConfiguration.messageByteCountMaxDefault)",
-                text: "Larger requests are refused.",
+                text: "The maximum size of a request message.",
                 details:
-                    "From 65536 up to the default (a batch of 1 GiB, and what is around it). Requests that have arrived in part, and batches of more than 16 MiB that wait to be written, share twice this much memory (2 GiB by default), but at least 512 MiB"
+                    "From 65536 up to the default, which fits a 1 GiB batch and its framing. Partially received requests and queued batches above 16 MiB share a memory budget of twice this value (2 GiB by default, at least 512 MiB)"
             )
         case .memoryByteCountMax:
             Declaration(
                 kind: .number(DatabaseConfiguration.memoryByteCountMin...Int.max),
-                placeholder: "BYTES", standard: "a quarter of the machine's or container's",
-                text: "How much memory new rows may take until they are in files.",
+                placeholder: "BYTES", standard: "a quarter of machine or container memory",
+                text: "The memory budget for rows not yet flushed to table files.",
                 details:
-                    "At least \(DatabaseConfiguration.memoryByteCountMin). Whoever writes faster than the disk is slowed from half of it on, or from 512 MiB on",
+                    "At least \(DatabaseConfiguration.memoryByteCountMin). Writes are throttled (backpressure) once half of the budget, or 512 MiB if that is less, is in use",
                 canChange: true)
         case .changesByteCountMax:
             Declaration(
                 kind: .number(1 << 20...Int.max), placeholder: "BYTES",
                 standard: "\(DatabaseConfiguration().changesByteCountMax)",
-                text: "How much memory the newest changes may take that clients can go back to.",
+                text: "The memory budget for recent changes that subscribers can resume from.",
                 details:
-                    "At least \(1 << 20). See [changes](../usage/changes.md#how-far-back). Up to four times as much while connected clients haven't taken them",
+                    "At least \(1 << 20). Up to four times this amount is used while connected subscribers lag. See [change retention](../usage/changes.md#how-far-back)",
                 canChange: true)
         case .logLevel:
             Declaration(
                 placeholder: "LEVEL", standard: "info",
-                text: "trace, debug, info, notice, warning, error or critical.", canChange: true)
+                text: "The log level: trace, debug, info, notice, warning, error or critical.",
+                canChange: true)
         case .logLevels:
             Declaration(
                 kind: .list, placeholder: "COMPONENT=LEVEL,…",
                 text:
-                    "Levels of single parts, such as raft=debug. Parts are node, flight.server, flight.client, raft, log, calls and audit.",
+                    "Log levels per component, such as raft=debug. The components are node, flight.server, flight.client, raft, log, calls and audit.",
                 canChange: true)
         case .sqlLibraryPath:
             Declaration(
-                placeholder: "FILE", standard: "beside `marble`, else the system's",
-                text: "DuckDB's library, which SQL needs.",
-                details: "[Where to get it](../usage/sql.md#set-it-up)")
+                placeholder: "FILE", standard: "next to `marble`, then the system library path",
+                text: "The DuckDB shared library, required for SQL.",
+                details: "See [SQL setup](../usage/sql.md#set-it-up)")
         case .sqlMemoryByteCountMax:
             Declaration(
                 kind: .number(128 << 20...Int.max), placeholder: "BYTES",
-                standard: "a quarter of the machine's or container's",
-                text: "How much memory all SQL statements together may take.",
+                standard: "a quarter of machine or container memory",
+                text: "The memory limit shared by all SQL statements.",
                 details:
-                    "At least \(128 << 20). A quarter is for those over tables of up to 2 million rows, the rest for larger ones",
+                    "At least \(128 << 20). A quarter is reserved for statements on tables of up to 2 million rows, and the rest for larger tables",
                 canChange: true)
         case .sqlSpillByteCountMax:
             Declaration(
                 kind: .number(0...Int.max), placeholder: "BYTES",
                 standard: "four times `sql_memory_bytes`",
-                text: "How much of large joins and sorts may lie on the disk.",
-                details: "In `data_dir`, while a statement runs", canChange: true)
+                text: "The disk space that large joins and sorts may spill to.",
+                details: "Spill files are stored in `data_dir` while the statement runs",
+                canChange: true)
         case .sqlStatementCountMax:
             Declaration(
                 kind: .number(1...1024), placeholder: "COUNT",
                 standard: "\(NodeSQL().statementCountMax)",
-                text: "How many SQL statements run at a time, each with a thread; others wait.",
+                text:
+                    "The maximum number of concurrent SQL statements, each with one thread; further statements are queued.",
                 canChange: true)
         case .enableSSL:
             Declaration(
                 kind: .boolean, standard: "false",
-                text: "Speak TLS, to clients and to the other nodes.",
-                details: "Plaintext is then refused")
+                text: "Use TLS for connections with clients and other nodes.",
+                details: "Plaintext connections are rejected")
         case .tlsCertificatePath:
             Declaration(
                 placeholder: "FILE", standard: "required with `enable_ssl`",
                 text: "This node's certificate chain (PEM).",
-                details: "[For its names](../operations/security.md#set-it-up)")
+                details:
+                    "It must cover [every name of the node](../operations/security.md#set-up-tls-and-tokens)"
+            )
         case .tlsKeyPath:
             Declaration(
                 placeholder: "FILE", standard: "required with `enable_ssl`",
-                text: "The certificate's key (PEM).")
+                text: "The certificate's private key (PEM).")
         case .tlsRootCertificatesPath:
             Declaration(
-                placeholder: "FILE", standard: "the system's",
-                text: "The authorities that sign the certificates of nodes and clients (PEM).")
+                placeholder: "FILE", standard: "the system trust store",
+                text: "The CA certificates used to verify nodes and clients (PEM).")
         case .tlsClientAuthentication:
             Declaration(
                 placeholder: "WHAT", standard: "none",
-                text: "Whether clients show a certificate: none, optional or required.")
+                text: "Client certificate authentication (mutual TLS): none, optional or required.")
         case .accessListPath:
             Declaration(
                 placeholder: "FILE",
-                text: "The access list; with it, every call needs credentials.",
-                details: "[Its format](../formats/access-list.md)")
+                text: "The access list file. If set, every call requires credentials.",
+                details: "See [the file format](../formats/access-list.md)")
         case .jwtKeysPath:
             Declaration(
                 placeholder: "FILE",
                 text:
-                    "The keys of an issuer of JSON web tokens; with it, every call needs credentials.",
-                details: "A public key in PEM, or a JWKS")
+                    "The keys that verify JSON Web Tokens (JWTs). If set, every call requires credentials.",
+                details: "A PEM public key or a JSON Web Key Set (JWKS)")
         case .jwtIssuer:
             Declaration(
-                placeholder: "TEXT", standard: "any", text: "What iss of a JSON web token must be.")
+                placeholder: "TEXT", standard: "any", text: "The required iss claim of a JWT.")
         case .jwtAudience:
             Declaration(
-                placeholder: "TEXT", standard: "the cluster's name",
-                text: "What aud of a JSON web token must hold.",
-                details: "By default a token may also have no `aud`")
+                placeholder: "TEXT", standard: "the cluster name",
+                text: "The value that the aud claim of a JWT must contain.",
+                details: "If unset, tokens without `aud` are also accepted")
         case .sessionKeyPath:
             Declaration(
-                placeholder: "FILE", standard: "one of each node's own",
-                text: "A secret that all nodes share, for logins that are good on all of them.",
+                placeholder: "FILE", standard: "a separate key per node",
+                text:
+                    "A secret shared by all nodes, which makes a password login valid on every node.",
                 details: "At least 32 bytes")
         case .peerTokenPath:
             Declaration(
                 placeholder: "FILE",
-                text: "A file with the token by which the other nodes know this one.")
+                text: "A file with the token that this node presents to other nodes.")
         }
     }
 }

@@ -4,17 +4,17 @@ extension MetricCatalog {
         [
             counter(
                 "\(prefix)_calls", by: "method", "status",
-                meaning: "Finished calls of \(whose), by gRPC status."),
+                meaning: "Completed calls of \(whose), by gRPC status."),
             gauge(
-                "\(prefix)_calls_open", by: "method", meaning: "Calls of \(whose) that are open."),
+                "\(prefix)_calls_open", by: "method", meaning: "Calls of \(whose) in progress."),
             times(
                 "\(prefix)_call_duration", by: "method",
-                meaning: "How long calls of \(whose) took, from first to last."),
+                meaning: "Duration of calls of \(whose)."),
             counter(
                 "\(prefix)_slow_calls", by: "method",
-                meaning: "Calls of \(whose) that took over a second.",
+                meaning: "Calls of \(whose) that took longer than one second.",
                 details:
-                    "Not of `DoPut`, `DoExchange` and `Handshake`, whose streams last as long as the client likes"
+                    "Excludes `DoPut`, `DoExchange` and `Handshake`, whose duration the client controls"
             ),
             counter(
                 "\(prefix)_messages_sent", by: "method",
@@ -24,77 +24,81 @@ extension MetricCatalog {
                 meaning: "Messages received on calls of \(whose)."),
             counter(
                 "\(prefix)_bytes_sent", by: "method",
-                meaning: "Bytes of messages sent on calls of \(whose).",
-                details: "With the five bytes that gRPC puts ahead of each"),
+                meaning: "Message bytes sent on calls of \(whose).",
+                details: "Includes the 5-byte gRPC prefix of each message"),
             counter(
                 "\(prefix)_bytes_received", by: "method",
-                meaning: "Bytes of messages received on calls of \(whose).",
-                details: "With the five bytes that gRPC puts ahead of each"),
+                meaning: "Message bytes received on calls of \(whose).",
+                details: "Includes the 5-byte gRPC prefix of each message"),
             gauge(
                 "\(prefix)_bytes_queued", by: "method",
-                meaning: "Bytes on calls of \(whose) that wait for the socket or the peer's window."
+                meaning:
+                    "Bytes on calls of \(whose) waiting for the socket or the flow-control window."
             ),
             counter(
                 "\(prefix)_reading_pauses", by: "method",
                 meaning:
-                    "How often calls of \(whose) stopped to read: they got more than they could take."
+                    "Times that calls of \(whose) stopped reading to apply backpressure."
             ),
             counter(
                 "\(prefix)_writing_pauses", by: "method",
                 meaning:
-                    "How often calls of \(whose) had to wait for the socket or the peer's window."),
+                    "Times that calls of \(whose) waited for the socket or the flow-control window."
+            ),
         ]
     }
 
     static let connections = [
-        gauge("flight_server_connections", meaning: "Connections to the server that are open."),
+        gauge("flight_server_connections", meaning: "Open connections to the server."),
         gauge(
             "flight_server_connections_max",
-            meaning: "Connections that may be open, given the limit of open files."),
+            meaning: "Maximum number of connections, given the open file limit."),
         counter(
-            "flight_server_connections_accepted", meaning: "Connections that the server has let in."
+            "flight_server_connections_accepted", meaning: "Connections accepted by the server."
         ),
         counter(
             "flight_server_connections_refused",
-            meaning: "Connections turned away because there were too many, or the server stopped."),
+            meaning: "Connections rejected at the connection limit or during shutdown."),
         counter(
             "flight_server_handshake_failures",
             meaning:
-                "Connections closed because they spoke no protocol of the server, or not in time."),
+                "Connections closed because of an unsupported protocol or a handshake timeout."),
         counter(
             "flight_server_plaintext_refused",
-            meaning: "Connections without TLS that were told to use it.",
-            details: "Of gRPC and of HTTP/1.1"),
+            meaning: "Plaintext connections rejected because TLS is required.",
+            details: "Includes gRPC and HTTP/1.1"),
         counter(
             "flight_server_authentication_failures",
-            meaning: "Credentials that were missing or refused.",
-            details: "Calls that begin together on a connection share one"),
+            meaning: "Authentication attempts with missing or invalid credentials.",
+            details: "Calls that start together on one connection count once"),
         counter(
-            "flight_server_calls_refused", meaning: "Requests that were no calls of the service."),
+            "flight_server_calls_refused",
+            meaning: "Requests rejected because they were not valid calls of the service."),
         counter(
             "flight_server_http_requests", by: "status",
-            meaning: "Requests of plain HTTP that were answered.", details: "By HTTP status"),
+            meaning: "Plain HTTP requests served.", details: "By HTTP status"),
         gauge(
             "flight_server_certificate_expiry_timestamp_seconds",
-            meaning: "When the server's certificate expires, in seconds since 1970.",
-            details: "Or one that its chain needs, if that is earlier. With TLS only"),
+            meaning: "Expiry time of the server certificate, in Unix seconds.",
+            details: "The earliest expiry in the certificate's chain. Only with TLS"),
         counter(
             "credentials_reload_failures", by: "credentials",
-            meaning: "Changed files of credentials that couldn't be used.",
-            details: "What they held before stays in use"),
+            meaning: "Failed reloads of changed credential files.",
+            details: "The previous contents remain in use"),
         gauge(
             "flight_client_connections", by: "peer",
-            meaning: "Connections of clients that are open."),
+            meaning: "Open outgoing connections."),
         counter(
             "flight_client_connects", by: "peer",
-            meaning: "Connections that clients have made, reconnects included.",
+            meaning: "Outgoing connections established, including reconnects.",
             details:
-                "Small calls and bulk have one each, so more than one is no sign of trouble"),
+                "Small calls and bulk transfers use separate connections, so more than one per peer is normal"
+        ),
         counter(
             "flight_client_reconnects", by: "peer",
-            meaning: "Connections that clients have made in the place of one that ended."),
+            meaning: "Outgoing connections established to replace a closed connection."),
         counter(
             "flight_client_connect_failures", by: "peer",
-            meaning: "Attempts to connect that failed."),
+            meaning: "Failed outgoing connection attempts."),
     ]
 }

@@ -1,57 +1,67 @@
 extension MetricCatalog {
     static let node = [
-        gauge("log_bytes", meaning: "What the log takes on the disk."),
-        gauge("snapshots_bytes", meaning: "What the snapshots take on the disk."),
-        gauge("table_files_bytes", meaning: "What the tables' files take on the disk."),
-        gauge("data_disk_bytes", meaning: "The size of the disk of the data directory."),
-        gauge("data_disk_free_bytes", meaning: "What is free on the disk of the data directory."),
+        gauge("log_bytes", meaning: "Disk space used by the Raft log."),
+        gauge("snapshots_bytes", meaning: "Disk space used by snapshots."),
+        gauge("table_files_bytes", meaning: "Disk space used by table files."),
+        gauge("data_disk_bytes", meaning: "Size of the file system that holds the data directory."),
         gauge(
-            "process_resident_memory_bytes", meaning: "The memory that the process uses.",
-            details: "On Linux"),
+            "data_disk_free_bytes",
+            meaning: "Free space on the file system that holds the data directory."),
+        gauge(
+            "process_resident_memory_bytes", meaning: "Resident memory of the process.",
+            details: "Linux only"),
         gauge(
             "process_open_fds",
-            meaning: "Files that the process has open, connections included."),
-        gauge("process_max_fds", meaning: "Files that the process may have open."),
-        gauge("tables", meaning: "How many tables there are."),
+            meaning: "Open file descriptors, including connections."),
+        gauge("process_max_fds", meaning: "Maximum number of open file descriptors."),
+        gauge("tables", meaning: "Number of tables."),
         gauge(
-            "table_rows", by: "table", meaning: "Rows of a table, of the largest tables.",
-            details: "Of up to 100"),
+            "table_rows", by: "table", meaning: "Rows per table, for the largest tables.",
+            details: "At most 100 tables are reported"),
         gauge(
             "table_bytes", by: "table",
-            meaning: "Memory that a table's rows take, of the largest tables.",
-            details: "Of up to 100"),
+            meaning: "In-memory size of a table's rows, for the largest tables.",
+            details: "At most 100 tables are reported"),
         gauge(
-            "table_files", by: "level", meaning: "Files of tables, by how large their runs are.",
+            "table_files", by: "level", meaning: "Table files per LSM tree level.",
             details:
-                "The runs of a level are about eight times as large as those of the one before"),
+                "The runs of each level are about eight times as large as those of the previous level"
+        ),
         gauge(
             "table_file_rows", by: "level",
-            meaning: "Rows in tables' files, overwritten and deleted ones included."),
+            meaning: "Rows in table files, including overwritten and deleted rows."),
         gauge(
             "table_file_dead_rows", by: "level",
-            meaning: "Rows in tables' files that were overwritten or deleted."),
-        gauge("table_sealed_bytes", meaning: "Rows in memory that wait for their files."),
-        gauge("table_merging_bytes", meaning: "Files that wait to be merged."),
+            meaning: "Overwritten or deleted rows in table files."),
+        gauge(
+            "table_sealed_bytes",
+            meaning: "Bytes of in-memory rows waiting to be flushed to table files."),
+        gauge("table_merging_bytes", meaning: "Bytes of table files waiting for compaction."),
         gauge(
             "table_files_damaged",
             meaning:
-                "Files of tables that this node's disk has damaged and no other node has replaced yet."
+                "Corrupt table files on this node that have not yet been repaired from another node."
         ),
         counter(
-            "table_written_bytes", meaning: "Bytes written to tables' files, merges included."),
+            "table_written_bytes", meaning: "Bytes written to table files, including compaction."),
         counter(
             "table_write_pause_seconds",
-            meaning: "How long writes were held up because files couldn't keep up with them."),
+            meaning:
+                "Time that writes were throttled because writing table files could not keep up."),
         counter(
             "table_key_lookups", by: "result",
             meaning:
-                "Keys that a file was asked for: its filter said no, it didn't have them, or it did.",
-            details: "Results are `filtered`, `missed` and `found`"),
-        counter("read_rows_scanned", meaning: "Rows that reads have looked at."),
-        counter("read_rows_returned", meaning: "Rows that reads have returned."),
+                "Key lookups in table files, by result.",
+            details:
+                "`filtered`: the file's filter excluded the key; `missed`: the file was searched without a match; `found`: the file has the key"
+        ),
+        counter("read_rows_scanned", meaning: "Rows scanned by reads."),
+        counter("read_rows_returned", meaning: "Rows returned by reads."),
         gauge(
-            "change_subscriptions", meaning: "Clients that follow a table's changes.",
-            details: "See [changes](../usage/changes.md)"),
-        gauge("marble_info", by: "version", meaning: "1; its label says the version."),
+            "change_subscriptions", meaning: "Active change subscriptions.",
+            details: "See [change data capture](../usage/changes.md)"),
+        gauge(
+            "marble_info", by: "version", meaning: "Always 1; the label holds the MarbleDB version."
+        ),
     ]
 }

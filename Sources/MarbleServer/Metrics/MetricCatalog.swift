@@ -51,7 +51,8 @@ package enum MetricCatalog {
     static func describe(in registry: MetricsRegistry) {
         let entries =
             calls("flight_server", of: "this node's server")
-            + calls("flight_client", of: "its clients") + connections + raft + node
+            + calls("flight_client", of: "this node's outgoing connections") + connections + raft
+            + node
         for entry in entries { registry.describe(entry.label, entry.meaning) }
         registry.makeMeter(
             label: "marble_info", dimensions: [("version", MarbleVersion.current)]

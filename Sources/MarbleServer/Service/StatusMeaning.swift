@@ -9,7 +9,7 @@ struct StatusMeaning {
 
     static var manualTable: ManualTable {
         ManualTable(
-            name: "errors", columns: ["status", "when", "what to do", "in pyarrow"],
+            name: "errors", columns: ["status", "cause", "action", "in pyarrow"],
             rows: FlightStatusCode.allCases.compactMap { code in
                 code.meaning.map {
                     ["`\(code)`", $0.when, $0.remedy, "`\($0.exception)`"]
@@ -27,76 +27,79 @@ extension FlightStatusCode {
         case .invalidArgument:
             StatusMeaning(
                 when:
-                    "unknown keys, damaged Arrow data, values that don't fit their column, nulls in a key, names that can't be",
-                remedy: "correct the call; the message names the row, column or key",
+                    "Unknown key, malformed Arrow data, a value that does not fit its column, a null in a primary key, or an invalid name",
+                remedy: "Correct the request; the message names the row, column or key",
                 exception: "pyarrow.ArrowInvalid")
         case .deadlineExceeded:
             StatusMeaning(
-                when: "the call's deadline passed",
-                remedy: "allow more time; for writes [see below](#was-it-written)",
+                when: "The call's deadline expired",
+                remedy: "Increase the timeout; for writes, see [Was it written?](#was-it-written)",
                 exception: "pyarrow.flight.FlightTimedOutError")
         case .notFound:
             StatusMeaning(
-                when: "no such table or system flight",
-                remedy: "`list_flights` shows those that there are",
+                when: "The table or system flight does not exist",
+                remedy: "Check the name with `list_flights`",
                 exception: "KeyError")
         case .alreadyExists:
             StatusMeaning(
-                when: "the table exists; an inserted key exists",
-                remedy: "write with `upsert` to replace rows", exception: "pyarrow.ArrowException")
+                when: "The table already exists, or an inserted key already exists",
+                remedy: "Use `upsert` to replace existing rows", exception: "pyarrow.ArrowException"
+            )
         case .permissionDenied:
             StatusMeaning(
-                when: "the caller's role isn't enough",
-                remedy: "use credentials with the role that the message names",
+                when: "The caller's role does not permit the operation",
+                remedy: "Use credentials with the role that the message names",
                 exception: "pyarrow.flight.FlightUnauthorizedError")
         case .resourceExhausted:
             StatusMeaning(
                 when:
-                    "a message or batch over the limit, more than 10,000 tables, too much waiting, [results that nobody reads](../usage/writing.md#results), a full disk",
+                    "A message or batch above the size limit, more than 10,000 tables, too many queued requests, [unread write results](../usage/writing.md#results), or a full disk",
                 remedy:
-                    "write smaller batches, read the results while writing, free the disk that the message names",
+                    "Write smaller batches, read results while writing, or free space on the disk that the message names",
                 exception: "pyarrow.ArrowInvalid")
         case .failedPrecondition:
             StatusMeaning(
                 when:
-                    "the schema doesn't fit the table's; a delete, or an order, without a primary key; a forgotten sequence",
+                    "The schema does not match the table's, a delete or ordered read needs a primary key, or a session's sequence number is no longer tracked",
                 remedy:
-                    "the message has the table's columns; the system flight [`tables`](../usage/reading.md#system-flights) has its key",
+                    "Compare with the columns in the message, and with the primary key in the [`tables`](../usage/reading.md#system-flights) system flight",
                 exception: "pyarrow.ArrowInvalid")
         case .aborted:
             StatusMeaning(
                 when:
-                    "a table has changed since the index that [a write](../usage/writing.md#options-of-a-batch) depends on",
+                    "Write conflict: a table changed after the index that [the write](../usage/writing.md#options-of-a-batch) depends on",
                 remedy:
-                    "read it again, and make the write anew. In pyarrow only the message (\"aborted\") tells it from `INTERNAL`",
+                    "Read again and retry the write. In pyarrow, only the word \"aborted\" in the message distinguishes this status from `INTERNAL`",
                 exception: "pyarrow.flight.FlightInternalError")
         case .outOfRange:
             StatusMeaning(
-                when: "[changes](../usage/changes.md#how-far-back) that the node doesn't keep any more",
-                remedy: "read the table, and go on after that read's index",
+                when:
+                    "The node no longer retains the requested [changes](../usage/changes.md#how-far-back)",
+                remedy: "Read the whole table, then resume after the index of that read",
                 exception: "pyarrow.ArrowInvalid")
         case .unimplemented:
             StatusMeaning(
-                when: "types, actions, statements and ticket keys that aren't supported",
-                remedy: "the message says what there is instead",
+                when: "Unsupported type, action, statement or ticket key",
+                remedy: "Use one of the alternatives that the message lists",
                 exception: "pyarrow.ArrowNotImplementedError")
         case .internal:
             StatusMeaning(
-                when: "a fault of the node", remedy: "look into the node's log",
+                when: "Internal error in the node", remedy: "Check the node's log",
                 exception: "pyarrow.flight.FlightInternalError")
         case .unavailable:
             StatusMeaning(
-                when: "no leader, no majority, a broken connection, a stopping node",
-                remedy: "try again, on another node too; for writes [see below](#was-it-written)",
+                when: "No leader, no quorum, a broken connection, or a node that is shutting down",
+                remedy:
+                    "Retry, on another node if necessary; for writes, see [Was it written?](#was-it-written)",
                 exception: "pyarrow.flight.FlightUnavailableError")
         case .dataLoss:
             StatusMeaning(
-                when: "damaged data", remedy: "look into the node's log",
+                when: "Stored data is corrupt", remedy: "Check the node's log",
                 exception: "pyarrow.flight.FlightInternalError")
         case .unauthenticated:
             StatusMeaning(
-                when: "credentials are missing, unknown or expired",
-                remedy: "send a valid token ([security](../operations/security.md))",
+                when: "Credentials are missing, unknown or expired",
+                remedy: "Send a valid token (see [Security](../operations/security.md))",
                 exception: "pyarrow.flight.FlightUnauthenticatedError")
         }
     }

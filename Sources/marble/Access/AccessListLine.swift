@@ -9,13 +9,13 @@ extension FlightRole: ExpressibleByArgument {}
 /// The arguments of the commands that make a line for an access list: the name and role in it, and the file
 /// that it is added to.
 struct AccessListLine: ParsableArguments {
-    @Argument(help: "The name that logs and messages use; without spaces.")
+    @Argument(help: "The name shown in logs and messages; must not contain spaces.")
     var name: String
 
-    @Option(help: "What may be done: reader, writer, admin or peer.")
+    @Option(help: "The role: reader, writer, admin or peer.")
     var role: FlightRole
 
-    @Option(help: ArgumentHelp("The access list to add the line to.", valueName: "file"))
+    @Option(help: ArgumentHelp("The access list to append the entry to.", valueName: "file"))
     var file: String?
 
     func validate() throws {

@@ -7,33 +7,34 @@ import MarbleServer
 struct CertificatesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "certificates",
-        abstract: "Makes an authority, and certificates for nodes and clients.",
+        abstract: "Generates a CA and certificates for nodes and clients.",
         discussion: """
-            For clusters without an authority. The first call makes one, authority.pem and \
-            authority.key, which is valid for ten years and signs what later calls make. For each node \
-            and client there are then two files: NAME.pem, its certificate, and NAME.key, which only \
-            its owner can read. Keep authority.key to yourself: whoever has it can be any node.
+            For clusters without an existing certificate authority (CA). The first run creates a \
+            CA that is valid for ten years (authority.pem and authority.key); later runs reuse \
+            it. Each node and client gets a certificate, NAME.pem, and a private key, NAME.key, \
+            readable only by its owner. Keep authority.key secret: anyone who has it can \
+            impersonate any node.
             """)
 
     @Argument(
         help: ArgumentHelp(
-            "The nodes: of each, all names and addresses by which it is called, separated by commas. Its files are named after the first.",
+            "One argument per node: all of its host names and addresses, separated by commas. The files are named after the first.",
             valueName: "host,host"))
     var nodes: [String] = []
 
     @Option(
         name: .customLong("client"),
         help: ArgumentHelp(
-            "A client to make a certificate for; may be repeated.", valueName: "name"))
+            "Generate a client certificate with this name; may be repeated.", valueName: "name"))
     var clients: [String] = []
 
-    @Option(help: "Where the files are.")
+    @Option(help: "The directory for certificates and keys.")
     var directory = "certificates"
 
-    @Option(help: "For how many days the certificates are valid.")
+    @Option(help: "The validity period of the certificates, in days.")
     var days = 365
 
-    @Flag(help: "Replace certificates that are there: those of the names given, or else all.")
+    @Flag(help: "Replace existing certificates: the named ones, or all if none is named.")
     var renew = false
 
     func validate() throws {

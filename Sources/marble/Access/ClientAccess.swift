@@ -7,30 +7,31 @@ import MarbleServer
 
 /// How a command reaches nodes that speak TLS and ask for credentials.
 struct ClientAccess: ParsableArguments {
-    @Flag(help: "Connect with TLS; the certificate must be of an authority of the system.")
+    @Flag(help: "Connect with TLS, verifying nodes against the system trust store.")
     var tls = false
 
     @Option(
         name: .customLong("tls-root"),
         help: ArgumentHelp(
-            "Connect with TLS; the authorities that may sign the nodes' certificates (PEM).",
+            "Connect with TLS, verifying nodes against these CA certificates (PEM).",
             valueName: "file"))
     var rootPath: String?
 
     @Option(
         name: .customLong("tls-cert"),
-        help: ArgumentHelp("The certificate to show, with --tls-key (PEM).", valueName: "file"))
+        help: ArgumentHelp(
+            "The client certificate for mutual TLS (PEM); requires --tls-key.", valueName: "file"))
     var certificatePath: String?
 
     @Option(
         name: .customLong("tls-key"),
-        help: ArgumentHelp("The key of the certificate to show (PEM).", valueName: "file"))
+        help: ArgumentHelp("The private key of the client certificate (PEM).", valueName: "file"))
     var keyPath: String?
 
     @Option(
         name: .customLong("token-file"),
         help: ArgumentHelp(
-            "A file with the token to present; without it, MARBLE_TOKEN.", valueName: "file"))
+            "A file that contains the bearer token; overrides MARBLE_TOKEN.", valueName: "file"))
     var tokenPath: String?
 
     func validate() throws {

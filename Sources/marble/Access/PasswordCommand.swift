@@ -8,10 +8,10 @@ import MarbleServer
 struct PasswordCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "password",
-        abstract: "Makes an access list's line for a user who logs in with a password.",
+        abstract: "Generates an access list entry for a user with a password.",
         discussion: """
-            Reads the password from the first line of standard input. The line holds its hash only. \
-            With --file the line is added there, otherwise it is printed.
+            Reads the password from the first line of standard input. The entry contains only \
+            the password's hash. It is appended to --file if specified, and printed otherwise.
             """)
 
     @OptionGroup var line: AccessListLine

@@ -7,16 +7,16 @@ import MarbleServer
 struct TokenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "token",
-        abstract: "Makes a token for a program or a node.",
+        abstract: "Generates a bearer token for a client or a node.",
         discussion: """
-            Prints the token, which is kept nowhere: it can't be shown again. What nodes need is the \
-            line with its hash in their access list (auth_tokens_path). With --file the line is added \
-            there, otherwise it is printed to standard error.
+            Prints the token, which is not stored and cannot be shown again. Nodes need the \
+            entry with the token's hash in their access list (auth_tokens_path). The entry is \
+            appended to --file if specified, and printed to standard error otherwise.
             """)
 
     @OptionGroup var line: AccessListLine
 
-    @Option(help: "When it ends: a day (2030-01-31) or a time (2030-01-31T12:00:00Z).")
+    @Option(help: "The expiry: a date (2030-01-31) or a timestamp (2030-01-31T12:00:00Z).")
     var expires: String?
 
     func run() throws {

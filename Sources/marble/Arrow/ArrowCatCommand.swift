@@ -6,13 +6,13 @@ struct ArrowCatCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cat", abstract: "Prints the rows of a stream or file.")
 
-    @Argument(help: "A stream or file, or - for standard input.")
+    @Argument(help: "An Arrow IPC stream or file, or - for standard input.")
     var path: String
 
-    @Option(help: "Print so many rows at most.")
+    @Option(help: "The maximum number of rows to print.")
     var limit: Int?
 
-    @Flag(help: "Print a JSON object a row instead of a table.")
+    @Flag(help: "Print one JSON object per row instead of a table.")
     var json = false
 
     func validate() throws {

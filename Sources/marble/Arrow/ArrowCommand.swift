@@ -3,11 +3,11 @@ import ArgumentParser
 struct ArrowCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "arrow",
-        abstract: "Shows and converts Arrow IPC streams and files.",
+        abstract: "Inspects and converts Arrow IPC streams and files.",
         discussion: """
-            Streams (.arrows) and files (.arrow, .feather) are told apart by their first bytes. Streams of \
-            the same columns may follow each other in one input. \
-            "-" stands for standard input or output.
+            The input format, stream (.arrows) or file (.arrow, .feather), is detected from the \
+            first bytes. An input may contain several concatenated streams with the same schema. \
+            "-" means standard input or output.
             """,
         subcommands: [ArrowSchemaCommand.self, ArrowCatCommand.self, ArrowConvertCommand.self])
 }

@@ -4,29 +4,29 @@ import MarbleArrow
 struct ArrowConvertCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "convert",
-        abstract: "Writes a stream or file anew, as a stream or file.",
+        abstract: "Converts between the stream and file formats, or changes the compression.",
         discussion: """
-            The output's name says what is written: .arrows is a stream, .arrow, .feather and .ipc are \
-            files; what goes to standard output, a pipe or a device is a stream. --to overrules it. An output file \
-            appears when it is complete, and takes the place of one that is there; pipes and devices \
-            get the bytes at once.
+            The output's extension selects the format: .arrows is a stream; .arrow, .feather and \
+            .ipc are files. Standard output, pipes and devices receive a stream. --to overrides \
+            the format. An output file is created or replaced atomically when complete; pipes \
+            and devices are written incrementally.
             """)
 
-    @Argument(help: "A stream or file, or - for standard input.")
+    @Argument(help: "An Arrow IPC stream or file, or - for standard input.")
     var input: String
 
-    @Argument(help: "What to write, or - for standard output.")
+    @Argument(help: "The output path, or - for standard output.")
     var output: String
 
-    @Option(help: "Write a file or a stream.")
+    @Option(help: "The output format.")
     var to: ArrowOutput.Format?
 
     @Option(
-        help: "Compress buffers: none, lz4, zstd, or zstd:LEVEL (default: none).",
+        help: "The buffer compression: none, lz4, zstd, or zstd:LEVEL (default: none).",
         transform: ArrowCompression.init(argument:))
     var compression = ArrowCompression.none
 
-    @Option(help: "Write so many rows at most.")
+    @Option(help: "The maximum number of rows to write.")
     var limit: Int?
 
     func validate() throws {

@@ -3,9 +3,9 @@ import MarbleArrow
 
 struct ArrowSchemaCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "schema", abstract: "Shows the columns of a stream or file.")
+        commandName: "schema", abstract: "Prints the schema of a stream or file.")
 
-    @Argument(help: "A stream or file, or - for standard input.")
+    @Argument(help: "An Arrow IPC stream or file, or - for standard input.")
     var path: String
 
     @Flag(help: "Print JSON.")

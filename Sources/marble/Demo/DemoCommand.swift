@@ -9,17 +9,17 @@ import UnixSignals
 struct DemoCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "demo",
-        abstract: "Runs a whole cluster on this machine, one process a node, until Ctrl-C.")
+        abstract: "Runs a local cluster, one process per node, until Ctrl-C.")
 
-    @Option(help: "The first node's port; the others take the next ones.")
+    @Option(help: "The first node's port; the other nodes use the following ports.")
     var port = 5001
 
-    @Option(help: "How many nodes.")
+    @Option(help: "The number of nodes.")
     var nodes = 3
 
     @Option(
         name: .customLong("data-dir"),
-        help: "Keep the data here. Without it, it goes when the demo ends.")
+        help: "Store the data in this directory. By default, the data is deleted on exit.")
     var dataDirectory: String?
 
     func validate() throws {

@@ -11,20 +11,22 @@ struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
         abstract:
-            "Looks for what is wrong with a cluster, or with a node's machine, and says what to do.",
+            "Diagnoses problems with a cluster or a node's machine and suggests fixes.",
         discussion: """
-            Without --config it asks all nodes of a running cluster. With --config it also examines this \
-            machine for the node with these settings, whether that runs or not: names, ports, firewalls, \
-            disk and certificate. Ends with code 2 if it has found a problem; warnings are none.
+            Without --config, queries all nodes of a running cluster. With --config, also checks \
+            this machine for the configured node, which need not be running: name resolution, \
+            ports, firewalls, disk and certificate. Exits with code 2 if it finds a problem; \
+            warnings do not affect the exit code.
             """)
 
-    @Option(help: "Any node of the cluster: HOST:PORT; with --config, that node by default.")
+    @Option(
+        help: "Any node of the cluster: HOST:PORT. With --config, defaults to the configured node.")
     var endpoint: String?
 
-    @Option(help: "The node's configuration file; environment variables count as for marble serve.")
+    @Option(help: "The node's configuration file; environment variables apply as for marble serve.")
     var config: String?
 
-    @Flag(help: "Print JSON instead of lines.")
+    @Flag(help: "Print JSON instead of text.")
     var json = false
 
     @OptionGroup(title: "TLS and credentials") var access: ClientAccess

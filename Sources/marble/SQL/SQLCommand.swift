@@ -12,25 +12,28 @@ struct SQLCommand: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "sql",
-        abstract: "Runs SQL.",
+        abstract: "Runs SQL statements or an interactive SQL shell.",
         discussion: """
-            Without a statement or a file, statements are read from standard input, each up to its semicolon. \
-            In a terminal, \\d lists the tables, \\d NAME a table's columns, and \\q ends; Ctrl-C ends a \
-            statement. With libedit, lines can be edited, come again, and names are completed.
+            Without a statement or a file, reads semicolon-terminated statements from standard \
+            input. In a terminal, \\d lists the tables, \\d NAME lists a table's columns, \\q \
+            quits, and Ctrl-C cancels the running statement. If libedit is installed, line \
+            editing, history and name completion are available.
             """)
 
-    @Argument(help: "A statement.")
+    @Argument(help: "The SQL statement to run.")
     var statement: String?
 
     @Option(help: "Any node of the cluster: HOST:PORT.")
     var endpoint = "localhost:5001"
 
-    @Option(name: .shortAndLong, help: ArgumentHelp("Run a file's statements.", valueName: "file"))
+    @Option(
+        name: .shortAndLong,
+        help: ArgumentHelp("Run the statements in this file.", valueName: "file"))
     var file: String?
 
     @Option(
         help:
-            "How rows are printed: as a table, as CSV, as a JSON object a line, or as an Arrow stream."
+            "The output format: a table, CSV, one JSON object per line, or an Arrow stream."
     )
     var format = Format.table
 

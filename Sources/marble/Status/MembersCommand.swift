@@ -8,10 +8,10 @@ import NIOCore
 struct MembersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "members",
-        abstract: "Shows a cluster's members, and adds, promotes, removes and replaces them.",
+        abstract: "Lists, adds, promotes, removes and replaces cluster members.",
         discussion: """
-            To replace a node that is gone, start another one with marble serve --join, then run \
-            marble members replace with the IDs of both.
+            To replace a failed node, start a new node with marble serve --join, then run marble \
+            members replace with the IDs of both nodes.
             """,
         subcommands: [List.self, Add.self, Promote.self, Remove.self, Replace.self, Transfer.self],
         defaultSubcommand: List.self)
@@ -85,17 +85,17 @@ struct MembersCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Shows the members.")
+        static let configuration = CommandConfiguration(abstract: "Lists the members.")
         @OptionGroup var target: Target
         func run() async throws { try await target.run("members") }
     }
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Adds a node that doesn't vote yet.",
-            discussion: "marble serve --join does the same when the node is started.")
-        @Argument(help: "Where the others reach the new node: HOST:PORT.") var newEndpoint: String
-        @Flag(help: "Add a witness, which keeps no tables.") var witness = false
+            abstract: "Adds a node as a non-voting learner.",
+            discussion: "marble serve --join does this automatically when the node starts.")
+        @Argument(help: "The new node's endpoint: HOST:PORT.") var newEndpoint: String
+        @Flag(help: "Add a witness, which stores no tables.") var witness = false
         @OptionGroup var target: Target
         func run() async throws {
             try await target.run(
@@ -110,7 +110,7 @@ struct MembersCommand: AsyncParsableCommand {
 
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lets a node vote that has caught up.")
+            abstract: "Promotes a learner that has caught up to a voter.")
         @Argument(help: "The node's ID.") var node: Int64
         @OptionGroup var target: Target
         func run() async throws {
@@ -120,7 +120,7 @@ struct MembersCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Removes a node for good; it stops.")
+            abstract: "Permanently removes a node, which then shuts down.")
         @Argument(help: "The node's ID.") var node: Int64
         @OptionGroup var target: Target
         func run() async throws {
@@ -130,9 +130,9 @@ struct MembersCommand: AsyncParsableCommand {
 
     struct Replace: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lets a new node vote in the place of another, which is removed.")
-        @Argument(help: "The ID of the node that goes.") var node: Int64
-        @Argument(help: "The ID of the one that takes its place.") var successor: Int64
+            abstract: "Promotes a learner and removes another node in one step.")
+        @Argument(help: "The ID of the node to remove.") var node: Int64
+        @Argument(help: "The ID of the learner that replaces it.") var successor: Int64
         @OptionGroup var target: Target
         func run() async throws {
             try await target.change("replace_member") {
@@ -144,9 +144,9 @@ struct MembersCommand: AsyncParsableCommand {
 
     struct Transfer: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Hands the leadership over.")
+            abstract: "Transfers leadership to another node.")
         @Argument(
-            help: "The ID of the node that is to lead; without it, the one that is best able.")
+            help: "The ID of the new leader; by default, the most up-to-date node.")
         var node: Int64?
         @OptionGroup var target: Target
         func run() async throws {

@@ -5,11 +5,11 @@ import NIOCore
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Shows a cluster's nodes.",
+        abstract: "Shows the status of every node in a cluster.",
         discussion: """
-            Asks one node for the members, then each member for its own view. Ends with code 0 if a \
-            node leads and a majority is ready, with 2 if not, and with 1 if the first node can't be \
-            asked.
+            Gets the member list from one node, then queries each member. Exits with code 0 if \
+            there is a leader and a majority is ready, 2 if not, and 1 if the first node cannot \
+            be queried.
             """)
 
     /// The exit code for a cluster that is known, but not well.

@@ -8,18 +8,18 @@ import NIOCore
 struct TopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "top",
-        abstract: "Shows what a cluster's nodes do, again and again; Ctrl-C ends it.")
+        abstract: "Shows live activity for every node until Ctrl-C.")
 
     @Option(help: "Any node of the cluster: HOST:PORT.")
     var endpoint = "localhost:5001"
 
-    @Option(help: ArgumentHelp("How long each look takes.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("The sampling interval.", valueName: "seconds"))
     var interval = 2.0
 
-    @Option(help: ArgumentHelp("End after so many looks.", valueName: "number"))
+    @Option(help: ArgumentHelp("Exit after this many samples.", valueName: "number"))
     var count: Int?
 
-    @Flag(help: "Print a line of JSON for each look.")
+    @Flag(help: "Print one line of JSON per sample.")
     var json = false
 
     @OptionGroup(title: "TLS and credentials") var access: ClientAccess

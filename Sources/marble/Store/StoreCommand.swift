@@ -3,7 +3,7 @@ import ArgumentParser
 struct StoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "store",
-        abstract: "Looks at tables' files, checks them, and has them merged.",
+        abstract: "Inspects, verifies and compacts table files.",
         subcommands: [
             StoreInspectCommand.self, StoreVerifyCommand.self, StoreCompactCommand.self,
         ])

@@ -8,13 +8,13 @@ import NIOCore
 struct StoreCompactCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "compact",
-        abstract: "Has a cluster merge a table's files, without overwritten and deleted rows.",
+        abstract: "Compacts a table's files on all nodes, discarding overwritten and deleted rows.",
         discussion: """
-            Frees disk space after many rows were deleted. All nodes do it, beside their other work; the \
-            system flight "compactions" shows how far they are.
+            Reclaims disk space after large deletes. Every node compacts in the background; the \
+            system flight "compactions" shows the progress.
             """)
 
-    @Argument(help: "The table's name.")
+    @Argument(help: "The table name.")
     var table: String
 
     @Option(help: "Any node of the cluster: HOST:PORT.")

@@ -8,8 +8,8 @@ import NIOCore
 struct StoreInspectCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "inspect",
-        abstract: "Shows the tables of a data directory, and their files.",
-        discussion: "As of the newest snapshot. The node may be running.")
+        abstract: "Lists the tables and table files in a data directory.",
+        discussion: "Shows the state of the latest snapshot. The node may be running.")
 
     @Argument(help: "A node's data directory.")
     var directory: String

@@ -7,10 +7,11 @@ struct StoreVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
         abstract:
-            "Reads a data directory's newest snapshot and tables' files, and compares all checksums.",
+            "Verifies the checksums of a data directory's latest snapshot and table files.",
         discussion: """
-            The node may be running. It fetches a damaged file from another node when it comes upon the \
-            damage, or when it starts. Ends with code 1 if something is damaged or missing.
+            The node may be running. A node repairs a corrupt file from another node when it \
+            reads the corrupt part, or at startup. Exits with code 1 if a file is corrupt or \
+            missing.
             """)
 
     @Argument(help: "A node's data directory.")
