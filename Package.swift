@@ -15,7 +15,11 @@ let testSettings =
 
 /// What needs other packages. A program that uses only `MarbleArrow`, `MarbleQuery` or `MarbleRaft` leaves the trait out, and
 /// fetches none.
-let networked = TargetDependencyCondition.when(traits: ["Network"])
+let networked = TargetDependencyCondition.when(traits: ["Plaintext"])
+/// What needs BoringSSL, which takes longer to compile than everything else. Only the demo leaves it out.
+let secured = TargetDependencyCondition.when(traits: ["Security"])
+let auth = Target.Dependency.target(name: "MarbleAuth", condition: secured)
+let backupStore = Target.Dependency.target(name: "MarbleBackupStore", condition: secured)
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: networked)
 let collections = Target.Dependency.product(
@@ -44,7 +48,7 @@ let coreMetrics = Target.Dependency.product(
 let signals = Target.Dependency.product(
     name: "UnixSignals", package: "swift-service-lifecycle", condition: networked)
 let tls: [Target.Dependency] = [
-    .product(name: "NIOSSL", package: "swift-nio-ssl", condition: networked),
+    .product(name: "NIOSSL", package: "swift-nio-ssl", condition: secured),
     .product(name: "NIOTLS", package: "swift-nio", condition: networked),
 ]
 let inMemoryTracing = Target.Dependency.product(
@@ -52,12 +56,12 @@ let inMemoryTracing = Target.Dependency.product(
 let tracing = Target.Dependency.product(
     name: "Tracing", package: "swift-distributed-tracing", condition: networked)
 let crypto = Target.Dependency.product(
-    name: "Crypto", package: "swift-crypto", condition: networked)
+    name: "Crypto", package: "swift-crypto", condition: secured)
 let cryptoExtras = Target.Dependency.product(
-    name: "CryptoExtras", package: "swift-crypto", condition: networked)
-let jwt = Target.Dependency.product(name: "JWTKit", package: "jwt-kit", condition: networked)
+    name: "CryptoExtras", package: "swift-crypto", condition: secured)
+let jwt = Target.Dependency.product(name: "JWTKit", package: "jwt-kit", condition: secured)
 let x509 = Target.Dependency.product(
-    name: "X509", package: "swift-certificates", condition: networked)
+    name: "X509", package: "swift-certificates", condition: secured)
 
 let package = Package(
     name: "marbledb",
@@ -70,14 +74,21 @@ let package = Package(
         .library(name: "MarbleRaft", targets: ["MarbleRaft"]),
         .library(name: "MarbleClient", targets: ["MarbleClient"]),
         .library(name: "MarbleCluster", targets: ["MarbleCluster"]),
-        .library(name: "MarbleDB", targets: ["MarbleDB"]),
+        // Programs written for the first release import MarbleCluster through this product.
+        .library(name: "MarbleDB", targets: ["MarbleDB", "MarbleCluster"]),
         .library(name: "MarbleEmbedded", targets: ["MarbleEmbedded"]),
         .executable(name: "marble", targets: ["marble"]),
         .executable(name: "marble-sim", targets: ["marble-sim"]),
         .executable(name: "marble-bench", targets: ["marble-bench"]),
     ],
     traits: [
-        .trait(name: "Network", description: "All but MarbleArrow, MarbleQuery and MarbleRaft."),
+        .trait(
+            name: "Network", description: "All but MarbleArrow, MarbleQuery and MarbleRaft.",
+            enabledTraits: ["Plaintext", "Security"]),
+        .trait(name: "Plaintext", description: "Network without Security."),
+        .trait(
+            name: "Security", description: "TLS, authentication, and encrypted or S3 backups.",
+            enabledTraits: ["Plaintext"]),
         .default(enabledTraits: ["Network"]),
     ],
     dependencies: [
@@ -179,7 +190,7 @@ let package = Package(
         .target(
             name: "MarbleServer",
             dependencies: [
-                "MarbleArrow", "MarbleArrowNIO", "MarbleAuth", "MarbleCluster", "MarbleDB",
+                "MarbleArrow", "MarbleArrowNIO", auth, "MarbleCluster", "MarbleDB",
                 "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics", "MarbleRaft",
                 "MarbleSQL", "MarbleStore",
                 configuration,
@@ -207,7 +218,7 @@ let package = Package(
         .executableTarget(
             name: "marble",
             dependencies: [
-                "MarbleArrow", "MarbleAuth", "MarbleBackupStore", "MarbleCluster", "MarbleDB",
+                "MarbleArrow", auth, backupStore, "MarbleCluster", "MarbleDB",
                 "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics", "MarbleSQL",
                 "MarbleServer", "MarbleStore", argumentParser, coreMetrics, lifecycle, locks,
                 logging, nioCore,

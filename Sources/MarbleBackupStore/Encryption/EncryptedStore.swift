@@ -14,7 +14,7 @@ package struct EncryptedStore: FileStore {
         var version = 1
     }
 
-    private static let markName = "encryption.json"
+    private static let markName = EncryptionMark.fileName
 
     private init(_ stored: any FileStore, _ key: BackupKey) {
         self.stored = stored

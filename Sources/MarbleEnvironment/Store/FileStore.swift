@@ -33,6 +33,11 @@ package protocol FileStore: Sendable {
     func marked(by name: String) throws(FileSystemError) -> any FileStore
 }
 
+/// The file at the top of an encrypted store.
+package enum EncryptionMark {
+    package static let fileName = "encryption.json"
+}
+
 /// A file that is being written.
 package protocol FileStoreWriter: AnyObject {
     func append(_ bytes: UnsafeRawBufferPointer) throws(FileSystemError)

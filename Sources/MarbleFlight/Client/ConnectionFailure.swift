@@ -1,6 +1,5 @@
 import NIOCore
 import NIOPosix
-import NIOSSL
 
 #if canImport(Glibc)
     import Glibc
@@ -34,7 +33,7 @@ struct ConnectionFailure: Sendable {
             self = .noAnswer(from: peer, within: timeout, cause: error)
         case let error as NIOConnectionError:
             self.init(to: peer, within: timeout, error)
-        case is NIOSSLError, is BoringSSLError, is NIOSSLExtraError, is CertificateRefusal:
+        case _ where TLSFailure.isRaisedByTLS(error):
             let words = TLSFailure(error)?.description ?? "\(error)"
             self.init(.tls, to: peer, "the TLS handshake failed: \(words)", cause: error)
         case is HTTP2ConnectionError:

@@ -1,12 +1,11 @@
 import NIOCore
 import NIOPosix
-import NIOSSL
 
 /// What a connection is made of: a socket with its options, and the handlers behind it.
 extension FlightClientConnection {
     /// Connects by TCP, or to a Unix domain socket, for the attempt of that number.
     func makeChannel(
-        _ attemptNumber: Int, _ tlsContext: NIOSSLContext?
+        _ attemptNumber: Int, _ tlsContext: TLSContext?
     ) -> EventLoopFuture<any Channel> {
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         var bootstrap = ClientBootstrap(group: eventLoop)
@@ -29,13 +28,11 @@ extension FlightClientConnection {
     }
 
     private func configure(
-        _ channel: any Channel, _ attemptNumber: Int, _ tlsContext: NIOSSLContext?
+        _ channel: any Channel, _ attemptNumber: Int, _ tlsContext: TLSContext?
     ) throws {
         let pipeline = channel.pipeline.syncOperations
         if let tls = pool.tls, let tlsContext {
-            try pipeline.addHandler(
-                NIOSSLClientHandler(
-                    context: tlsContext, serverHostname: tls.serverName(configuration.host)))
+            try tlsContext.addClient(to: pipeline, serverName: tls.serverName(configuration.host))
         }
         let connection = FlightConnectionHandler(peerName: peerName)
         let state = FlightClientChannel(

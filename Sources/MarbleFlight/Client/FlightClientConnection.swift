@@ -1,6 +1,5 @@
 import Logging
 import NIOCore
-import NIOSSL
 
 /// One slot of the client's pool: it has at most one connection that takes calls, made when a call needs it.
 ///
@@ -172,7 +171,7 @@ final class FlightClientConnection: @unchecked Sendable {
         }
     }
 
-    private func connect(_ number: Int, _ tlsContext: NIOSSLContext?) {
+    private func connect(_ number: Int, _ tlsContext: TLSContext?) {
         makeChannel(number, tlsContext).hop(to: eventLoop).whenComplete { result in
             switch result {
             case .success(let channel): self.connected(channel, number)

@@ -1,5 +1,4 @@
 import NIOCore
-import NIOSSL
 
 #if canImport(Glibc)
     import Glibc
@@ -30,7 +29,7 @@ struct PlainSocket {
     /// - Returns: `nil` if the channel has no socket, or uses TLS, whose bytes the socket doesn't have.
     init?(_ channel: any Channel) {
         let pipeline = channel.pipeline.syncOperations
-        guard (try? pipeline.context(handlerType: NIOSSLHandler.self)) == nil,
+        guard !TLSContext.encrypts(pipeline),
             let options = channel.syncOptions,
             let handle = try? pipeline.withUnsafeTransportIfAvailable(
                 of: NIOBSDSocket.Handle.self, { $0 })

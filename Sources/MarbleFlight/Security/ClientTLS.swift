@@ -2,13 +2,12 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import NIOSSL
 
 /// A client's TLS: loaded by the first connection, and brought up to date by each.
 final class ClientTLS: Sendable {
     let configuration: FlightClientTLS
     private let logger: Logger
-    private let state = NIOLockedValueBox<ReloadedValue<NIOSSLContext>?>(nil)
+    private let state = NIOLockedValueBox<ReloadedValue<TLSContext>?>(nil)
 
     init(_ configuration: FlightClientTLS, logger: Logger) {
         self.configuration = configuration
@@ -16,7 +15,7 @@ final class ClientTLS: Sendable {
     }
 
     /// What the next connection uses, or the ``FlightError`` that says which file can't be used.
-    func context(on eventLoop: any EventLoop) -> EventLoopFuture<NIOSSLContext> {
+    func context(on eventLoop: any EventLoop) -> EventLoopFuture<TLSContext> {
         if let loaded = state.withLockedValue({ $0 }), configuration.paths.isEmpty {
             return eventLoop.makeSucceededFuture(loaded.current)
         }

@@ -2,12 +2,11 @@ import Logging
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import NIOSSL
 
 /// A server's TLS: loaded when it starts, kept up to date until it stops.
 final class ServerTLS: Sendable {
     private struct State {
-        var context: ReloadedValue<NIOSSLContext>?
+        var context: ReloadedValue<TLSContext>?
         var polling: RepeatedTask?
         var refusals = FailedAttempts()
     }
@@ -24,14 +23,14 @@ final class ServerTLS: Sendable {
     }
 
     /// What new connections use; `nil` before ``start(on:)``.
-    var context: NIOSSLContext? { state.withLockedValue { $0.context }?.current }
+    var context: TLSContext? { state.withLockedValue { $0.context }?.current }
 
     /// - Throws: ``FlightError`` that says which file can't be used.
     func start(on eventLoop: any EventLoop) async throws(FlightError) {
         let configuration = configuration
         let logger = logger
         let metrics = metrics
-        let loaded: Result<ReloadedValue<NIOSSLContext>, any Error>
+        let loaded: Result<ReloadedValue<TLSContext>, any Error>
         do {
             loaded = try await NIOThreadPool.singleton.runIfActive {
                 Result {

@@ -1,7 +1,6 @@
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
-import NIOSSL
 
 /// Detects a connection's protocol by its first bytes, and adds the handlers for it.
 ///
@@ -110,8 +109,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler {
         isEncrypted = true
         let pipeline = context.pipeline.syncOperations
         do {
-            try pipeline.addHandler(
-                NIOSSLServerHandler(context: tlsContext), position: .before(self))
+            try tlsContext.addServer(to: pipeline, before: self)
         } catch {
             return refuse(context, "\(error)")
         }

@@ -1,7 +1,6 @@
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
-import NIOSSL
 
 /// Builds the handlers of a server's connections: first what finds out their protocol, then that
 /// protocol's own.
@@ -45,9 +44,8 @@ struct ServerPipeline: Sendable {
 extension ConnectionAuthentication {
     /// - Parameter channel: on its event loop, with TLS complete if it has any.
     fileprivate convenience init(on channel: any Channel) {
-        let certificate = try? channel.pipeline.syncOperations.nioSSL_peerCertificate()
         self.init(
-            clientCertificate: try? certificate?.toDERBytes(),
+            clientCertificate: TLSContext.peerCertificate(in: channel.pipeline.syncOperations),
             remoteAddress: channel.remoteAddress, eventLoop: channel.eventLoop)
     }
 }

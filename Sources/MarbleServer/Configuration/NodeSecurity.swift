@@ -1,3 +1,5 @@
+internal import MarbleFlight
+
 /// How a node protects what travels to and from it, and who may call it.
 ///
 /// What the settings mean together is described in `docs/operations/security.md`.
@@ -50,11 +52,22 @@ public struct NodeSecurity: Sendable, Equatable {
     /// Whether calls need credentials.
     public var needsCredentials: Bool { accessListPath != nil || jwtKeysPath != nil }
 
+    #if !Security
+        /// - Throws: always: the configuration error for a feature that this build lacks.
+        package static func refuse(_ feature: String) throws(ServerError) {
+            throw ServerError(.configuration, SecurityTrait.refusal(of: feature))
+        }
+    #endif
+
     /// - Throws: a configuration error that names the setting which doesn't fit.
     func validate(nodeCount: Int) throws(ServerError) {
         func check(_ holds: Bool, _ message: @autoclosure () -> String) throws(ServerError) {
             guard holds else { throw ServerError(.configuration, message()) }
         }
+        #if !Security
+            if tls != nil { try Self.refuse("TLS (enable_ssl)") }
+            if needsCredentials { try Self.refuse("authentication (the auth_ settings)") }
+        #endif
         if let tls {
             try check(
                 tls.clientAuthentication == .none || tls.rootCertificatesPath != nil,

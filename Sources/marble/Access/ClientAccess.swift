@@ -1,6 +1,5 @@
 import ArgumentParser
 import Foundation
-import MarbleAuth
 import MarbleCluster
 import MarbleFlight
 import MarbleServer
@@ -54,6 +53,9 @@ struct ClientAccess: ParsableArguments {
     /// - Throws: a configuration error that names the token's file.
     func apply(to configuration: inout FlightClientConfiguration) throws(ServerError) {
         if tls || rootPath != nil {
+            #if !Security
+                try NodeSecurity.refuse("TLS")
+            #endif
             var settings = FlightClientTLS(
                 trustRoots: rootPath.map { .pem(.file($0)) } ?? .system)
             if let certificatePath, let keyPath {

@@ -1,55 +1,58 @@
-import ArgumentParser
-import Foundation
-import MarbleAuth
-import MarbleFlight
-import MarbleJSON
-import MarbleServer
+#if Security
+    import ArgumentParser
+    import Foundation
+    import MarbleAuth
+    import MarbleFlight
+    import MarbleJSON
+    import MarbleServer
 
-struct PasswordCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "password",
-        abstract: "Generates an access list entry for a user with a password.",
-        discussion: """
-            Reads the password from the first line of standard input. The entry contains only \
-            the password's hash. It is appended to --file if specified, and printed otherwise.
-            """)
+    struct PasswordCommand: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "password",
+            abstract: "Generates an access list entry for a user with a password.",
+            discussion: """
+                Reads the password from the first line of standard input. The entry contains only \
+                the password's hash. It is appended to --file if specified, and printed otherwise.
+                """)
 
-    @OptionGroup var line: AccessListLine
+        @OptionGroup var line: AccessListLine
 
-    func run() throws {
-        let password = try Self.firstLine()
-        guard password.utf8.count >= 8 else {
-            throw ServerError(
-                .configuration,
-                "no password of at least 8 bytes comes from standard input; type it, or pipe it in")
+        func run() throws {
+            let password = try Self.firstLine()
+            guard password.utf8.count >= 8 else {
+                throw ServerError(
+                    .configuration,
+                    "no password of at least 8 bytes comes from standard input; type it, or pipe it in"
+                )
+            }
+            let hash: PasswordHash
+            do {
+                hash = try PasswordHash(of: password)
+            } catch {
+                throw ServerError(.configuration, error.message, cause: error)
+            }
+            let text = "user \(line.name) \(line.role.rawValue) \(hash.text)"
+            try AccessListCheck.check(text)
+            if try !line.add(text) { try StandardOutput.line(text) }
         }
-        let hash: PasswordHash
-        do {
-            hash = try PasswordHash(of: password)
-        } catch {
-            throw ServerError(.configuration, error.message, cause: error)
+
+        /// The first line of standard input, without its end. Of a terminal no more is read.
+        private static func firstLine() throws(ServerError) -> String {
+            var bytes: [UInt8] = []
+            var part = [UInt8](repeating: 0, count: 4096)
+            // In UTF-16 a line's end has two bytes.
+            while bytes.count < 1 << 20, !bytes.contains(0x0A) || bytes[0] >= 0xFE {
+                let count = read(STDIN_FILENO, &part, part.count)
+                if count < 0 && errno == EINTR { continue }
+                guard count > 0 else { break }
+                bytes += part[..<count]
+            }
+            do {
+                return String(try SavedText.text(bytes).prefix { !$0.isNewline })
+            } catch {
+                throw ServerError(
+                    .configuration, "what comes from standard input \(error.message)", cause: error)
+            }
         }
-        let text = "user \(line.name) \(line.role.rawValue) \(hash.text)"
-        try AccessListCheck.check(text)
-        if try !line.add(text) { try StandardOutput.line(text) }
     }
-
-    /// The first line of standard input, without its end. Of a terminal no more is read.
-    private static func firstLine() throws(ServerError) -> String {
-        var bytes: [UInt8] = []
-        var part = [UInt8](repeating: 0, count: 4096)
-        // In UTF-16 a line's end has two bytes.
-        while bytes.count < 1 << 20, !bytes.contains(0x0A) || bytes[0] >= 0xFE {
-            let count = read(STDIN_FILENO, &part, part.count)
-            if count < 0 && errno == EINTR { continue }
-            guard count > 0 else { break }
-            bytes += part[..<count]
-        }
-        do {
-            return String(try SavedText.text(bytes).prefix { !$0.isNewline })
-        } catch {
-            throw ServerError(
-                .configuration, "what comes from standard input \(error.message)", cause: error)
-        }
-    }
-}
+#endif

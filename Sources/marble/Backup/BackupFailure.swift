@@ -1,4 +1,3 @@
-import MarbleBackupStore
 import MarbleCluster
 import MarbleDB
 import MarbleEnvironment
@@ -6,6 +5,10 @@ import MarbleFlight
 import MarbleJSON
 import MarbleServer
 import MarbleStore
+
+#if Security
+    import MarbleBackupStore
+#endif
 
 /// What went wrong with a backup, as the command's error.
 enum BackupFailure {
@@ -25,7 +28,9 @@ enum BackupFailure {
     private static func message(of error: any Error) -> String? {
         switch error {
         case let error as DatabaseError: error.message
-        case let error as BackupStoreError: error.message
+        #if Security
+            case let error as BackupStoreError: error.message
+        #endif
         case let error as StoreError: error.message
         case let error as FileSystemError: error.message
         case let error as RaftError: error.message

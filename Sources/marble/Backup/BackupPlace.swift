@@ -1,8 +1,12 @@
 import ArgumentParser
 import Foundation
-import MarbleBackupStore
 import MarbleDB
 import MarbleEnvironment
+import MarbleServer
+
+#if Security
+    import MarbleBackupStore
+#endif
 
 /// Where backups are, and how to read them.
 struct BackupPlace: ParsableArguments {
@@ -48,19 +52,30 @@ struct BackupPlace: ParsableArguments {
         }
     }
 
-    private var isBucket: Bool { directory.hasPrefix(S3Configuration.scheme) }
+    private var isBucket: Bool { directory.hasPrefix("s3://") }
 
-    private func store(isForWriting: Bool) throws -> any FileStore {
-        let key = try keyFile.map { try BackupKey(file: $0) }
-        let place: any FileStore =
-            if isBucket {
-                try S3Store(
-                    S3Configuration(
-                        address: directory, endpoint: endpointUrl,
-                        environment: ProcessInfo.processInfo.environment))
-            } else {
-                DirectoryStore(directory)
+    #if Security
+        private func store(isForWriting: Bool) throws -> any FileStore {
+            let key = try keyFile.map { try BackupKey(file: $0) }
+            let place: any FileStore =
+                if isBucket {
+                    try S3Store(
+                        S3Configuration(
+                            address: directory, endpoint: endpointUrl,
+                            environment: ProcessInfo.processInfo.environment))
+                } else {
+                    DirectoryStore(directory)
+                }
+            return try EncryptedStore.opening(place, key: key, isForWriting: isForWriting)
+        }
+    #else
+        private func store(isForWriting: Bool) throws -> any FileStore {
+            if isBucket { try NodeSecurity.refuse("backups in S3") }
+            let place = DirectoryStore(directory)
+            if try keyFile != nil || place.names().contains(EncryptionMark.fileName) {
+                try NodeSecurity.refuse("encrypted backups")
             }
-        return try EncryptedStore.opening(place, key: key, isForWriting: isForWriting)
-    }
+            return place
+        }
+    #endif
 }

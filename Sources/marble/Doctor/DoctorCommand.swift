@@ -1,6 +1,5 @@
 import ArgumentParser
 import Foundation
-import MarbleAuth
 import MarbleCluster
 import MarbleFlight
 import MarbleJSON

@@ -1,11 +1,14 @@
 import Foundation
-import MarbleAuth
 import MarbleCluster
 import MarbleEnvironment
 import MarbleFlight
 import MarbleServer
 import NIOCore
 import NIOPosix
+
+#if Security
+    import MarbleAuth
+#endif
 
 /// Looks for what keeps a node with certain settings from working on this machine.
 struct MachineExamination {
@@ -254,44 +257,52 @@ struct MachineExamination {
 
     // MARK: TLS
 
-    private func certificate() async -> [Finding] {
-        guard let tls = configuration.security.tls else {
-            return configuration.security.needsCredentials
-                ? [
-                    .warning(
-                        "TLS",
-                        "tokens and passwords travel in the clear, and who listens can use them",
-                        "set enable_ssl")
-                ] : []
-        }
-        var texts: [String] = []
-        for path in [tls.certificatePath, tls.keyPath]
-            + [tls.rootCertificatesPath].compactMap(\.self)
-        {
-            guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
+    #if Security
+        private func certificate() async -> [Finding] {
+            guard let tls = configuration.security.tls else {
+                return configuration.security.needsCredentials
+                    ? [
+                        .warning(
+                            "TLS",
+                            "tokens and passwords travel in the clear, and who listens can use them",
+                            "set enable_ssl")
+                    ] : []
+            }
+            var texts: [String] = []
+            for path in [tls.certificatePath, tls.keyPath]
+                + [tls.rootCertificatesPath].compactMap(\.self)
+            {
+                guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
+                    return [
+                        .problem(
+                            "TLS", "\(path) can't be read",
+                            "paths count from the directory that the node is started in; the node's user must be able to read it"
+                        )
+                    ]
+                }
+                texts.append(text)
+            }
+            do throws(CertificateUnreadable) {
+                let check = try await CertificateCheck(
+                    chain: texts[0], key: texts[1], roots: texts.count > 2 ? texts[2] : nil,
+                    host: configuration.endpoint.host, now: Date())
+                let findings =
+                    check.flaws.map {
+                        Finding.problem(
+                            "TLS", $0,
+                            "make a certificate for this node: marble certificates --help")
+                    } + ClusterExamination.certificate("TLS", check.expiry, now: Date())
+                guard findings.isEmpty else { return findings }
+                let day = check.expiry.formatted(.iso8601.year().month().day())
+                return [.good("TLS", "the certificate is valid until \(day)")]
+            } catch {
                 return [
-                    .problem(
-                        "TLS", "\(path) can't be read",
-                        "paths count from the directory that the node is started in; the node's user must be able to read it"
-                    )
+                    .problem("TLS", error.message, "see \(tls.certificatePath) and \(tls.keyPath)")
                 ]
             }
-            texts.append(text)
         }
-        do throws(CertificateUnreadable) {
-            let check = try await CertificateCheck(
-                chain: texts[0], key: texts[1], roots: texts.count > 2 ? texts[2] : nil,
-                host: configuration.endpoint.host, now: Date())
-            let findings =
-                check.flaws.map {
-                    Finding.problem(
-                        "TLS", $0, "make a certificate for this node: marble certificates --help")
-                } + ClusterExamination.certificate("TLS", check.expiry, now: Date())
-            guard findings.isEmpty else { return findings }
-            let day = check.expiry.formatted(.iso8601.year().month().day())
-            return [.good("TLS", "the certificate is valid until \(day)")]
-        } catch {
-            return [.problem("TLS", error.message, "see \(tls.certificatePath) and \(tls.keyPath)")]
-        }
-    }
+    #else
+        /// This build has refused any configuration with TLS or credentials.
+        private func certificate() async -> [Finding] { [] }
+    #endif
 }

@@ -1,5 +1,4 @@
-package import MarbleFlight
-internal import MarbleJSON
+import MarbleJSON
 
 /// A token that this process presents to servers, read from a file or an environment variable.
 package enum PresentedToken {
