@@ -44,6 +44,7 @@ def demo(tmp_path):
         "docs/usage/first-steps.md",
         "docs/usage/reading.md",
         "docs/usage/sql.md",
+        "docs/usage/transactions.md",
         "docs/usage/writing.md",
     ],
 )
