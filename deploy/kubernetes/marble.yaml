@@ -1,4 +1,4 @@
-# Three nodes with TLS and tokens; docs/operations/installing.md makes the secret that they need.
+# Three nodes with TLS and tokens; docs/operations/kubernetes.md explains how to create their secret.
 apiVersion: v1
 kind: Service
 metadata:
