@@ -64,6 +64,8 @@ extension HTTP2Connection {
         case .ping(let data, let isAcknowledgement):
             if isAcknowledgement {
                 try limits.controlFrameCame()
+                // The timer is set for the answer's timeout; the next PING may be due sooner.
+                keepAlive()
             } else {
                 try limits.pingCame()
                 output.write { $0.writePing(data, isAcknowledgement: true) }

@@ -259,13 +259,18 @@ final class HTTP2Connection: ChannelDuplexHandler {
 
     /// Begins streams that have waited, as many as the server's limit allows now.
     func admitWaiting() {
-        while let stream = unadmitted.first {
-            guard admits(stream) else { return }
+        var hasSent = false
+        while let stream = unadmitted.first, admits(stream) {
+            hasSent = true
             unadmitted.removeFirst()
             stream.isWaiting = false
             // Its headers are sent at once: identifiers must be used in ascending order.
             if case .more = stream.sendWaiting() { wait(stream) }
         }
+        guard hasSent else { return }
+        // Their users flushed while they waited, and nothing else may follow.
+        sendWaiting()
+        flush()
     }
 
     /// Whether the stream with this identifier hasn't begun yet.

@@ -52,6 +52,26 @@ struct HTTP2ConnectionTests {
         try server.end()
     }
 
+    @Test func `a waiting stream is sent when another one ends, without a further flush`() throws {
+        let client = try HTTP2Side.client()
+        let server = try HTTP2Side.server { $0.concurrentStreamsMax = 1 }
+        client.exchange(with: server)
+        let body = ByteBuffer(repeating: 1, count: 3000)
+        for record in [client.open(), client.open()] {
+            record.stream.sendHeaders(HTTP2Record.request, endStream: false, promise: nil)
+            record.stream.sendData(body, endStream: false, promise: nil)
+            record.stream.sendData(body, endStream: true, promise: nil)
+        }
+        client.exchange(with: server)
+        server.opened[0].stream.sendHeaders([":status": "200"], endStream: true, promise: nil)
+        server.connection.flush()
+        client.read(server.written())
+        server.read(client.written())
+        #expect(server.opened.map(\.bytes.readableBytes) == [6000, 6000])
+        try client.end()
+        try server.end()
+    }
+
     @Test func `a stream that is given up while it waits isn't begun`() throws {
         let client = try HTTP2Side.client()
         let server = try HTTP2Side.server { $0.concurrentStreamsMax = 1 }

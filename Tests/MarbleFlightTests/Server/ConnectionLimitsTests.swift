@@ -60,6 +60,8 @@ struct ConnectionLimitsTests {
             _, client in
             var configuration = client.configuration
             configuration.keepaliveInterval = .milliseconds(10)
+            // An answered ping is followed by the next after the interval, not after this.
+            configuration.keepaliveTimeout = .seconds(3600)
             let eager = FlightClient(configuration: configuration, logger: log.logger)
             for interval in ["0.02", "0.04"] {
                 // A call without a word: nothing but pings goes over the connection.
