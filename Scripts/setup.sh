@@ -2,12 +2,14 @@
 # Brings what the make targets need, installs only what is missing, and says what it does.
 #
 #   Scripts/setup.sh build    a C and C++ development environment for the Swift linker
-#   Scripts/setup.sh python   the virtual environment .venv with Scripts/requirements.txt
-#   Scripts/setup.sh demo     both, and DuckDB's library
+#   Scripts/setup.sh python   the virtual environment .venv with Scripts/requirements-*.txt
+#   Scripts/setup.sh check    the build tools, rsync, and a check of Python's version; downloads no Python package
+#   Scripts/setup.sh demo     the build tools, the Python packages of the manual's examples, and DuckDB's library
 #   Scripts/setup.sh test     all that, and the tools that tests call: curl, nghttp2, Prometheus, Chromium
+#   Scripts/setup.sh eslint   ESLint
 #   Scripts/setup.sh package  as for the demo, and what makes and checks Debian packages
-#   Scripts/setup.sh chaos    both, and what makes networks and cuts them: iproute2, nftables
-#   Scripts/setup.sh bench    both, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, g++
+#   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2, nftables
+#   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, g++
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -71,18 +73,39 @@ test_peers() {
     install_missing
 }
 
-python_environment() {
-    command -v python3 >/dev/null || missing+=(python3)
-    need python3-venv python3 -c "import ensurepip, venv"
+# The pinned packages require this version.
+python_min=3.11
+python=${PYTHON:-python3}
+
+is_recent() { "$1" -c "import sys; sys.exit(sys.version_info < (${python_min/./, }))" 2>/dev/null; }
+
+python_interpreter() {
+    is_recent .venv/bin/python && return
+    [ -n "${PYTHON:-}" ] || need python3 command -v python3
     install_missing
-    if ! .venv/bin/python -c pass 2>/dev/null; then
+    is_recent "$python" || fail "Python $python_min or later is required, but $python is" \
+        "$("$python" --version 2>&1 || true). Install a later version, and name it: make PYTHON=python3.12 ..."
+    need python3-venv "$python" -c "import ensurepip, venv"
+    install_missing
+}
+
+# python_environment SET…: .venv with the packages of Scripts/requirements-SET.txt.
+python_environment() {
+    local files=() options=() set
+    for set; do
+        files+=("Scripts/requirements-$set.txt")
+        options+=(--requirement "Scripts/requirements-$set.txt")
+    done
+    python_interpreter
+    if ! is_recent .venv/bin/python; then
         say "creating .venv"
-        python3 -m venv .venv
+        "$python" -m venv --clear .venv
     fi
-    if ! .venv/bin/python - <<'PYTHON'
+    if ! .venv/bin/python - "${files[@]}" <<'PYTHON'
+import fileinput
 import sys
 from importlib.metadata import PackageNotFoundError, version
-for line in open("Scripts/requirements.txt"):
+for line in fileinput.input():
     name, _, wanted = line.strip().partition("==")
     try:
         found = version(name)
@@ -92,9 +115,9 @@ for line in open("Scripts/requirements.txt"):
         sys.exit(1)
 PYTHON
     then
-        say "installing Scripts/requirements.txt into .venv"
-        .venv/bin/python -m pip install --quiet --disable-pip-version-check \
-            --requirement Scripts/requirements.txt
+        say "installing ${files[*]} into .venv"
+        # Python compiles the few modules that are imported; pip would compile all of them.
+        .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-compile "${options[@]}"
     fi
 }
 
@@ -132,38 +155,47 @@ chaos_tools() {
 
 case "${1:-}" in
 build) build_tools ;;
-python) python_environment ;;
+python) python_environment demo test ;;
+check)
+    [ "$(uname)" != Linux ] || need rsync command -v rsync
+    [ "$(uname)" != Linux ] || need procps command -v pgrep
+    build_tools
+    python_interpreter
+    ;;
+eslint)
+    need eslint command -v eslint
+    install_missing
+    ;;
 demo)
     build_tools
-    python_environment
+    python_environment demo
     Scripts/duckdb.sh
     ;;
 test)
     build_tools
     test_tools
-    python_environment
+    python_environment demo test
     Scripts/duckdb.sh
     test_peers
     ;;
 package)
     build_tools
-    python_environment
-    Scripts/duckdb.sh
+    python_environment demo
     package_tools
     ;;
 chaos)
     build_tools
-    python_environment
+    python_environment demo test
     chaos_tools
     ;;
 bench)
     build_tools
-    python_environment
+    python_environment demo test
     Scripts/duckdb.sh
     peers
     ;;
 *)
-    sed -n '2,10s/^# \{0,1\}//p' "$0"
+    sed -n '2,12s/^# \{0,1\}//p' "$0"
     exit 2
     ;;
 esac
