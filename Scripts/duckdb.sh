@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Makes DuckDB's library of its Python package, for tests, the demo and packages: .build/duckdb/libduckdb.so.
-# The package's module, which must lie beside it, has DuckDB's C functions, but wants Python's symbols to load;
-# nobody calls those.
+# Makes DuckDB's library of its Python package, for tests and the demo on Linux: .build/duckdb/libduckdb.so.
+# The package's module, which must be beside it, has DuckDB's C functions, but requires Python's symbols to load;
+# nothing calls those. Packages ship a real library instead: see libduckdb.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

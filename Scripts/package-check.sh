@@ -113,6 +113,7 @@ run "systemctl enable --now marble" 2>/dev/null
 check "a node serves" "marble status"
 rows write
 check "SQL finds what pyarrow has written" "marble sql --format csv 'select count(*) from rows' | grep -x 2"
+check "DuckDB is a C library, without Python's symbols" "! grep --recursive --quiet PyObject_ /usr/lib/marble"
 # Swift's runtime would like some threads to go first, which only root may say.
 check "the node complains of nothing" \
     "! journalctl --no-pager --unit marble | grep -v 'thread priority' | grep -iE 'warning|error|fail|denied'"
