@@ -1,22 +1,33 @@
 # What a person types here; each target installs what it needs (Scripts/setup.sh says what).
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test package upgrade simulate mutants sanitize fuzz chaos bench docs reference format clean
+.PHONY: help demo build test test-all test-unit test-e2e package upgrade simulate mutants sanitize fuzz chaos bench docs reference format clean
 
 help: ## show this
-	@sed -n 's/^\([a-z]*\):.*## /  make \1	/p' Makefile | expand -t 16
+	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 18
 
-demo: ## build and run three nodes on localhost:5001, :5002 and :5003; Ctrl-C ends them
-	@Scripts/setup.sh demo
-	@[ -e .build/release/marble ] || echo "demo: building MarbleDB and the packages it needs; the first time takes about ten minutes on two cores"
+demo: ## build without TLS and authentication, and run three nodes on localhost:5001, :5002 and :5003 until Ctrl-C
+	@exec Scripts/demo.sh $(ARGS)
+
+build: ## build the complete program, .build/release/marble
+	@Scripts/setup.sh build
 	swift build -c release --product marble
-	@MARBLE_SQL_LIBRARY_PATH=.build/duckdb/libduckdb.so exec .build/release/marble demo $(ARGS)
 
-test: ## format check, unit tests, simulator, end-to-end tests
+test: ## linters, unit tests, simulator, end-to-end tests
 	@Scripts/test.sh
 
-package: ## make a Debian package and an archive for other Linux in .build/packages, and try them in a fresh Debian
+test-all: ## the same, with the slow tests, the demo's build, and SQL with the DuckDB that packages ship
+	@Scripts/test.sh all
+
+test-unit: ## build, and run the unit tests that match FILTER=MarbleClusterTests.VotingEligibilityTests
+	@Scripts/test.sh unit '$(FILTER)'
+
+test-e2e: ## build, and run the end-to-end tests that ARGS='test_identity.py -k moves' selects
+	@Scripts/test.sh e2e $(ARGS)
+
+package: ## build a Debian package and an archive for other Linux in .build/packages, and test them in a fresh Debian (DUCKDB=PATH: DuckDB's release library)
 	@Scripts/setup.sh package
+	@Scripts/libduckdb.sh
 	swift build -c release --product marble
 	@Scripts/package.sh
 	@Scripts/package-check.sh
@@ -62,6 +73,7 @@ reference: ## write the tables that are declared in the code into docs/
 	@Scripts/setup.sh build
 	swift build -c release --product marble
 	@python3 Scripts/reference.py .build/release/marble
+	@python3 Scripts/module_table.py
 
 format: ## format the Swift code
 	@Scripts/format.sh

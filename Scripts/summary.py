@@ -10,11 +10,11 @@ from pathlib import Path
 
 MESSAGE_LENGTH = 500
 RUNNERS = {
-    "computing.xml": "unit tests that compute (XCTest)",
-    "computing-swift-testing.xml": "unit tests that compute",
-    "talking.xml": "unit tests that talk (XCTest)",
-    "talking-swift-testing.xml": "unit tests that talk",
+    "computing.xml": "unit tests that compute",
+    "talking.xml": "unit tests that talk",
     "end-to-end.xml": "end-to-end tests",
+    "packaged-duckdb.xml": "end-to-end tests with the packages' DuckDB",
+    "demo-build.xml": "end-to-end tests of the demo's build",
 }
 
 

@@ -1,15 +1,19 @@
 #!/usr/bin/env bash
-# The whole check: format, build, unit tests, simulator, end-to-end tests. Goes on after a failed
-# step where the next can still say something; ends with a summary, and fails if anything did.
+# Builds and runs tests. The whole check continues after a failed step where the next is still meaningful, ends with a
+# summary, and fails if anything did.
+#
+#   Scripts/test.sh                  linters, unit tests, simulator, end-to-end tests
+#   Scripts/test.sh all              also the slow tests, the demo's build, and SQL with the DuckDB that packages ship
+#   Scripts/test.sh unit FILTER      the unit tests whose names match
+#   Scripts/test.sh e2e ARGUMENT…    pytest in Tests/EndToEnd
 set -uo pipefail
 cd "$(dirname "$0")/.."
+. Scripts/test-build.sh
 
 seeds=${MARBLE_SIM_SEEDS:-2000}
-results=.build/test-results
-mkdir -p "$results"
-rm -f "$results"/*
+results=$PWD/.build/test-results
+export MARBLE_PYTHON=$PWD/.venv/bin/python
 
-failed_steps=()
 step() {
     local name=$1 started=$SECONDS
     shift
@@ -18,36 +22,120 @@ step() {
         echo "== $name: ok, $((SECONDS - started)) s"
     else
         echo "== $name: FAILED, $((SECONDS - started)) s"
-        failed_steps+=("$name")
+        echo "$name" >>"$results/failed-steps"
         return 1
     fi
 }
 
+# beside FUNCTION runs it in the background; join waits for it and prints its output.
+beside() {
+    "$1" >"$results/$1.log" 2>&1 9>&- &
+    background=("$1" $!)
+}
+join() {
+    wait "${background[1]}"
+    local status=$?
+    cat "$results/${background[0]}.log"
+    background=()
+    return $status
+}
+background=()
+# Background jobs of a script ignore Ctrl-C.
+stop() {
+    local child
+    for child in $(pgrep -P "$1"); do stop "$child"; done
+    kill "$1" 2>/dev/null
+}
+trap '[ ${#background[@]} -eq 0 ] || stop "${background[1]}"' EXIT
+
 summary() {
-    .venv/bin/python Scripts/summary.py "$results" "${failed_steps[@]}"
+    local failed_steps=() name
+    while read -r name; do failed_steps+=("$name"); done <"$results/failed-steps"
+    .venv/bin/python Scripts/summary.py "$results" ${failed_steps[@]+"${failed_steps[@]}"}
     exit $?
 }
 
-step "setup" Scripts/setup.sh test || exit 1
-step "format" Scripts/format.sh lint
-# One build serves all tests. It is a release build, as simulator and end-to-end tests need the speed,
-# in a directory of its own, as -enable-testing would make `make demo` build everything anew.
-# BoringSSL is there twice, and takes twice as long to compile if it is optimised.
-tests=(-c release --scratch-path .build/tests -Xswiftc -enable-testing -debug-info-format none
-    -Xcc -O0 -Xcxx -O0)
-step "build" swift build "${tests[@]}" --build-tests || summary
-export MARBLE_BIN=$PWD/.build/tests/release
-# What computes and what talks over sockets run one after the other, and of the latter a few at a
-# time: the timeouts of servers and clients mustn't run out because the processor has crash tests, or
-# the first steps of all tests, to do.
+# Several run at once, which `swift test` doesn't allow; on macOS only that can start the tests' bundle.
+unit_tests() {
+    if [ "$(uname)" = Linux ]; then
+        "$MARBLE_BIN/marbledbPackageTests.xctest" --testing-library swift-testing "$@" 9>&-
+    else
+        swift test -c release --scratch-path "$scratch" --skip-build --disable-xctest --ignore-lock "$@"
+    fi
+}
+
+end_to_end_tests() { (cd Tests/EndToEnd && "$MARBLE_PYTHON" -m pytest "$@" 9>&-); }
+
+prepare() {
+    step "setup" Scripts/setup.sh test || return
+    step "format" Scripts/format.sh lint
+    step "lint" .venv/bin/python Scripts/lint.py
+    return 0
+}
+
+# What only computes takes the processor time that the other tests leave while they wait for elections and timeouts.
 computing='^Marble(Arrow|BackupStore|Fuzz|Environment|JSON|Log|Metrics|Query|Raft|SQL|Simulator|Store)Tests\.'
-export MARBLE_PYTHON=$PWD/.venv/bin/python
-step "unit tests that compute" \
-    swift test "${tests[@]}" --skip-build --filter "$computing" --xunit-output "$results/computing.xml"
-step "unit tests that talk" env SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=6 \
-    swift test "${tests[@]}" --skip-build --skip "$computing" --xunit-output "$results/talking.xml"
-step "simulator" "$MARBLE_BIN/marble-sim" --seeds "$seeds"
-# Much of their time is spent waiting for elections and timeouts, so two files run at once.
-step "end-to-end tests" .venv/bin/python -m pytest Tests/EndToEnd --numprocesses 2 --dist loadfile \
+compute() {
+    renice -n 10 -p "$(exec sh -c 'echo $PPID')" >/dev/null
+    step "unit tests that compute" unit_tests --filter "$computing" --xunit-output "$results/computing.xml"
+    step "simulator" "$MARBLE_BIN/marble-sim" --seeds "$seeds"
+}
+
+with_packaged_duckdb() {
+    Scripts/libduckdb.sh || return
+    # As in a package, the program gets the libstdc++ that the library may bring.
+    LD_LIBRARY_PATH=$PWD/.build/libduckdb MARBLE_SQL_LIBRARY_PATH=$PWD/.build/libduckdb/libduckdb.so \
+        end_to_end_tests -k 'test_sql or test_import or test_export' --numprocesses 3 --dist loadfile \
+        --junitxml "$results/packaged-duckdb.xml"
+}
+
+demo_build() {
+    quick_flags "$PWD/Scripts/compilers"
+    swift_build "${quick[@]}" --scratch-path .build/plaintext --product marble --traits Plaintext || return
+    MARBLE_PLAINTEXT=$PWD/.build/plaintext/release/marble \
+        end_to_end_tests -m "" test_demo_build.py --junitxml "$results/demo-build.xml"
+}
+
+mode=${1:-usual}
+[ $# -eq 0 ] || shift
+mkdir -p "$results"
+rm -f "$results"/*
+touch "$results/failed-steps"
+Scripts/setup.sh check || exit 1
+choose_build
+
+case $mode in
+unit)
+    Scripts/setup.sh test && build_for_tests --build-tests && unit_tests --filter "${1:?name a filter}"
+    exit
+    ;;
+e2e)
+    Scripts/setup.sh test && build_for_tests && end_to_end_tests "$@"
+    exit
+    ;;
+usual) selection=(-m "not slow") ;;
+all) selection=(-m "") ;;
+*)
+    sed -n '5,8s/^# \{0,1\}//p' "$0"
+    exit 2
+    ;;
+esac
+
+beside prepare
+step "build" build_for_tests --build-tests
+built=$?
+join || exit 1
+[ $built -eq 0 ] || summary
+
+beside compute
+# A few at a time: the timeouts of servers and clients must not expire because all tests start at once.
+SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=6 \
+    step "unit tests that talk" unit_tests --skip "$computing" --xunit-output "$results/talking.xml"
+step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 3 --dist loadfile --no-loadscope-reorder \
     --junitxml "$results/end-to-end.xml"
+join
+if [ "$mode" = all ]; then
+    step "SQL with the packages' DuckDB" with_packaged_duckdb
+    step "the demo's build" demo_build
+fi
 summary

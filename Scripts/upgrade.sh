@@ -3,8 +3,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# The first release, and the first with tables in files.
-releases=${RELEASES:-dd6f2b5 90a4a4a}
+# The releases, and between them the first build with tables in files.
+releases=${RELEASES:-dd6f2b5 90a4a4a 4c91bd0}
 
 earlier=()
 for release in $releases; do
@@ -12,10 +12,10 @@ for release in $releases; do
     if [ ! -x "$folder/marble" ]; then
         mkdir -p "$folder/source"
         git archive "$release" | tar -x -C "$folder/source"
-        # The tests' build has the dependencies already; the product's own modules are built anew there next time.
-        swift build -c release --package-path "$folder/source" --scratch-path .build/tests \
-            -Xswiftc -enable-testing -debug-info-format none -Xcc -O0 -Xcxx -O0 --product marble
-        cp .build/tests/release/marble "$folder/marble"
+        # The releases share the build of their dependencies.
+        swift build -c release --package-path "$folder/source" --scratch-path .build/earlier/build \
+            -debug-info-format none -Xcc -O0 -Xcxx -O0 --product marble
+        cp .build/earlier/build/release/marble "$folder/marble"
         rm -r "$folder/source"
     fi
     earlier+=("$folder/marble")

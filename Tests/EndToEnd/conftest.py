@@ -36,6 +36,12 @@ def table():
     return f"table_{next(numbers)}"
 
 
+def pytest_collection_modifyitems(items):
+    """The longest files start first, so that no worker is left with one at the end."""
+    longest = ["test_table_files.py", "test_repair.py", "test_member_changes.py", "test_security.py", "test_streams.py"]
+    items.sort(key=lambda item: longest.index(item.path.name) if item.path.name in longest else len(longest))
+
+
 def pytest_runtest_makereport(item, call):
     """A failed test shows the last lines that its nodes logged."""
     if call.excinfo is None or call.when != "call":

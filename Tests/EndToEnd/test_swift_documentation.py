@@ -81,6 +81,7 @@ def test_the_swift_of_an_article_compiles(article, compiler, tmp_path):
         run([*compiler, "main.swift"], tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("library", LIBRARIES)
 def test_a_librarys_documentation_is_whole(library):
     """Whatever is public is described, and the links lead somewhere."""

@@ -1,0 +1,64 @@
+"""The linters, the set-up, and what the package offers to other packages."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+from rig.processes import ROOT
+
+
+def lint(directory, files):
+    for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+    return subprocess.run([sys.executable, ROOT / "Scripts/lint.py", directory], capture_output=True, text=True)
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "rule"),
+    [
+        ("Tests/test_new.py", "import os\n", "F401"),
+        ("Scripts/new.py", "def untyped(value):\n    return value\n", "no-untyped-def"),
+        pytest.param("page/new.js", "export const name = missing?.name ?? 1n;\n", "no-undef", marks=pytest.mark.slow),
+    ],
+)
+def test_a_fault_in_a_new_file_fails_the_lint(tmp_path, name, text, rule):
+    done = lint(tmp_path, {name: text})
+    assert done.returncode == 1
+    assert rule in done.stdout
+
+
+def test_older_files_are_not_linted_and_tests_need_no_types(tmp_path):
+    files = {"Scripts/summary.py": "import os\n", "Tests/test_new.py": "def test_it(value):\n    assert value\n"}
+    done = lint(tmp_path, files)
+    assert done.returncode == 0, done.stdout
+
+
+def test_the_set_up_names_the_python_that_it_requires(tmp_path):
+    shutil.copytree(ROOT / "Scripts", tmp_path / "Scripts")
+    python = tmp_path / "old-python"
+    python.write_text(
+        f"#!{sys.executable}\nimport sys\nsys.version_info = (3, 9, 2)\n"
+        "print('Python 3.9.2') if sys.argv[1] == '--version' else exec(sys.argv[2])\n"
+    )
+    python.chmod(0o755)
+    done = subprocess.run(
+        [tmp_path / "Scripts/setup.sh", "python"],
+        env={**os.environ, "PYTHON": str(python)},
+        capture_output=True,
+        text=True,
+    )
+    assert done.returncode == 1
+    assert "Python 3.11 or later is required" in done.stderr
+    assert "3.9.2" in done.stderr
+    assert not (tmp_path / ".venv").exists()
+
+
+def test_the_product_marbledb_has_the_modules_that_programs_of_the_first_release_import(tmp_path):
+    command = ["swift", "package", "--package-path", ROOT, "--scratch-path", tmp_path, "dump-package"]
+    package = json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
+    (product,) = [each for each in package["products"] if each["name"] == "MarbleDB"]
+    assert {"MarbleDB", "MarbleCluster"} <= set(product["targets"])
