@@ -39,6 +39,8 @@ def main(root: Path) -> int:
     javascript = [each for each in files if each.suffix in {".js", ".mjs"}]
     if javascript:
         subprocess.run([SCRIPTS / "setup.sh", "eslint"], check=True)
+        # Only Debian's own Node.js looks there for the modules of Debian's ESLint.
+        os.environ.setdefault("NODE_PATH", "/usr/share/nodejs")
 
     module = [sys.executable, "-m"]
     ruff = [*module, "ruff", "check", "--no-cache", f"--config={SCRIPTS.parent / 'ruff.toml'}"]
@@ -47,7 +49,7 @@ def main(root: Path) -> int:
     results = [
         passes("ruff", ruff, python, root),
         passes("mypy", mypy, [each for each in python if not is_test(each)], root),
-        passes("eslint", [*eslint, "--max-warnings=0"], javascript, root),
+        passes("eslint", [*eslint, "--max-warnings=0", "--format=unix"], javascript, root),
     ]
     return 0 if all(results) else 1
 

@@ -13,6 +13,8 @@ cd "$(dirname "$0")/.."
 seeds=${MARBLE_SIM_SEEDS:-2000}
 results=$PWD/.build/test-results
 export MARBLE_PYTHON=$PWD/.venv/bin/python
+# The set-up leaves it to Python to compile the packages, once.
+unset PYTHONDONTWRITEBYTECODE
 
 step() {
     local name=$1 started=$SECONDS

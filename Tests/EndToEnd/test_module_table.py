@@ -1,14 +1,8 @@
 """The table of module imports in docs/internals/architecture.md matches the sources."""
 
-import sys
-from pathlib import Path
-
 import pytest
-
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "Scripts"))
-
 from module_table import BEGIN, END, PAGE, regenerated
+from rig.processes import ROOT
 
 
 def test_the_table_is_current():
