@@ -1,3 +1,4 @@
+public import MarbleEnvironment
 package import MarbleFlight
 
 /// Why a ``MarbleDatabase`` can't do what was asked.
@@ -41,6 +42,8 @@ public struct MarbleDatabaseError: Error, Sendable {
 
     /// What kind of failure it is.
     public var code: Code
+    /// Why the call to the database failed, as a stable word; `nil` for an error that didn't come from a call.
+    public var reason: ErrorReason?
     /// The table that the call was about, if it was about one.
     public var table: String?
     /// What happened, why, and what to do about it.
@@ -81,16 +84,19 @@ public struct MarbleDatabaseError: Error, Sendable {
             message = "there is no table \"\(table)\"; tables() shows those that there are"
         }
         self.init(code, message, table: table, cause: error)
+        reason = code == .outcomeUnknown ? .outcomeUnknown : error.reason
     }
 
     /// The error of a write's last attempt, where an earlier one got no answer. What keeps a write from the log says
     /// nothing of that one.
     var afterUnansweredAttempt: MarbleDatabaseError {
         guard [.unavailable, .limitExceeded, .accessDenied].contains(code) else { return self }
-        return MarbleDatabaseError(
+        var error = MarbleDatabaseError(
             .outcomeUnknown,
             "the write got no answer, so it may or may not take effect, and can't be repeated: \(message)",
             table: table, cause: cause)
+        error.reason = .outcomeUnknown
+        return error
     }
 
     init(_ error: ArrowError, table: String?) {

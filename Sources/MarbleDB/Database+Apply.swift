@@ -147,7 +147,8 @@ extension Database {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
             throw DatabaseError(
                 .notFound,
-                "\(Self.alteredTableText) before the batch was applied; look at its columns, then write again"
+                "\(Self.alteredTableText) before the batch was applied; look at its columns, then write again",
+                reason: .tableAltered
             )
         }
         let isDelete = command.operation == .delete
@@ -264,7 +265,7 @@ extension Database {
                 .alreadyExists,
                 "table \"\(command.name)\" exists already"
                     + (isSame ? "" : ", with other columns or another primary key")
-                    + "; drop it first, or choose another name")
+                    + "; drop it first, or choose another name", reason: .tableExists)
         }
         guard count < configuration.tableCountMax else {
             throw DatabaseError(
@@ -283,7 +284,8 @@ extension Database {
     ) throws(DatabaseError) -> AppliedOutcome {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
             throw DatabaseError(
-                .notFound, "the table was dropped before its columns got types; write again")
+                .notFound, "the table was dropped before its columns got types; write again",
+                reason: .tableAltered)
         }
         // Where another stream was faster, the leader looks again what is missing.
         if table.writeID == command.tableID {
@@ -308,7 +310,8 @@ extension Database {
         _ id: UInt64, _ entry: RaftEntry, mergesUnkeyed: Bool
     ) throws(DatabaseError) -> AppliedOutcome {
         guard let table = catalog.withLock({ $0.byID[id] }) else {
-            throw DatabaseError(.notFound, "the table was dropped before it was compacted")
+            throw DatabaseError(
+                .notFound, "the table was dropped before it was compacted", reason: .tableNotFound)
         }
         let unsealedByteCount = table.store.changes.memoryByteCount
         if table.isKeyed || mergesUnkeyed { table.store.compact() } else { table.store.seal() }
@@ -321,7 +324,8 @@ extension Database {
         _ id: UInt64, _ entry: RaftEntry
     ) throws(DatabaseError) -> AppliedOutcome {
         guard let table = catalog.withLock({ $0.byID[id] }) else {
-            throw DatabaseError(.notFound, "the table was dropped before it was emptied")
+            throw DatabaseError(
+                .notFound, "the table was dropped before it was emptied", reason: .tableAltered)
         }
         let definition = try TableDefinition(
             name: table.name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)

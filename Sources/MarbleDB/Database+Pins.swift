@@ -69,7 +69,8 @@ extension Database {
     private func checkPins() throws(DatabaseError) {
         guard membersHave(.commands3) else {
             throw DatabaseError(
-                .failedPrecondition, "this needs all nodes to run this version; upgrade the others")
+                .failedPrecondition, "this needs all nodes to run this version; upgrade the others",
+                reason: .upgradeRequired)
         }
     }
 
@@ -125,6 +126,6 @@ extension Database {
         DatabaseError(
             .notFound,
             "this node doesn't keep the state at index \(index): its time is over, or the node was started since; ask "
-                + "another node, or pin a new one")
+                + "another node, or pin a new one", reason: .pinNotFound)
     }
 }

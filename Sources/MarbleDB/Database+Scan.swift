@@ -42,7 +42,7 @@ extension Database {
             throw DatabaseError(
                 .failedPrecondition,
                 "table \"\(table.name)\" has no primary key to order by; leave out \"order\" to read "
-                    + "it in the order of the log")
+                    + "it in the order of the log", reason: .noPrimaryKey)
         }
         let condition = try condition(of: request, in: table)
         let scan: StoreScan

@@ -131,7 +131,7 @@ public final class Database: RaftStateMachine {
         DatabaseError(
             .notFound,
             "there is no table \(name); create it with the action create_table, or by writing to it, "
-                + "or look at list_flights for those that there are")
+                + "or look at list_flights for those that there are", reason: .tableNotFound)
     }
 
     /// How far a session of numbered writes is: the highest sequence that took effect, and the log index of its last
@@ -201,7 +201,8 @@ public final class Database: RaftStateMachine {
         guard membersHave(.commands4) else {
             throw DatabaseError(
                 .failedPrecondition,
-                "\"unchanged_since\" needs all nodes to run this version; upgrade the others")
+                "\"unchanged_since\" needs all nodes to run this version; upgrade the others",
+                reason: .upgradeRequired)
         }
         var ids: [UInt64] = []
         for name in names { ids.append(try find(name).writeID) }
@@ -212,7 +213,8 @@ public final class Database: RaftStateMachine {
     package func truncateTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
         guard membersHave(.commands4) else {
             throw DatabaseError(
-                .failedPrecondition, "this needs all nodes to run this version; upgrade the others")
+                .failedPrecondition, "this needs all nodes to run this version; upgrade the others",
+                reason: .upgradeRequired)
         }
         return CommandEncoder.truncateTable(id: try find(name).writeID)
     }

@@ -8,13 +8,14 @@ extension DatabaseError {
             self.init(
                 .alreadyExists,
                 "table \"\(table)\": \(error.message), so no row of the batch was inserted; "
-                    + "use upsert to overwrite")
+                    + "use upsert to overwrite", reason: .duplicateKey)
         case .keyRepeats:
             self.init(
                 .alreadyExists,
                 "table \"\(table)\": \(error.message), so no row of the batch was inserted; "
-                    + "send each key once, or use upsert, where the last row counts")
-        case .noKey: self.init(.failedPrecondition, error.message)
+                    + "send each key once, or use upsert, where the last row counts",
+                reason: .duplicateKey)
+        case .noKey: self.init(.failedPrecondition, error.message, reason: .noPrimaryKey)
         case .gather, .noSpace, .inputOutput:
             self.init(.internalError, "table \"\(table)\": \(error.message)", cause: error)
         case .damaged:

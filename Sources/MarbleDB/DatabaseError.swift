@@ -1,3 +1,5 @@
+public import MarbleEnvironment
+
 /// Why the database refused or failed to do something.
 public struct DatabaseError: Error, Sendable, CustomStringConvertible {
     /// What kind of failure it is. The raw values are gRPC's status codes.
@@ -26,6 +28,11 @@ public struct DatabaseError: Error, Sendable, CustomStringConvertible {
 
     /// What kind of failure it is.
     public var code: Code
+    /// Why it failed, as a stable word. It is the name of the gRPC status in lowercase unless there is a specific reason.
+    public var reason: ErrorReason {
+        specificReason ?? ErrorReason(statusCode: Int(code.rawValue))
+    }
+    private var specificReason: ErrorReason?
     /// What happened to what, why, and what to do about it.
     public var message: String
     /// The error that led to this one, if there was one.
@@ -38,18 +45,24 @@ public struct DatabaseError: Error, Sendable, CustomStringConvertible {
         self.cause = cause
     }
 
-    /// Marks a write that depended on tables which have changed. The public codes can't grow without breaking programs
-    /// that list them.
-    private static let conflictPrefix = "not written, because table "
-
-    /// The error of a write whose condition doesn't hold any more. It may be made anew from what the tables hold now.
-    static func conflict(_ reason: String) -> DatabaseError {
-        DatabaseError(.failedPrecondition, conflictPrefix + reason)
+    /// Creates an error with a specific reason; `nil` leaves the reason of the code.
+    public init(
+        _ code: Code, _ message: String, reason: ErrorReason?, cause: (any Error)? = nil
+    ) {
+        self.init(code, message, cause: cause)
+        specificReason = reason
     }
 
-    package var isConflict: Bool {
-        code == .failedPrecondition && message.hasPrefix(Self.conflictPrefix)
+    /// The error of a write whose condition no longer holds. Its code is `failedPrecondition` because the public codes can't
+    /// grow without breaking programs that list them; clients receive `ABORTED`.
+    ///
+    /// - Parameter change: what happened, beginning with the table's name.
+    static func conflict(_ change: String) -> DatabaseError {
+        DatabaseError(
+            .failedPrecondition, AppliedOutcome.conflictPrefix + change, reason: .conflict)
     }
+
+    package var isConflict: Bool { reason == .conflict }
 
     public var description: String {
         guard let cause else { return "\(code): \(message)" }

@@ -163,7 +163,6 @@ final class RaftPeers: @unchecked Sendable {
         let greetings = state.withLockedValue { $0.greetings(configured: configured) }
         guard !isGreeting, !greetings.isEmpty else { return }
         isGreeting = true
-        let removal = state.withLockedValue { $0.removalNotice(for: nodeID) }
         let (transport, eventLoop) = (transport, eventLoop)
         Task {
             for (endpoint, hello) in greetings {
@@ -171,7 +170,7 @@ final class RaftPeers: @unchecked Sendable {
                 do {
                     _ = try await transport.client(endpoint).doAction(
                         FlightAction(type: RaftWire.messageAction, body: data.serialized()))
-                } catch let error as FlightError where error.message == removal.message {
+                } catch let error as FlightError where error.reason == .memberRemoved {
                     // All whom this node knows may have gone since.
                     eventLoop.execute { self.update { $0.wasRemoved() } }
                 } catch {}
@@ -266,6 +265,12 @@ final class RaftPeers: @unchecked Sendable {
 
     /// Where the peers are without whose answer this node, whose directory is new, doesn't vote.
     var awaitedEndpoints: [String] { state.withLockedValue { $0.awaitedEndpoints } }
+
+    /// The endpoints of the peers that belong to another cluster with the same ID.
+    var secondClusterEndpoints: [String] {
+        state.withLockedValue { state in state.secondClusterPeers.compactMap { state.endpoints[$0] }
+        }
+    }
 
     /// Whether the cluster has begun without this node.
     var isLate: Bool { state.withLockedValue { $0.isLate } }
@@ -362,8 +367,9 @@ extension FlightError {
 
     fileprivate init(_ refusal: PeerRecords.Refusal) {
         switch refusal.kind {
-        case .removed: self.init(Self.removedCode, refusal.message)
+        case .removed: self.init(Self.removedCode, refusal.message, reason: .memberRemoved)
         case .mismatch: self.init(.failedPrecondition, refusal.message)
+        case .secondCluster: self.init(.failedPrecondition, refusal.message, reason: .secondCluster)
         case .unavailable: self.init(.unavailable, refusal.message)
         }
     }
@@ -478,7 +484,9 @@ extension RaftPeers: PeerLinkOwner {
             logger.warning(
                 "no connection", metadata: ["peer": "\(link.endpoint)", "reason": "\(reason)"])
         }
-        update { $0.linkBroke(to: peer, reason: reason) }
+        update {
+            $0.linkBroke(to: peer, reason: reason, isSecondCluster: error.reason == .secondCluster)
+        }
         group.input { driver in
             driver.peerUnreachable(peer, now: RaftGroup.now())
             if error.isConnectionRefused { driver.peerHasEnded(peer, now: RaftGroup.now()) }

@@ -145,6 +145,9 @@ public final class RaftServer: Sendable {
         return peers.awaitedEndpoints
     }
 
+    /// The endpoints of the peers that belong to another cluster with the same ID.
+    package var secondClusterEndpoints: [String] { peers?.secondClusterEndpoints ?? [] }
+
     /// Changes what can change while the node runs, and keeps what has that value already. From any thread.
     ///
     /// - Parameters:

@@ -141,13 +141,16 @@ extension Database {
             table.writeID == command.tableID
         else {
             throw DatabaseError(
-                .notFound, "the table was dropped or changed before it got other columns; try again"
+                .notFound,
+                "the table was dropped or changed before it got other columns; try again",
+                reason: .tableAltered
             )
         }
         guard command.name == table.name || catalog.withLock({ $0.byName[command.name] == nil })
         else {
             throw DatabaseError(
-                .alreadyExists, "table \"\(command.name)\" exists already; choose another name")
+                .alreadyExists, "table \"\(command.name)\" exists already; choose another name",
+                reason: .tableExists)
         }
         if command.sources.isEmpty {
             let renamed = try table.renamed(command.name)

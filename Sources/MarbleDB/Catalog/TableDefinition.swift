@@ -28,8 +28,11 @@ struct TableDefinition {
         schema = given.withoutDictionaries
         self.schemaMessage =
             given.hasDictionaries ? ByteBuffer(bytes: ArrowIPC.encodeSchema(schema)) : message
-        self.primaryKey = primaryKey ?? Self.primaryKey(inMetadataOf: schema) ?? []
-        keyPositions = try Self.positions(of: self.primaryKey, in: schema, table: name)
+        let key = primaryKey ?? Self.primaryKey(inMetadataOf: schema) ?? []
+        let positions = try Self.positions(of: key, in: schema, table: name)
+        keyPositions = positions
+        // The key may encode an accent differently than its column, and columns are looked up by their bytes.
+        self.primaryKey = positions.map { [schema] in schema.fields[$0].name }
     }
 
     /// What a client asks for. Columns of views may be in the primary key: they are kept as plain text and
@@ -53,7 +56,7 @@ struct TableDefinition {
                 throw DatabaseError(
                     .failedPrecondition,
                     "table \"\(name)\": a key of type \(fields[position].type) needs all nodes to run this version; "
-                        + "upgrade the others")
+                        + "upgrade the others", reason: .upgradeRequired)
             default: continue
             }
             hasChanged = true

@@ -47,7 +47,8 @@ struct SessionTable: Sendable, Equatable {
                 .failedPrecondition,
                 "sequence \(sequence) of session \"\(name)\" is too old: outcomes below "
                     + "\(session.forgottenBelow) are forgotten; "
-                    + "count sequences up, and read the table to see whether it was written")
+                    + "count sequences up, and read the table to see whether it was written",
+                reason: .sequenceTooOld)
         }
         let position = Self.position(of: sequence, in: session.outcomes)
         guard position < session.outcomes.count,

@@ -62,7 +62,8 @@ extension Database {
     func checkCommands5() throws(DatabaseError) {
         guard membersHave(.commands5) else {
             throw DatabaseError(
-                .failedPrecondition, "this needs all nodes to run this version; upgrade the others")
+                .failedPrecondition, "this needs all nodes to run this version; upgrade the others",
+                reason: .upgradeRequired)
         }
     }
 

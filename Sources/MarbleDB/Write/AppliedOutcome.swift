@@ -4,13 +4,23 @@ import NIOCore
 /// The outcome of an applied entry, as it is remembered by sessions and handed to the proposer.
 ///
 /// Bytes, little-endian: 0 = applied or 1 = refused, the error's code, the message's byte count
-/// (16 bits), the row count (32 bits), index, term (64 bits each), the message.
+/// (16 bits), the row count or the number of a refusal's reason (32 bits), index, term (64 bits each),
+/// the message.
 struct AppliedOutcome: Sendable, Equatable {
     static let fixedByteCount = 24
     static let messageByteCountMax = 512
 
+    /// The reasons that an outcome can store, numbered from 1; 0 is none. The numbers are part of the format: only append.
+    private static let storedReasons: [ErrorReason] = [
+        .conflict, .tableNotFound, .tableExists, .tableAltered, .schemaMismatch, .duplicateKey,
+        .noPrimaryKey, .sequenceTooOld, .pinNotFound,
+    ]
+    /// Part of the format: in outcomes stored by releases without reasons, only this prefix marks a conflict.
+    static let conflictPrefix = "not written, because table "
+
     struct Failure: Sendable, Equatable {
         var code: DatabaseError.Code
+        var reason: ErrorReason?
         var message: String
     }
 
@@ -20,7 +30,9 @@ struct AppliedOutcome: Sendable, Equatable {
     var failure: Failure?
 
     var outcome: WriteOutcome {
-        if let failure { return .failed(DatabaseError(failure.code, failure.message)) }
+        if let failure {
+            return .failed(DatabaseError(failure.code, failure.message, reason: failure.reason))
+        }
         return .done(WriteReceipt(index: index, term: term, rowCount: rowCount))
     }
 
@@ -32,7 +44,9 @@ struct AppliedOutcome: Sendable, Equatable {
 
     init(index: RaftIndex, term: RaftTerm, error: DatabaseError) {
         self.init(index: index, term: term, rowCount: 0)
-        failure = Failure(code: error.code, message: Self.shortened(error.message))
+        failure = Failure(
+            code: error.code, reason: Self.storedReasons.first { $0 == error.reason },
+            message: Self.shortened(error.message))
     }
 
     /// The text, cut before a character that would take it over the limit.
@@ -48,9 +62,11 @@ struct AppliedOutcome: Sendable, Equatable {
 
     func write(to buffer: inout ByteBuffer) {
         let message = failure?.message ?? ""
+        let reasonNumber = failure?.reason.flatMap(Self.storedReasons.firstIndex).map { $0 + 1 }
         buffer.writeMultipleIntegers(
             UInt8(failure == nil ? 0 : 1), failure?.code.rawValue ?? 0,
-            UInt16(message.utf8.count), UInt32(rowCount), index, term, endianness: .little)
+            UInt16(message.utf8.count), UInt32(reasonNumber ?? rowCount), index, term,
+            endianness: .little)
         if failure != nil { buffer.writeString(message) }
     }
 
@@ -58,12 +74,12 @@ struct AppliedOutcome: Sendable, Equatable {
     init(reading buffer: inout ByteBuffer) throws(DatabaseError) {
         let malformed = DatabaseError(.internalError, "the bytes are no outcome of a command")
         guard
-            let (kind, code, messageByteCount, rowCount, index, term) =
+            let (kind, code, messageByteCount, count, index, term) =
                 buffer.readMultipleIntegers(
                     endianness: .little, as: (UInt8, UInt8, UInt16, UInt32, UInt64, UInt64).self),
             let message = buffer.readSlice(length: Int(messageByteCount))
         else { throw malformed }
-        self.init(index: index, term: term, rowCount: Int(rowCount))
+        self.init(index: index, term: term, rowCount: kind == 0 ? Int(count) : 0)
         switch kind {
         case 0:
             guard messageByteCount == 0 && code == 0 else { throw malformed }
@@ -71,8 +87,19 @@ struct AppliedOutcome: Sendable, Equatable {
             guard let code = DatabaseError.Code(rawValue: code),
                 let text = String(validating: message.readableBytesView, as: UTF8.self)
             else { throw malformed }
-            failure = Failure(code: code, message: text)
+            failure = Failure(
+                code: code, reason: Self.reason(number: Int(count), code, text), message: text)
         default: throw malformed
         }
+    }
+
+    /// Nil also for a number that a later release has added.
+    private static func reason(
+        number: Int, _ code: DatabaseError.Code, _ message: String
+    ) -> ErrorReason? {
+        if storedReasons.indices.contains(number - 1) { return storedReasons[number - 1] }
+        let isConflict =
+            code == .failedPrecondition && message.utf8.starts(with: conflictPrefix.utf8)
+        return isConflict ? .conflict : nil
     }
 }

@@ -124,14 +124,15 @@ struct StreamColumns {
         DatabaseError(
             .failedPrecondition,
             "\(Database.misfitText) \"\(table.name)\": \(what); the table has "
-                + table.schema.fields.prefix(32).map(\.description).joined(separator: ", "))
+                + table.schema.fields.prefix(32).map(\.description).joined(separator: ", "),
+            reason: .schemaMismatch)
     }
 
     private static func noKey(_ table: Table) -> DatabaseError {
         DatabaseError(
             .failedPrecondition,
             "table \"\(table.name)\" has no primary key, so rows can't be deleted from it; "
-                + "drop the table, or create one with a primary key")
+                + "drop the table, or create one with a primary key", reason: .noPrimaryKey)
     }
 
     private static func keyOnly(_ table: Table) -> DatabaseError {

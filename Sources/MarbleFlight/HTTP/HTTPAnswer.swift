@@ -20,7 +20,7 @@ struct HTTPAnswer {
             body: response.body)
     }
 
-    /// `{"error": {"code": "NOT_FOUND", "message": "…"}}`.
+    /// `{"error": {"code": "NOT_FOUND", "reason": "table_not_found", "message": "…"}}`.
     ///
     /// - Parameter status: Where HTTP says it more exactly than by the error's code.
     init(_ error: FlightError, status: HTTPResponseStatus? = nil) {
@@ -28,6 +28,7 @@ struct HTTPAnswer {
             writer.key("error")
             writer.object { writer in
                 writer.member("code", error.code.description)
+                writer.member("reason", error.reason.rawValue)
                 writer.member("message", error.message)
                 if let details = error.details {
                     writer.member("details_base64", Base64.encode(details, isPadded: true))

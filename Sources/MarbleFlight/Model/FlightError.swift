@@ -1,9 +1,19 @@
+public import MarbleEnvironment
+
 /// Why a Flight call failed: a gRPC status, words for a person, and what caused it.
 ///
 /// It is the one error type of this module: servers answer a call with it, clients throw it.
 public struct FlightError: Error, Sendable {
     /// The gRPC status code; never ``FlightStatusCode/ok``.
     public var code: FlightStatusCode
+    /// Why the call failed, as a stable word. Travels as the trailer `marble-reason`.
+    ///
+    /// It is the name of the status code in lowercase unless a specific reason was set or received.
+    public var reason: ErrorReason {
+        get { specificReason ?? ErrorReason(statusCode: code.rawValue) }
+        set { specificReason = newValue == ErrorReason(statusCode: code.rawValue) ? nil : newValue }
+    }
+    private var specificReason: ErrorReason?
     /// What failed, why, and what to do about it. Travels as `grpc-message`.
     public var message: String
     /// The bytes of `grpc-status-details-bin`, where the server gave them.
@@ -42,6 +52,15 @@ public struct FlightError: Error, Sendable {
         self.message = message
         self.details = details
         self.cause = cause
+    }
+
+    /// Creates an error with a specific reason; `nil` leaves the reason of the status code.
+    public init(
+        _ code: FlightStatusCode, _ message: String, reason: ErrorReason?, details: [UInt8]? = nil,
+        cause: (any Error)? = nil
+    ) {
+        self.init(code, message, details: details, cause: cause)
+        if let reason { self.reason = reason }
     }
 }
 

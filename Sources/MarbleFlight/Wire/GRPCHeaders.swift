@@ -7,6 +7,7 @@ enum GRPCHeader {
     static let contentType = "application/grpc"
     static let status = "grpc-status"
     static let message = "grpc-message"
+    static let reason = "marble-reason"
     static let details = "grpc-status-details-bin"
     static let previousAttempts = "grpc-previous-rpc-attempts"
     static let retryPushback = "grpc-retry-pushback-ms"
@@ -37,6 +38,7 @@ extension HPACKHeaders {
         guard let error else { return }
         let message = PercentEncoding.encode(error.message, byteCountMax: Self.messageByteCountMax)
         add(name: GRPCHeader.message, value: message)
+        add(name: GRPCHeader.reason, value: error.reason.rawValue)
         if let details = error.details {
             add(name: GRPCHeader.details, value: Base64.encode(details))
             // Flight's C++ clients only read the details if there is an Arrow status, too.
@@ -60,6 +62,7 @@ extension HPACKHeaders {
         guard code != .ok else { return nil }
         var error = FlightError(
             code, PercentEncoding.decode(first(name: GRPCHeader.message) ?? ""),
+            reason: first(name: GRPCHeader.reason).flatMap { ErrorReason(rawValue: $0) },
             details: first(name: GRPCHeader.details).flatMap { Base64.decode($0) })
         error.reach = .service
         error.pushback = first(name: GRPCHeader.retryPushback).map { RetryPushback(trailer: $0) }

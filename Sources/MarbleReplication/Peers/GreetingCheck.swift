@@ -75,7 +75,9 @@ struct GreetingCheck {
             return mismatch(Self.succession(of: old, by: identity.nodeID, at: settings.endpoint))
         }
         // Before a removal, which is of that cluster alone. A node without peers stops instead.
-        if !endpoints.isEmpty, let reason = secondCluster(of: hello) { return mismatch(reason) }
+        if !endpoints.isEmpty, let reason = secondCluster(of: hello) {
+            return Refusal(kind: .secondCluster, message: reason)
+        }
         let (own, membership) = (identity.members, identity.membership)
         let isKnown = identity.incarnation(of: hello.nodeID) != nil
         let isMember = endpoints[hello.nodeID] != nil

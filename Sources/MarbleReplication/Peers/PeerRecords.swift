@@ -38,6 +38,8 @@ package struct PeerRecords: Sendable {
             case removed
             /// An operator has to change something.
             case mismatch
+            /// The caller belongs to another cluster with the same ID.
+            case secondCluster
             /// It may work later.
             case unavailable
         }
@@ -60,6 +62,8 @@ package struct PeerRecords: Sendable {
     package private(set) var endpoints: [RaftNodeID: String]
     /// Why there is no link to a peer; the others have one.
     package private(set) var outages: [RaftNodeID: String]
+    /// The peers whose outage is that they belong to another cluster with the same ID.
+    package private(set) var secondClusterPeers: Set<RaftNodeID> = []
     /// Where clients reach each peer, as it says; empty where that is its endpoint.
     package private(set) var clientEndpoints: [RaftNodeID: String] = [:]
     package private(set) var priorities: [RaftNodeID: UInt64] = [:]
@@ -270,6 +274,7 @@ package struct PeerRecords: Sendable {
         for peer in endpoints.keys.sorted() where members.hasRemoved(peer) {
             endpoints[peer] = nil
             outages[peer] = nil
+            secondClusterPeers.remove(peer)
             actions.append(.disconnect(peer))
         }
         identity.membership = members
@@ -375,6 +380,7 @@ package struct PeerRecords: Sendable {
     package mutating func answered(
         _ answer: RaftHello, by peer: RaftNodeID, at endpoint: String, core: RaftCore
     ) -> LinkOutcome {
+        secondClusterPeers.remove(peer)
         guard answer.nodeID == peer, answer.clusterID == settings.clusterID else {
             let isSuccessor =
                 answer.clusterID == settings.clusterID && answer.members.isEmpty
@@ -393,7 +399,10 @@ package struct PeerRecords: Sendable {
             return .stopping
         }
         outages[peer] = check.secondCluster(of: answer)
-        guard outages[peer] == nil else { return .wrongPeer }
+        guard outages[peer] == nil else {
+            secondClusterPeers.insert(peer)
+            return .wrongPeer
+        }
         if let first = answer.firstMajority { identity.learn(first) }
         if answer.hasTakenPart { hasMetCluster = true }
         endpoints[peer] = endpoint
@@ -406,8 +415,14 @@ package struct PeerRecords: Sendable {
     }
 
     /// The link to a peer has ended, or didn't come about.
-    package mutating func linkBroke(to peer: RaftNodeID, reason: String) {
-        if endpoints[peer] != nil { outages[peer] = reason }
+    package mutating func linkBroke(
+        to peer: RaftNodeID, reason: String, isSecondCluster: Bool = false
+    ) {
+        secondClusterPeers.remove(peer)
+        if endpoints[peer] != nil {
+            outages[peer] = reason
+            if isSecondCluster { secondClusterPeers.insert(peer) }
+        }
         eligibility.failedToReach(peer)
     }
 

@@ -114,7 +114,7 @@ extension DatabaseFlightService {
                 .unavailable,
                 "the connection to the leader \(leader) broke (\(error.message)): whether"
                     + " \(kind == .writeTables ? "the change" : kind.rawValue) took effect is unknown; \(kind.remedyForUnknownOutcome)",
-                cause: error)
+                reason: .outcomeUnknown, cause: error)
         }
     }
 

@@ -27,7 +27,8 @@ extension DatabaseFlightService {
                 guard !isForwarded else {
                     throw FlightError(
                         .unavailable,
-                        "node \(nodeID) isn't the leader any more, \(leader.endpoint) is; try again"
+                        "node \(nodeID) isn't the leader any more, \(leader.endpoint) is; try again",
+                        reason: .noLeader
                     )
                 }
                 return .there(try clients.client(for: leader.endpoint), endpoint: leader.endpoint)
@@ -58,13 +59,14 @@ extension DatabaseFlightService {
             guard !isWitness else {
                 throw FlightError(
                     .unavailable,
-                    "no node with tables leads, and node \(nodeID) is a witness: start the nodes that are down, and check with marble status what the others lack"
+                    "no node with tables leads, and node \(nodeID) is a witness: start the nodes that are down, and check with marble status what the others lack",
+                    reason: .noLeader
                 )
             }
             throw FlightError(
                 .unavailable,
                 "node \(nodeID) knows no leader: a majority of the nodes must run and reach each"
-                    + " other; check them with marble status, and try again")
+                    + " other; check them with marble status, and try again", reason: .noLeader)
         }
         do {
             try await Task.sleep(for: Self.leaderPollInterval)

@@ -10,7 +10,7 @@ package struct ManualTable: Sendable {
     /// All but those of the command line, which the argument parser has.
     package static let all =
         NodeSetting.manualTables + ServerAction.manualTables + [TicketKey.manualTable]
-        + MetricCatalog.manualTables + [StatusMeaning.manualTable]
+        + MetricCatalog.manualTables + [StatusMeaning.manualTable, ErrorReason.manualTable]
 
     package var markdown: String {
         func line(_ cells: [String]) -> String { "| \(cells.joined(separator: " | ")) |" }

@@ -52,10 +52,11 @@ if (window.top !== window) {
 // MARK: Calls
 
 class CallError extends Error {
-    constructor(status, code, message) {
+    constructor(status, code, message, reason) {
         super(message);
         this.status = status;
         this.code = code;
+        this.reason = reason;
     }
 
     /** Whether the node said nothing at all. */
@@ -100,7 +101,7 @@ async function callText(type, body, { signal, credentials = authorization } = {}
         // To a page that has sent none, the node explains headers.
         needLogin(credentials ? message : "This node asks who you are.", type === "sql");
     }
-    throw new CallError(response.status, error?.code ?? "UNKNOWN", message);
+    throw new CallError(response.status, error?.code ?? "UNKNOWN", message, error?.reason);
 }
 
 async function call(type, body = {}, options = {}) {
@@ -430,8 +431,9 @@ async function runStatement(sql, signal) {
         return result;
     } catch (error) {
         // One that can't be committed has ended too.
-        const isRefused = isEnd && error.status > 0 && error.status !== 401;
-        if (isRefused || /the transaction isn't open/.test(error.message)) setTransaction(null);
+        const isUnderstood = error.code !== "UNIMPLEMENTED" && error.reason !== "syntax_error";
+        const isRefused = isEnd && isUnderstood && error.status > 0 && error.status !== 401;
+        if (isRefused || error.reason === "transaction_not_found") setTransaction(null);
         throw error;
     }
 }

@@ -146,25 +146,29 @@ extension FlightError {
         case .forgotten(_, let begin):
             self.init(
                 .outOfRange,
-                "node \(nodeID) doesn't keep all changes of table \(table) after index \(index) any more, only those after \(begin): read the table, and go on after the index of that read"
+                "node \(nodeID) doesn't keep all changes of table \(table) after index \(index) any more, only those after \(begin): read the table, and go on after the index of that read",
+                reason: .changesUnavailable
             )
         case .unknown(_, let end):
             self.init(
                 .outOfRange,
-                "the log ends at index \(end), before \(index): it is another cluster's, or was restored from a backup; read table \(table) again, and go on after the index of that read"
+                "the log ends at index \(end), before \(index): it is another cluster's, or was restored from a backup; read table \(table) again, and go on after the index of that read",
+                reason: .changesUnavailable
             )
         case .renamed(let changed):
             self.init(
                 .outOfRange,
-                "table \(table) has another name since index \(changed): read it again, and go on after the index of that read"
+                "table \(table) has another name since index \(changed): read it again, and go on after the index of that read",
+                reason: .changesUnavailable
             )
         case .columnsChanged(let changed):
             self.init(
                 .outOfRange,
-                "table \(table) has other columns since index \(changed): subscribe anew after that index, or read the table, and go on after the index of that read"
+                "table \(table) has other columns since index \(changed): subscribe anew after that index, or read the table, and go on after the index of that read",
+                reason: .changesUnavailable
             )
         case .dropped:
-            self.init(.notFound, "table \(table) was dropped")
+            self.init(.notFound, "table \(table) was dropped", reason: .tableNotFound)
         case .interrupted(let reason):
             self.init(
                 .unavailable, "\(reason): go on after index \(index), at another node or here")

@@ -83,7 +83,7 @@ extension DatabaseFlightService {
                 guard (error.cause as? RaftError)?.code == .unavailable else { throw error }
                 throw FlightError(
                     error.code, "\(error.message), or read with consistency \"stale\"",
-                    cause: error.cause)
+                    reason: error.reason, cause: error.cause)
             }
         case .stale:
             if let limit = request.stalenessMax { try await linearize(atMost: limit) }

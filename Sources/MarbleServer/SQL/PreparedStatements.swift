@@ -74,7 +74,8 @@ final class PreparedStatements: Sendable {
         if let ticket = statement?.ticket { return ticket }
         guard statement == nil, parts.count == 2 else {
             throw FlightError(
-                .notFound, "the prepared statement isn't known here any more; prepare it again")
+                .notFound, "the prepared statement isn't known here any more; prepare it again",
+                reason: .preparedStatementNotFound)
         }
         let ticket = SQLTicket(sql: String(parts[1]))
         keep(ticket, as: parts[0])

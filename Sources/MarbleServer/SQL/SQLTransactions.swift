@@ -80,7 +80,8 @@ final class SQLTransactions: Sendable {
         guard let found else {
             throw FlightError(
                 .notFound,
-                "the transaction isn't open: it has ended, was unused for an hour, or was begun at another node or before this one was started; begin another one"
+                "the transaction isn't open: it has ended, was unused for an hour, or was begun at another node or before this one was started; begin another one",
+                reason: .transactionNotFound
             )
         }
         return found

@@ -20,12 +20,21 @@ extension FlightError {
         if error.code == .notLeader {
             message += error.leader.map { "; the leader is \($0)" } ?? "; no leader is known"
         }
-        self.init(code, message, cause: error)
+        let reason: ErrorReason? =
+            switch error.code {
+            case .notLeader, .superseded: .noLeader
+            case .outcomeUnknown: .outcomeUnknown
+            case .overloaded: .overloaded
+            case .noSpace: .diskFull
+            default: nil
+            }
+        self.init(code, message, reason: reason, cause: error)
     }
 
     init(_ error: DatabaseError) {
         let code = FlightStatusCode(rawValue: Int(error.code.rawValue)) ?? .unknown
-        self.init(error.isConflict ? .aborted : code, error.message, cause: error)
+        self.init(
+            error.isConflict ? .aborted : code, error.message, reason: error.reason, cause: error)
     }
 
     init(_ error: ArrowError) {
@@ -58,6 +67,12 @@ extension FlightError {
 
     /// A leader's answer to this node's call for a client, whose credentials were in order here.
     var ofLeader: FlightError {
+        // Releases without reasons use this status only for conflicts.
+        if reason == ErrorReason(statusCode: FlightStatusCode.aborted.rawValue) {
+            var conflict = self
+            conflict.reason = .conflict
+            return conflict
+        }
         guard code == .unauthenticated else { return self }
         return FlightError(.failedPrecondition, reasonForNode, cause: self)
     }
@@ -65,13 +80,13 @@ extension FlightError {
     /// The same status, with the place in the client's stream ahead of the message, and what became of the
     /// other batches.
     func inBatch(_ batch: UInt64) -> FlightError {
-        let isOutcomeUnknown = (cause as? RaftError)?.code == .outcomeUnknown
+        let isOutcomeUnknown = reason == .outcomeUnknown
         return FlightError(
             code,
             "batch \(batch) (counted from 0): \(message). The batches before it are committed, "
                 + (isOutcomeUnknown
                     ? "of those behind it the outcome is unknown, too"
                     : "none behind it is written"),
-            details: details, cause: cause)
+            reason: reason, details: details, cause: cause)
     }
 }

@@ -1,4 +1,5 @@
 internal import MarbleCluster
+internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleStore
 
@@ -9,6 +10,8 @@ struct NodeHealth {
         var status: HealthStatus
         /// Whether the node can't serve clients without it.
         var isNeeded: Bool
+        /// Why it is unhealthy, for programs; nil where only the status's text explains it.
+        var cause: ErrorReason?
     }
 
     /// Sorted by name.
@@ -36,9 +39,12 @@ struct NodeHealth {
             self = NodeHealth(notServing: "the node is starting; wait for it")
             return
         }
+        let secondCluster = raft.secondClusterEndpoints
         var components = raft.health.map { component, status in
-            if case .peer = component {
-                return Component(name: "\(component)", status: status, isNeeded: false)
+            if case .peer(let endpoint) = component {
+                return Component(
+                    name: "\(component)", status: status, isNeeded: false,
+                    cause: secondCluster.contains(endpoint) ? .secondCluster : nil)
             }
             return Component(name: "\(component)", status: status, isNeeded: true)
         }
@@ -98,6 +104,7 @@ struct NodeHealth {
                     writer.member("healthy", component.status.isHealthy)
                     if case .unhealthy(let reason) = component.status {
                         writer.member("reason", reason)
+                        if let cause = component.cause { writer.member("cause", cause.rawValue) }
                     }
                 }
             }

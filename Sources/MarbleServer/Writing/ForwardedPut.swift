@@ -168,6 +168,6 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
                     + " \"\(table)\" the batches before batch \(resultCount) (counted from 0) are"
                     + " committed, the outcome of those from there on is unknown; write them again"
                     + " with a session and the same sequence numbers, which takes effect once",
-                cause: error))
+                reason: .outcomeUnknown, cause: error))
     }
 }

@@ -174,7 +174,7 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
         return FlightError(
             .unavailable,
             "this node stopped leading the group before it had all of the batch; nothing of it was "
-                + "written: write it again", cause: error)
+                + "written: write it again", reason: .noLeader, cause: error)
     }
 
     // MARK: End

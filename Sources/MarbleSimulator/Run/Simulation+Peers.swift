@@ -174,7 +174,7 @@ extension Simulation {
         switch answer {
         case .failure(let refusal):
             note("node \(peer) refuses node \(node.id): \(refusal.message)")
-            if refusal.kind == .mismatch, refusal.message.contains("two clusters") {
+            if refusal.kind == .secondCluster {
                 checker.fail(.peersAreRecognised, refusal.message)
             }
             if refusal.kind == .removed { process.peers.wasRemoved() }

@@ -84,9 +84,7 @@ struct ClusterOverview: Sendable {
 
     /// What a node says that has met another cluster of this name among the members. Then nothing can be counted.
     private var secondCluster: String? {
-        ownStatuses.flatMap(\.problems).map(\.reason).first {
-            $0.contains("there are two clusters")
-        }
+        ownStatuses.flatMap(\.problems).first { $0.cause == .secondCluster }?.reason
     }
 
     /// The members that are to vote.

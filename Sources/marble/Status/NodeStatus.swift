@@ -27,6 +27,7 @@ struct NodeStatus: Sendable {
     struct Problem: Sendable {
         var component: String
         var reason: String
+        var cause: ErrorReason?
 
         var isAboutPeer: Bool { component.hasPrefix("peer ") }
     }
@@ -199,7 +200,8 @@ struct NodeStatus: Sendable {
             guard component.value["healthy"]?.booleanValue == false else { return nil }
             return Problem(
                 component: component.key,
-                reason: component.value["reason"]?.stringValue ?? "it doesn't say why")
+                reason: component.value["reason"]?.stringValue ?? "it doesn't say why",
+                cause: component.value["cause"]?.stringValue.flatMap { ErrorReason(rawValue: $0) })
         }
         // Nodes of the first release don't say it: there, all but peers counted.
         isReady =

@@ -190,7 +190,7 @@ struct PeerRecordsTests {
         }
         #expect(refusal(founder) == .removed)
         founder.hasTakenPart = true
-        #expect(refusal(founder) == .mismatch)
+        #expect(refusal(founder) == .secondCluster)
         var started = joiner
         started.hasTakenPart = true
         #expect(refusal(started) == .removed)

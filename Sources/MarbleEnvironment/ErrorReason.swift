@@ -1,0 +1,176 @@
+/// Why a call failed, as a stable `snake_case` word. Programs branch on the reason; the message is for people and may change.
+///
+/// An error without a specific reason has the name of its status in lowercase, such as `invalid_argument`. A later release may
+/// give such an error a specific reason, so handle unknown reasons by their status code.
+public struct ErrorReason: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
+    /// The word, as it is sent in the trailer `marble-reason`.
+    public let rawValue: String
+
+    /// Creates a reason; `nil` unless the word consists of 1 to 64 lowercase ASCII letters, digits and underscores.
+    public init?(rawValue: String) {
+        let isWord = rawValue.utf8.allSatisfy { byte in
+            switch byte {
+            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "0")...UInt8(ascii: "9"): true
+            default: byte == UInt8(ascii: "_")
+            }
+        }
+        guard isWord, (1...64).contains(rawValue.utf8.count) else { return nil }
+        self.rawValue = rawValue
+    }
+
+    private init(_ word: String) { rawValue = word }
+
+    /// The reason of an error that has only a gRPC status code.
+    package init(statusCode: Int) {
+        let names = [
+            "ok", "cancelled", "unknown", "invalid_argument", "deadline_exceeded", "not_found",
+            "already_exists", "permission_denied", "resource_exhausted", "failed_precondition",
+            "aborted", "out_of_range", "unimplemented", "internal", "unavailable", "data_loss",
+            "unauthenticated",
+        ]
+        self.init(names.indices.contains(statusCode) ? names[statusCode] : "unknown")
+    }
+
+    /// The word.
+    public var description: String { rawValue }
+}
+
+// Each reason needs a row in `catalog` below. A released word never changes.
+extension ErrorReason {
+    /// A concurrent write changed data that the write or transaction depends on.
+    public static let conflict = ErrorReason("conflict")
+    /// The table doesn't exist.
+    public static let tableNotFound = ErrorReason("table_not_found")
+    /// A table with the name exists.
+    public static let tableExists = ErrorReason("table_exists")
+    /// The table was dropped or altered while the write was in progress.
+    public static let tableAltered = ErrorReason("table_altered")
+    /// The columns of the written rows don't match the table's.
+    public static let schemaMismatch = ErrorReason("schema_mismatch")
+    /// An inserted key exists in the table, or occurs twice in the batch.
+    public static let duplicateKey = ErrorReason("duplicate_key")
+    /// The operation requires a primary key, and the table has none.
+    public static let noPrimaryKey = ErrorReason("no_primary_key")
+    /// The session no longer remembers the outcome of this sequence number.
+    public static let sequenceTooOld = ErrorReason("sequence_too_old")
+    /// The change feed can't continue from the requested index.
+    public static let changesUnavailable = ErrorReason("changes_unavailable")
+    /// The pinned snapshot has expired, or this node doesn't have it.
+    public static let pinNotFound = ErrorReason("pin_not_found")
+    /// No leader is known, or leadership changed. The refused request had no effect.
+    public static let noLeader = ErrorReason("no_leader")
+    /// The write may or may not have taken effect.
+    public static let outcomeUnknown = ErrorReason("outcome_unknown")
+    /// Too many writes are waiting.
+    public static let overloaded = ErrorReason("overloaded")
+    /// A node's disk is full.
+    public static let diskFull = ErrorReason("disk_full")
+    /// The feature requires all nodes to run this release.
+    public static let upgradeRequired = ErrorReason("upgrade_required")
+    /// The SQL statement can't be parsed.
+    public static let syntaxError = ErrorReason("syntax_error")
+    /// The transaction has ended, or was begun on another node.
+    public static let transactionNotFound = ErrorReason("transaction_not_found")
+    /// The statement writes, and its transaction is `READ ONLY`.
+    public static let readOnlyTransaction = ErrorReason("read_only_transaction")
+    /// The node doesn't have the prepared statement.
+    public static let preparedStatementNotFound = ErrorReason("prepared_statement_not_found")
+    /// The statement ran for longer than the statement timeout.
+    public static let statementTimeout = ErrorReason("statement_timeout")
+    /// The statement was cancelled with the action `cancel_statement`.
+    public static let statementCancelled = ErrorReason("statement_cancelled")
+    /// The statement needs more memory or spill space than SQL may use.
+    public static let outOfMemory = ErrorReason("out_of_memory")
+    /// The SQL engine failed with an internal error, and is restarted.
+    public static let sqlEngineFailed = ErrorReason("sql_engine_failed")
+    /// The calling node was removed from the cluster.
+    public static let memberRemoved = ErrorReason("member_removed")
+    /// The calling node belongs to another cluster with the same cluster ID.
+    public static let secondCluster = ErrorReason("second_cluster")
+
+    /// The specific reasons with their status and remedy, for the manual's page on errors.
+    package static let catalog: [(reason: ErrorReason, status: String, remedy: String)] = [
+        (
+            .conflict, "ABORTED",
+            "A concurrent write changed data that this write depends on. Read again and retry, or retry the transaction."
+        ),
+        (.tableNotFound, "NOT_FOUND", "The table doesn't exist. Create it, or correct the name."),
+        (.tableExists, "ALREADY_EXISTS", "The table exists. Drop it, or choose another name."),
+        (
+            .tableAltered, "NOT_FOUND",
+            "The table was dropped or altered during the write. Check its columns and retry."
+        ),
+        (
+            .schemaMismatch, "FAILED_PRECONDITION",
+            "The written columns don't match the table's. The message lists the table's columns."
+        ),
+        (
+            .duplicateKey, "ALREADY_EXISTS",
+            "An inserted key exists, or occurs twice in the batch. Use an upsert to replace rows."
+        ),
+        (
+            .noPrimaryKey, "FAILED_PRECONDITION",
+            "The operation requires a table with a primary key."
+        ),
+        (
+            .sequenceTooOld, "FAILED_PRECONDITION",
+            "The session no longer remembers this sequence number. Read the table to see whether the batch was written."
+        ),
+        (
+            .changesUnavailable, "OUT_OF_RANGE",
+            "The change feed can't continue from this index. Read the table, then subscribe from the index of that read."
+        ),
+        (
+            .pinNotFound, "NOT_FOUND",
+            "The pinned snapshot has expired, or the node has restarted. Use another node, or pin a new snapshot."
+        ),
+        (
+            .noLeader, "UNAVAILABLE",
+            "No leader is known, or leadership changed, and the refused request had no effect. Retry, possibly on another node."
+        ),
+        (
+            .outcomeUnknown, "UNAVAILABLE",
+            "The write may or may not have taken effect. Retry only an idempotent write."
+        ),
+        (.overloaded, "RESOURCE_EXHAUSTED", "Too many writes are waiting. Retry with a backoff."),
+        (.diskFull, "RESOURCE_EXHAUSTED", "Free space on the disk that the message names."),
+        (
+            .upgradeRequired, "FAILED_PRECONDITION",
+            "The feature requires all nodes to run this release. Upgrade the other nodes."
+        ),
+        (.syntaxError, "INVALID_ARGUMENT", "The SQL statement can't be parsed. Correct it."),
+        (
+            .transactionNotFound, "NOT_FOUND",
+            "The transaction has ended, or was begun on another node. Begin a new transaction."
+        ),
+        (
+            .readOnlyTransaction, "FAILED_PRECONDITION",
+            "The statement writes, and its transaction is `READ ONLY`."
+        ),
+        (
+            .preparedStatementNotFound, "NOT_FOUND",
+            "The node doesn't have the prepared statement. Prepare it again."
+        ),
+        (
+            .statementTimeout, "DEADLINE_EXCEEDED",
+            "The statement exceeded the node's statement timeout. Simplify it, or raise the timeout."
+        ),
+        (
+            .statementCancelled, "CANCELLED",
+            "The statement was cancelled with the action `cancel_statement`."
+        ),
+        (
+            .outOfMemory, "RESOURCE_EXHAUSTED",
+            "SQL ran out of memory or spill space. Query less data, or raise `sql_memory_bytes` or `sql_spill_bytes`."
+        ),
+        (
+            .sqlEngineFailed, "INTERNAL",
+            "DuckDB failed with an internal error. The next statement restarts the SQL process."
+        ),
+        (.memberRemoved, "NOT_FOUND", "Between nodes: the caller was removed from the cluster."),
+        (
+            .secondCluster, "FAILED_PRECONDITION",
+            "Between nodes: the caller belongs to another cluster with the same cluster ID."
+        ),
+    ]
+}

@@ -1,0 +1,2 @@
+// Errors carry a reason.
+@_exported public import struct MarbleEnvironment.ErrorReason
