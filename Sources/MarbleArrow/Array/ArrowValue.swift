@@ -43,6 +43,28 @@ public indirect enum ArrowValue: Sendable, Hashable {
             self.value = value
         }
     }
+
+    /// Whether two values are equal. Strings are equal only if their UTF-8 bytes are, as in Arrow; `String` itself also
+    /// equates composed and decomposed accents.
+    public static func == (left: ArrowValue, right: ArrowValue) -> Bool {
+        switch (left, right) {
+        case (.null, .null): true
+        case (.bool(let left), .bool(let right)): left == right
+        case (.int(let left), .int(let right)): left == right
+        case (.uint(let left), .uint(let right)): left == right
+        case (.double(let left), .double(let right)): left == right
+        case (.decimal(let left), .decimal(let right)): left == right
+        case (.interval(let left), .interval(let right)): left == right
+        case (.text(let left), .text(let right)): left.exact == right.exact
+        case (.bytes(let left), .bytes(let right)): left == right
+        case (.list(let left), .list(let right)), (.structure(let left), .structure(let right)):
+            left == right
+        case (.map(let left), .map(let right)): left == right
+        case (.union(let leftID, let left), .union(let rightID, let right)):
+            leftID == rightID && left == right
+        default: false
+        }
+    }
 }
 
 extension ArrowArray {

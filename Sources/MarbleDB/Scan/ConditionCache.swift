@@ -1,3 +1,4 @@
+import MarbleArrow
 import MarbleQuery
 import NIOConcurrencyHelpers
 
@@ -7,15 +8,15 @@ final class ConditionCache: Sendable {
     /// Longer ones are rarely repeated.
     private static let textByteCountMax = 1000
 
-    private let conditions = NIOLockedValueBox<[String: ParsedCondition]>([:])
+    private let conditions = NIOLockedValueBox<[ExactText: ParsedCondition]>([:])
 
     func condition(_ text: String) throws(QueryError) -> ParsedCondition {
-        if let known = conditions.withLockedValue({ $0[text] }) { return known }
+        if let known = conditions.withLockedValue({ $0[text.exact] }) { return known }
         let parsed = try ParsedCondition(text)
         guard text.utf8.count <= Self.textByteCountMax else { return parsed }
         conditions.withLockedValue { conditions in
             if conditions.count >= Self.countMax { conditions.removeAll() }
-            conditions[text] = parsed
+            conditions[text.exact] = parsed
         }
         return parsed
     }
