@@ -2,6 +2,8 @@
 package struct SQLSockets: Sendable {
     /// What the process says once it can be called; anything else is why it can't.
     package static let readyLine = "ready"
+    /// How many calls may be open on a socket. The number of statements is limited elsewhere; this must not be reached first.
+    package static let callCountMax = 1 << 14
 
     private let directory: String
 

@@ -142,12 +142,32 @@ import Testing
 
     @Test func `a table's columns are altered on the temporary one`() throws {
         let alteration = SQLAlteration(
-            table: "a b", ifExists: true, text: "ALTER TABLE marble_target add c int default 1")
+            table: "a b", ifExists: true, text: "ALTER TABLE marble_target add c int default 1",
+            defaultValue: "1")
         #expect(
             try change(#"alter table if exists "a b" add c int default 1"#) == .alter(alteration))
         #expect(
             try change("alter table t rename to u")
                 == .rename(table: "t", to: "u", ifExists: false))
+    }
+
+    @Test(
+        arguments: [
+            ("begin", false, .snapshot), ("start transaction read only", true, .snapshot),
+            ("begin work read write, isolation level serializable", false, .serializable),
+            ("begin isolation level read committed read only not deferrable", true, .snapshot),
+        ] as [(String, Bool, SQLTransactionMode.Isolation)])
+    func `a BEGIN has its access mode and isolation level`(
+        sql: String, isReadOnly: Bool, isolation: SQLTransactionMode.Isolation
+    ) throws {
+        #expect(try change(sql) == .begin)
+        let mode = try SQLTransactionMode(begin: sql)
+        #expect(mode.isReadOnly == isReadOnly && mode.isolation == isolation)
+    }
+
+    @Test func `a quote is escaped also where a combining mark follows it`() {
+        #expect(Array("'\u{301}".sqlText.utf8) == Array("'''\u{301}'".utf8))
+        #expect(Array("\"\u{301}".sqlName.utf8) == Array("\"\"\"\u{301}\"".utf8))
     }
 
     /// Whatever a text is, it is read to its end.
@@ -156,7 +176,8 @@ import Testing
         let pieces = [
             "update", "t", "set", "a", "=", "1", ",", "(", ")", "'", "\"", "$", "$$", "--", "/*",
             "*/", "insert", "into", "delete", "from", "create", "table", ".", ";", " ", "\n", "é",
-            "with", "as", "on", "conflict", "E'\\", "drop",
+            "with", "as", "on", "conflict", "E'\\", "drop", "alter", "add", "default", "returning",
+            "begin", "explain",
         ]
         for _ in 0..<20_000 {
             let text = (0..<Int.random(in: 0...12, using: &random)).map { _ in
@@ -164,6 +185,8 @@ import Testing
             }.joined(separator: Bool.random(using: &random) ? " " : "")
             _ = try? change(text)
             _ = SQLScript(text).statements
+            _ = try? SQLAllowList.Reading(text)
+            _ = SQLTokens(text).subqueries
         }
     }
 

@@ -1,6 +1,4 @@
 import MarbleArrow
-import MarbleJSON
-import NIOCore
 import Testing
 
 @testable import MarbleSQL
@@ -16,8 +14,9 @@ import Testing
     ) throws -> String? {
         let tree =
             #"{"type": "SELECT_NODE", "sample": null, "from_table": \#(from), "where_clause": \#(condition)}"#
-        let value = try JSONValue(parsing: ByteBuffer(string: tree), subject: "the tree")
-        return SQLSyntax(value, parameters: [.text("it's")]).conditions["T"]?.first?.text(
+        // DuckDB writes no white space.
+        let parsed = SQLSyntaxTree(json: tree.replacing(#"": "#, with: #"":"#))
+        return SQLSyntax([parsed], parameters: [.text("it's")]).conditions["T"]?.first?.text(
             for: ArrowField("a", type))
     }
 

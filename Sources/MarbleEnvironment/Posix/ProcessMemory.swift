@@ -48,7 +48,7 @@ package enum ProcessMemory {
     }
 
     /// The beginning of a file of the system.
-    private static func text(_ path: String) -> String? {
+    package static func text(_ path: String) -> String? {
         var bytes = [UInt8](repeating: 0, count: 8192)
         guard let file = try? PosixFileSystem().open(path, .readOnly) else { return nil }
         defer { file.close() }

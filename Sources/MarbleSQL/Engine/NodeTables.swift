@@ -33,8 +33,8 @@ struct NodeTables: Sendable {
                 ArrowBuffer(ByteBuffer(bytes: table.schema)))
             let conditions = comparisons.compactMap { comparison in
                 // Of columns whose names differ only in case, DuckDB may mean another one.
-                let name = comparison.column.lowercased()
-                let fields = schema.fields.filter { $0.name.lowercased() == name }
+                let name = comparison.column.sqlKey
+                let fields = schema.fields.filter { $0.name.sqlKey == name }
                 return fields.count == 1 ? comparison.text(for: fields[0]) : nil
             }
             return NodeTable(

@@ -1,7 +1,6 @@
 internal import CMarbleDuckDB
 internal import MarbleArrow
 package import MarbleFlight
-internal import NIOConcurrencyHelpers
 internal import Synchronization
 
 /// The functions of DuckDB's library.
@@ -43,7 +42,6 @@ package final class SQLDatabase: @unchecked Sendable {
     let threadCount: Int
     /// What scans read, by the number that a statement's view names.
     private let sources = Mutex<[Int64: any SQLTableSource]>([:])
-    private let lastSource = Atomic<Int64>(0)
     /// Types that tables have had; many have the same.
     private let columnTypes = Mutex<[ArrowType: SQLColumnType]>([:])
     private static let columnTypeCountMax = 10_000
@@ -123,9 +121,13 @@ package final class SQLDatabase: @unchecked Sendable {
 
     /// Keeps a table for scans until `remove` is called with the number that this returns.
     func add(_ source: any SQLTableSource) -> Int64 {
-        let number = lastSource.add(1, ordering: .relaxed).newValue
-        sources.withLock { $0[number] = source }
-        return number
+        sources.withLock { sources in
+            // Random, so that no statement can name the source of another.
+            var number: Int64
+            repeat { number = .random(in: 0 ... .max) } while sources[number] != nil
+            sources[number] = source
+            return number
+        }
     }
 
     func remove(_ number: Int64) { _ = sources.withLock { $0.removeValue(forKey: number) } }
@@ -138,22 +140,12 @@ final class SQLConnection: @unchecked Sendable {
     // Sendable: see above.
 
     let handle: duckdb_connection
-    private let turn = NIOLock()
 
     init(_ handle: duckdb_connection) { self.handle = handle }
 
     deinit {
         var handle: duckdb_connection? = handle
         duckdb.disconnect(&handle)
-    }
-
-    /// Runs `body` while no other thread does, for a connection that several use.
-    func alone<Result>(
-        _ body: () throws(FlightError) -> Result
-    ) throws(FlightError) -> Result {
-        turn.lock()
-        defer { turn.unlock() }
-        return try body()
     }
 
     /// Ends the statement that runs on the connection. From any thread.

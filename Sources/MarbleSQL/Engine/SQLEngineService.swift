@@ -1,10 +1,8 @@
 internal import Foundation
 internal import MarbleArrow
 package import MarbleFlight
-internal import MarbleJSON
 internal import NIOConcurrencyHelpers
 internal import NIOCore
-internal import NIOPosix
 
 /// The service of the SQL process: runs statements for its node, whose tables it reads.
 package final class SQLEngineService: FlightService {
@@ -13,14 +11,8 @@ package final class SQLEngineService: FlightService {
     private let parallelDatabase: SQLDatabase
     private static let parallelRowCountMin = 2_000_000
     private let node: NodeTables
-    /// Each step of a statement has a thread.
-    private let threads: NIOThreadPool
-    /// Where texts are parsed, by one at a time.
-    private let parser: SQLConnection
-    /// The trees of texts that have come before, as they mostly come again.
-    private let trees = NIOLockedValueBox<[String: JSONValue?]>([:])
-    private static let treeCountMax = 1000
-    private static let treeTextByteCountMax = 10_000
+    private let threads: StatementThreads
+    private let parser: SQLParser
 
     /// - Parameters:
     ///   - database: has no threads of its own.
@@ -30,14 +22,16 @@ package final class SQLEngineService: FlightService {
     package init(
         database: SQLDatabase, parallelDatabase: SQLDatabase, node: FlightClient,
         statementCountMax: Int
-    ) throws(FlightError) {
+    ) {
         self.database = database
         self.parallelDatabase = parallelDatabase
         self.node = NodeTables(client: node)
-        parser = try database.connect()
-        threads = NIOThreadPool(numberOfThreads: statementCountMax)
-        threads.start()
+        threads = StatementThreads(countMax: statementCountMax)
+        parser = SQLParser(database: database, threads: threads)
     }
+
+    /// The address space that the thread of a statement reserves.
+    package static let threadByteCount = StatementThreads.stackByteCount
 
     package func doAction(
         _ action: FlightAction, writer: FlightWriter<FlightResult>, context: FlightCallContext
@@ -112,31 +106,32 @@ package final class SQLEngineService: FlightService {
             batch.rowCount == 1 ? batch.columns.map { SQLConstant($0) } : []
         }
         let change = request.change
-        let syntax =
-            if let text = change == nil ? request.sql : change?.reads {
-                SQLSyntax(try await tree(of: text), parameters: constants ?? [])
-            } else {
-                SQLSyntax.none
-            }
+        let (sql, syntax) = try await parser.check(request, parameters: constants ?? [])
+        let names = syntax.tables + (change?.tables ?? [])
         let state = try await node.open(
             SQLStateRequest(
-                tables: syntax.tables.map { $0 + (change?.tables ?? []) },
+                tables: syntax.readsAnyTable ? nil : names,
                 transaction: request.transaction))
         let result: Swift.Result<Result, any Error>
         do {
-            let tables = try state.tables.map {
+            // Of tables whose names differ only in case, DuckDB sees the first: let that be the named one.
+            let named = Set(names.map(\.exact))
+            let ordered =
+                state.tables.filter { named.contains($0.name.exact) }
+                + state.tables.filter { !named.contains($0.name.exact) }
+            let tables = try ordered.map {
                 try node.source($0, of: state, comparisons: syntax.conditions[$0.name] ?? [])
             }
-            let existing = try state.tables.first {
+            let existing = try ordered.first {
                 $0.name.lowercased() == change?.existing?.table.lowercased()
             }.map { try node.source($0, of: state, comparisons: []) }
             let isLarge =
                 tables.reduce(0) { $0 + $1.rowCount } >= Self.parallelRowCountMin
                 && syntax.conditions.isEmpty
             let database = isLarge ? parallelDatabase : database
-            let query = try await threads.runIfActive {
+            let query = try await threads.run {
                 try SQLQuery(
-                    request.sql, change: change, tables: tables, existing: existing,
+                    sql, change: change, tables: tables, existing: existing,
                     database: database)
             }
             result = .success(try await body(query, state))
@@ -148,29 +143,22 @@ package final class SQLEngineService: FlightService {
         return try result.get()
     }
 
-    private func tree(of text: String) async throws -> JSONValue? {
-        if let known = trees.withLockedValue({ $0[text] }) { return known }
-        let parser = parser
-        let tree = try await threads.runIfActive {
-            try parser.alone { () throws(FlightError) in try SQLSyntax.parse(text, on: parser) }
-        }
-        guard text.utf8.count <= Self.treeTextByteCountMax else { return tree }
-        trees.withLockedValue { trees in
-            if trees.count >= Self.treeCountMax { trees.removeAll() }
-            trees[text] = .some(tree)
-        }
-        return tree
-    }
-
     /// A step of a statement, which ends if the call is cancelled.
     private func step<Result: Sendable>(
         _ query: SQLQuery, _ body: @escaping @Sendable () throws -> Result
     ) async throws -> Result {
-        try await withTaskCancellationHandler {
+        let isRunning = NIOLockedValueBox(true)
+        defer { isRunning.withLockedValue { $0 = false } }
+        return try await withTaskCancellationHandler {
             try Task.checkCancellation()
-            return try await threads.runIfActive(body)
+            return try await threads.run(body)
         } onCancel: {
-            query.cancel()
+            Task {
+                while isRunning.withLockedValue({ $0 }) {
+                    query.cancel()
+                    try? await Task.sleep(for: .milliseconds(20))
+                }
+            }
         }
     }
 }

@@ -1,29 +1,34 @@
 internal import CMarbleDuckDB
 internal import MarbleFlight
 
-/// DuckDB's errors as those of Flight.
+/// Translates DuckDB's errors to statuses and reasons.
+///
+/// This is the only place that reads DuckDB's messages. Its C API returns the errors of parsing and preparing as strings only, in
+/// the form `<type> Error: <message>`. Only the beginning counts, as the rest can quote a client's data.
 enum SQLFailure {
-    /// Its messages begin with a kind; all others are the statement's own fault.
-    private static let codes: [(kind: String, code: FlightStatusCode)] = [
-        ("INTERRUPT", .cancelled), ("Out of Memory", .resourceExhausted),
-        ("Permission", .permissionDenied), ("Not implemented", .unimplemented),
-        ("INTERNAL", .internal), ("FATAL", .internal), ("IO", .resourceExhausted),
+    /// All other types are errors in the statement.
+    private static let types: [(name: String, code: FlightStatusCode, reason: ErrorReason?)] = [
+        ("Parser", .invalidArgument, .syntaxError), ("INTERRUPT", .cancelled, nil),
+        ("Out of Memory", .resourceExhausted, .outOfMemory), ("IO", .resourceExhausted, nil),
+        ("Permission", .permissionDenied, nil), ("Not implemented", .unimplemented, nil),
+        ("INTERNAL", .internal, .sqlEngineFailed), ("FATAL", .internal, .sqlEngineFailed),
     ]
 
     static func error(_ message: UnsafePointer<CChar>?) -> FlightError {
-        let text = message.map { String(cString: $0) } ?? "DuckDB doesn't say why"
-        let code =
-            isOfMissingTable(text)
-            ? .notFound
-            : codes.first { text.hasPrefix("\($0.kind) Error") }?.code ?? .invalidArgument
-        return switch code {
-        case .cancelled: FlightError(code, "the statement was cancelled")
-        // What follows names tables of DuckDB's own, or settings that a statement can't change here.
-        case .notFound: FlightError(code, firstLine(text))
-        case .resourceExhausted where text.hasPrefix("Out of Memory"):
-            FlightError(code, firstLine(text))
-        default: FlightError(code, text)
+        let text =
+            message.map { String(cString: $0) } ?? "DuckDB reported an error without a message"
+        // Further lines suggest DuckDB's own tables, or settings that a statement can't change here.
+        if isOfMissingTable(text) {
+            return FlightError(.notFound, firstLine(text), reason: .tableNotFound)
         }
+        guard let type = types.first(where: { text.hasPrefix("\($0.name) Error") }) else {
+            return FlightError(.invalidArgument, text)
+        }
+        guard type.code != .cancelled else {
+            return FlightError(.cancelled, "the statement was cancelled")
+        }
+        return FlightError(
+            type.code, type.reason == .outOfMemory ? firstLine(text) : text, reason: type.reason)
     }
 
     private static func isOfMissingTable(_ text: String) -> Bool {

@@ -17,6 +17,9 @@ final class SQLQuery: @unchecked Sendable {
     private let numbers: [[Int]]?
     /// What `SQLRowChange.existing` means.
     private let existing: NodeTable?
+    /// Whether the connection has begun its read-only transaction.
+    private var isReadOnly = false
+    private let isCancelled = NIOLockedValueBox(false)
     private var resultParameters: ArrowRecordBatch?
     private static let batchCountAtOnce = 8
     /// So many keys are looked for one by one.
@@ -54,29 +57,18 @@ final class SQLQuery: @unchecked Sendable {
         for preparation in change?.preparations ?? [] { try connection.run(preparation) }
         statement = try SQLStatement(sql, on: connection)
         let kinds = change == nil ? SQLStatement.readingKinds : SQLStatement.fillingKinds
-        guard kinds.contains(statement.kind) else {
-            let word = sql.split(whereSeparator: \.isWhitespace).first ?? ""
-            throw FlightError(
-                .unimplemented,
-                "\(word.uppercased()) isn't supported; there are SELECT, INSERT, UPDATE, DELETE, TRUNCATE, EXPLAIN, and CREATE, ALTER and DROP TABLE"
-            )
-        }
+        guard kinds.contains(statement.kind) else { throw SQLAllowList.unsupported(sql) }
     }
 
     /// DuckDB doesn't tell names apart by their case, and would take a column for another one.
     private static func checkNames(_ sql: String, _ table: NodeTable) throws(FlightError) {
-        let alike = Dictionary(grouping: table.schema.fields.map(\.name)) { $0.lowercased() }
+        let alike = Dictionary(grouping: table.schema.fields.map(\.name)) { $0.sqlKey }
             .filter { $0.value.count > 1 }
         guard !alike.isEmpty else { return }
         let tokens = SQLTokens(sql)
         for position in tokens.tokens.indices {
-            let name: String
-            switch tokens.tokens[position].kind {
-            case .name(let quoted): name = quoted
-            case .word: name = tokens.text(position..<position + 1)
-            case .text, .symbol: continue
-            }
-            guard let names = alike[name.lowercased()], name != names[0] else { continue }
+            guard let name = tokens.name(position), let names = alike[name.sqlKey], name != names[0]
+            else { continue }
             let list = names.map { "\"\($0)\"" }.joined(separator: " and ")
             throw FlightError(
                 .invalidArgument,
@@ -164,6 +156,12 @@ final class SQLQuery: @unchecked Sendable {
                 "the statement has \(statement.parameterCount) parameters, but no values were given"
             )
         }
+        // Behind the allow list, DuckDB itself keeps a query from changing the catalog that all connections share. A change is
+        // our own statement on a temporary table.
+        if change == nil, !isReadOnly {
+            try connection.run("BEGIN TRANSACTION READ ONLY")
+            isReadOnly = true
+        }
         try naming { () throws(FlightError) in try statement.start() }
     }
 
@@ -213,7 +211,8 @@ final class SQLQuery: @unchecked Sendable {
                 (0..<batch.rowCount).map { SQLConstant(batch.columns[column], row: $0)?.text }
             }
             guard !values.contains(nil) else { return nil }
-            let list = Set(values.compactMap { $0 }).sorted().joined(separator: ", ")
+            let list = Set(values.compactMap { $0?.exact }).map(\.text).sorted().joined(
+                separator: ", ")
             return "\(names[column]) in (\(list))"
         }
         return conditions.isEmpty ? nil : conditions.joined(separator: " and ")
@@ -239,9 +238,12 @@ final class SQLQuery: @unchecked Sendable {
     private func naming<Result>(
         _ body: () throws(FlightError) -> Result
     ) throws(FlightError) -> Result {
+        guard !isCancelled.withLockedValue({ $0 }) else {
+            throw FlightError(.cancelled, "the statement was cancelled")
+        }
         do throws(FlightError) { return try body() } catch {
             var error = tables.lazy.compactMap(\.failure).first ?? error
-            if error.message.hasPrefix("Out of Memory") {
+            if error.reason == .outOfMemory {
                 error.message +=
                     "; all statements of a node share its sql_memory_bytes and sql_spill_bytes: ask for less at once, or set more"
             }
@@ -249,8 +251,10 @@ final class SQLQuery: @unchecked Sendable {
         }
     }
 
-    /// Ends what runs. From any thread.
+    /// Ends what runs. From any thread. DuckDB forgets an interrupt when it begins a statement, so repeat the call until the
+    /// step has returned.
     func cancel() {
+        isCancelled.withLockedValue { $0 = true }
         connection.interrupt()
         for table in tables { table.cancel() }
     }

@@ -55,13 +55,13 @@ enum SQLScanFunction {
         }
         do {
             let connection = try database.connect()
-            var names: Set<String> = []
+            var names: Set<[UInt8]> = []
             for field in source.schema.fields {
                 let type = try database.columnType(field.type, on: connection)
                 // To DuckDB, names that differ only in case are the same.
                 var name = field.name
                 var number = 0
-                while !names.insert(name.lowercased()).inserted {
+                while !names.insert(name.sqlKey).inserted {
                     number += 1
                     name = "\(field.name)_\(number)"
                 }

@@ -21,16 +21,10 @@ final class SQLStatement {
     /// - Throws: `invalidArgument` with DuckDB's message for what isn't one statement that it understands.
     init(_ sql: String, on connection: SQLConnection) throws(FlightError) {
         self.connection = connection
-        guard !sql.utf8.contains(0) else {
-            throw FlightError(.invalidArgument, "the statement has a character with the code 0")
-        }
         var statements: duckdb_extracted_statements?
-        let count = duckdb.extract_statements(connection.handle, sql, &statements)
         defer { duckdb.destroy_extracted(&statements) }
+        let count = try Self.extract(sql, into: &statements, on: connection)
         guard count == 1 else {
-            if let message = duckdb.extract_statements_error(statements), message.pointee != 0 {
-                throw SQLFailure.error(message)
-            }
             throw FlightError(
                 .invalidArgument,
                 count == 0
@@ -43,6 +37,30 @@ final class SQLStatement {
             throw SQLFailure.error(duckdb.prepare_error(handle))
         }
         duckdb.connection_get_arrow_options(connection.handle, &options)
+    }
+
+    /// Throws DuckDB's error for a text that it can't parse. Nothing is bound or run.
+    static func checkSyntax(_ sql: String, on connection: SQLConnection) throws(FlightError) {
+        var statements: duckdb_extracted_statements?
+        defer { duckdb.destroy_extracted(&statements) }
+        _ = try extract(sql, into: &statements, on: connection)
+    }
+
+    /// Parses a text, and returns how many statements it has.
+    private static func extract(
+        _ sql: String, into statements: inout duckdb_extracted_statements?,
+        on connection: SQLConnection
+    ) throws(FlightError) -> idx_t {
+        guard !sql.utf8.contains(0) else {
+            throw .syntax("the statement has a character with the code 0")
+        }
+        let count = duckdb.extract_statements(connection.handle, sql, &statements)
+        if count != 1, let message = duckdb.extract_statements_error(statements),
+            message.pointee != 0
+        {
+            throw SQLFailure.error(message)
+        }
+        return count
     }
 
     deinit {
@@ -172,7 +190,10 @@ final class SQLStatement {
         do throws(ArrowError) {
             return Self.adapted(try ArrowCData.importSchema(from: described.address))
         } catch {
-            throw FlightError(.internal, error.message, cause: error)
+            throw FlightError(
+                .invalidArgument,
+                "the statement has a type that Arrow can't carry: \(error.message)",
+                cause: error)
         }
     }
 }

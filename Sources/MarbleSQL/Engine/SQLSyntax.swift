@@ -1,93 +1,52 @@
 internal import MarbleArrow
-internal import MarbleFlight
 internal import MarbleJSON
-internal import NIOCore
 
-/// What a statement's text says of the tables that it reads, found by DuckDB's own parser.
+/// The tables that a statement reads, and the conditions that their scans can apply.
 struct SQLSyntax: Sendable {
-    /// The names of tables, as they are written; nil for a statement that may want all of them.
-    var tables: [String]? = nil
+    /// The names of tables, as they are written.
+    private(set) var tables: [String] = []
+    /// Whether it may also read tables that it doesn't name.
+    private(set) var readsAnyTable = true
     /// By the tables' names: what all rows meet that the statement can need.
-    var conditions: [String: [ScanComparison]] = [:]
+    private(set) var conditions: [String: [ScanComparison]] = [:]
 
-    /// A statement that reads nothing.
-    static let none = SQLSyntax(tables: [])
+    static let allTables = SQLSyntax()
 
-    private init(tables: [String]) { self.tables = tables }
+    private static let catalogSchemas: Set = ["information_schema", "pg_catalog"]
+    /// These take the names of tables as values.
+    private static let indirectFunctions: Set = ["query_table", "histogram", "histogram_values"]
 
-    /// - Parameter tree: what `parse` has found.
-    init(_ tree: JSONValue?, parameters: [SQLConstant?]) {
-        guard let tree else { return }
-        var visitor = TableVisitor(parameters: parameters)
-        visitor.visit(tree)
-        guard !visitor.wantsAllTables else { return }
-        tables = Array(visitor.names)
-        // A table that stands there twice is read once for each place, but has one view for both.
-        conditions = visitor.conditions.filter { visitor.counts[$0.key.lowercased()] == 1 }
-    }
+    private init() {}
 
-    /// DuckDB's syntax tree, for which it needs no tables; nil for a text that it gives none for. What is wrong with that one says whoever runs it.
-    static func parse(
-        _ sql: String, on connection: SQLConnection
-    ) throws(FlightError) -> JSONValue? {
-        let quoted = sql.replacing("'", with: "''")
-        let statement = try SQLStatement("SELECT json_serialize_sql('\(quoted)')", on: connection)
-        try statement.start()
-        guard case .text(let json)? = try statement.next()?.columns[0].value(at: 0) else {
-            return nil
-        }
-        let tree = try? JSONValue(parsing: ByteBuffer(string: json), subject: "the syntax tree")
-        return tree?["error"] == .bool(false) ? tree : nil
-    }
-}
-
-/// Walks through a syntax tree.
-private struct TableVisitor {
-    let parameters: [SQLConstant?]
-    var names: Set<String> = []
-    /// How often each table is named, by its name in lower case.
-    var counts: [String: Int] = [:]
-    var conditions: [String: [ScanComparison]] = [:]
-    /// The statement asks for what there is.
-    var wantsAllTables = false
-
-    private static let catalogs: Set = ["information_schema", "pg_catalog"]
-
-    mutating func visit(_ value: JSONValue) {
-        switch value {
-        case .array(let elements): for element in elements { visit(element) }
-        case .object(let members):
-            look(at: value)
-            for member in members { visit(member.value) }
-        default: break
-        }
-    }
-
-    private mutating func look(at node: JSONValue) {
-        switch node["type"]?.stringValue {
-        case "BASE_TABLE":
-            if let schema = node["schema_name"]?.stringValue, Self.catalogs.contains(schema) {
-                wantsAllTables = true
-            }
-            if let name = node["table_name"]?.stringValue {
-                names.insert(name)
-                counts[name.lowercased(), default: 0] += 1
-            }
-        case "SHOW_REF":
-            if node["query"] ?? .null == .null { wantsAllTables = true }
-        case "TABLE_FUNCTION":
-            // Such as duckdb_tables().
-            let name = node["function"]?["function_name"]?.stringValue ?? ""
-            if name.hasPrefix("duckdb_") || name.hasPrefix("pragma_") { wantsAllTables = true }
-        case "SELECT_NODE":
-            guard node["sample"] == .null, let from = node["from_table"],
-                let condition = node["where_clause"]
+    /// - Parameters:
+    ///   - trees: the main query, followed by the queries that it runs indirectly.
+    ///   - others: further queries that run against the same tables.
+    init(_ trees: [SQLSyntaxTree], others: [SQLSyntaxTree] = [], parameters: [SQLConstant?]) {
+        let all = trees + others
+        let names = all.flatMap(\.tables)
+        tables = Set(names.map(\.exact)).map(\.text)
+        readsAnyTable = all.contains(where: Self.mayReadAnyTable)
+        guard !readsAnyTable else { return }
+        // All uses of a table share one view, so a condition reaches its scan only if there is a single use. Names that merely
+        // resemble each other count as one, which errs on the safe side.
+        let uses = Dictionary(grouping: names) { $0.lowercased() }
+        var conditions: [String: [ScanComparison]] = [:]
+        trees.first?.root?.forEachObject { node in
+            guard node["type"]?.stringValue == "SELECT_NODE", node["sample"] == .null,
+                let from = node["from_table"], let condition = node["where_clause"]
             else { return }
             for (name, found) in ScanConditions(from: from, parameters: parameters).read(condition)
-            {
+            where uses[name.lowercased()]?.count == 1 {
                 conditions[name] = found
             }
-        default: break
         }
+        self.conditions = conditions
+    }
+
+    private static func mayReadAnyTable(_ tree: SQLSyntaxTree) -> Bool {
+        tree.showsCatalog || !tree.schemas.isDisjoint(with: catalogSchemas)
+            || tree.tableFunctions.contains {
+                indirectFunctions.contains($0) || SQLAllowList.catalogFunctions.contains($0)
+            }
     }
 }

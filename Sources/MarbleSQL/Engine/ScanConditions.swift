@@ -13,9 +13,9 @@ enum SQLConstant: Sendable, Equatable {
     var text: String {
         switch self {
         case .number(let digits): digits
-        case .text(let text): "'\(text.replacing("'", with: "''"))'"
-        case .date(let text): "date '\(text.replacing("'", with: "''"))'"
-        case .timestamp(let text): "timestamp '\(text.replacing("'", with: "''"))'"
+        case .text(let text): text.sqlText
+        case .date(let text): "date \(text.sqlText)"
+        case .timestamp(let text): "timestamp \(text.sqlText)"
         case .bool(let value): value ? "true" : "false"
         }
     }
@@ -31,6 +31,36 @@ extension SQLConstant {
             (.int(let value), .int64):
             self = .number(String(value))
         case (.uint(let value), _): self = .number(String(value))
+        default: return nil
+        }
+    }
+
+    private static let numberTypes: Set = [
+        "TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT",
+    ]
+
+    /// The value of a node of a syntax tree; nil for other nodes, and for numbers with a point, which DuckDB may compare by
+    /// other rules than a scan.
+    init?(literal node: JSONValue) {
+        guard node["type"]?.stringValue == "VALUE_CONSTANT" else { return nil }
+        // DuckDB 2.0.
+        if let literal = node["literal"], let text = literal["text"]?.stringValue {
+            switch literal["kind"]?.stringValue {
+            case "INTEGER": self = .number(text)
+            case "STRING": self = .text(text)
+            case "BOOLEAN": self = .bool(text.lowercased() == "true")
+            default: return nil
+            }
+            return
+        }
+        guard let value = node["value"], value["is_null"] == .bool(false),
+            let type = value["type"]?["id"]?.stringValue
+        else { return nil }
+        switch (type, value["value"]) {
+        case ("VARCHAR", .string(let text)?): self = .text(text)
+        case ("BOOLEAN", .bool(let flag)?): self = .bool(flag)
+        case (_, .integer(let number)?) where Self.numberTypes.contains(type):
+            self = .number(String(number))
         default: return nil
         }
     }
@@ -92,7 +122,7 @@ extension SQLConstant {
 /// aren't true for null, joined by `AND`. DuckDB checks all of the condition again, so anything else is just passed over.
 struct ScanConditions {
     /// The tables of the `FROM`, by the name that columns are qualified with.
-    private var tables: [String: String] = [:]
+    private var tables: [[UInt8]: String] = [:]
     private let parameters: [SQLConstant?]
     private var isReadable = true
 
@@ -101,9 +131,6 @@ struct ScanConditions {
         "COMPARE_GREATERTHAN": ">", "COMPARE_GREATERTHANOREQUALTO": ">=",
     ]
     private static let reversed = ["=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="]
-    private static let numberTypes: Set = [
-        "TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT",
-    ]
 
     init(from: JSONValue, parameters: [SQLConstant?]) {
         self.parameters = parameters
@@ -117,7 +144,9 @@ struct ScanConditions {
                 node["column_name_alias"] == .array([]), node["at_clause"] ?? .null == .null
             else { return isReadable = false }
             let alias = node["alias"]?.stringValue ?? ""
-            tables[(alias.isEmpty ? name : alias).lowercased()] = name
+            // DuckDB allows two tables to have one alias.
+            let other = tables.updateValue(name, forKey: (alias.isEmpty ? name : alias).sqlKey)
+            if other != nil { isReadable = false }
         case "JOIN":
             // Other joins look at rows that the condition leaves out.
             guard ["INNER", "LEFT", "RIGHT", "OUTER"].contains(node["join_type"]?.stringValue),
@@ -185,7 +214,7 @@ struct ScanConditions {
         switch names.count {
         // Which of several tables has the column, only DuckDB knows.
         case 1: table = tables.count == 1 ? tables.values.first : nil
-        case 2: table = tables[names[0].lowercased()]
+        case 2: table = tables[names[0].sqlKey]
         default: table = nil
         }
         guard let table, let name = names.last else { return nil }
@@ -195,25 +224,7 @@ struct ScanConditions {
     private func constant(_ node: JSONValue) -> SQLConstant? {
         switch node["type"]?.stringValue {
         case "VALUE_CONSTANT":
-            // As DuckDB 2 has them; numbers with a point may be compared by other rules than the scan's.
-            if let literal = node["literal"], let text = literal["text"]?.stringValue {
-                switch literal["kind"]?.stringValue {
-                case "INTEGER": return .number(text)
-                case "STRING": return .text(text)
-                case "BOOLEAN": return .bool(text.lowercased() == "true")
-                default: return nil
-                }
-            }
-            guard let value = node["value"], value["is_null"] == .bool(false),
-                let type = value["type"]?["id"]?.stringValue
-            else { return nil }
-            switch (type, value["value"]) {
-            case ("VARCHAR", .string(let text)?): return .text(text)
-            case ("BOOLEAN", .bool(let flag)?): return .bool(flag)
-            case (_, .integer(let number)?) where Self.numberTypes.contains(type):
-                return .number(String(number))
-            default: return nil
-            }
+            return SQLConstant(literal: node)
         case "VALUE_PARAMETER":
             guard let name = node["identifier"]?.stringValue, let number = Int(name),
                 parameters.indices.contains(number - 1)

@@ -16,6 +16,7 @@ package enum SQLChange: Sendable, Equatable {
     case drop(table: String, ifExists: Bool)
     case alter(SQLAlteration)
     case rename(table: String, to: String, ifExists: Bool)
+    /// ``SQLTransactionMode`` has its options.
     case begin
     case commit
     case rollback
@@ -48,13 +49,16 @@ package enum SQLChange: Sendable, Equatable {
 
     /// - Parameters:
     ///   - isDescribed: whether only the parameters' types are wanted.
+    ///   - defaults: the expression of a column's default; nil where it is null.
     ///   - keys: the primary key's columns of a table; nil where there is no such table.
     /// - Throws: `unimplemented` for what can't be done, with what can.
     package init(
         _ sql: String, isDescribed: Bool = false,
+        defaults: (_ table: String, _ column: String) -> String? = { _, _ in nil },
         keys: (String) throws(FlightError) -> [String]?
     ) throws(FlightError) {
         let tokens = SQLTokens(sql)
+        try Self.checkShape(tokens)
         var start = 0
         if tokens.isWord(0, "WITH") {
             let words = ["SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "FROM", "VALUES"]
@@ -64,19 +68,43 @@ package enum SQLChange: Sendable, Equatable {
             tokens: tokens, position: start, isDescribed: isDescribed)
         switch tokens.tokens.indices.contains(start) ? tokens.tokens[start].kind : nil {
         case .word("INSERT"): self = .insert(try reader.insert(keys))
-        case .word("UPDATE"): self = .update(try reader.update(keys))
+        case .word("UPDATE"): self = .update(try reader.update(keys, defaults))
         case .word("DELETE"): self = try reader.delete(keys)
         case .word("TRUNCATE"): self = .truncate(table: try reader.truncate(), isDelete: false)
         case .word("CREATE"): self = try reader.create().map { .create($0) } ?? .query
         case .word("DROP"): self = try reader.drop() ?? .query
         case .word("ALTER"): self = try reader.alter() ?? .query
-        case .word("BEGIN"), .word("START"): self = .begin
-        case .word("COMMIT"), .word("END"): self = .commit
-        case .word("ROLLBACK"), .word("ABORT"): self = .rollback
+        case .word("BEGIN"), .word("START"):
+            var reader = TransactionStatementReader(tokens)
+            _ = try reader.begin()
+            self = .begin
+        case .word("COMMIT"), .word("END"), .word("ROLLBACK"), .word("ABORT"):
+            var reader = TransactionStatementReader(tokens)
+            try reader.end()
+            self = tokens.isWord(0, "COMMIT", "END") ? .commit : .rollback
         case .word("MERGE"):
-            throw StatementReader.unsupported(
+            throw .unsupported(
                 "MERGE", "use INSERT … ON CONFLICT, UPDATE and DELETE, together in a transaction")
         default: self = .query
+        }
+        // DuckDB reports this for a query. A change is cut into pieces, which could hide it.
+        guard self == .query || !tokens.isUnbalanced else {
+            throw .syntax("the statement has an unbalanced quote, comment or parenthesis")
+        }
+    }
+
+    /// Refuses several statements in one text, and changes inside `WITH`.
+    private static func checkShape(_ tokens: SQLTokens) throws(FlightError) {
+        for position in tokens.tokens.indices {
+            guard !tokens.isSymbol(position, ";") else {
+                throw .syntax("the text has several statements; run them one by one")
+            }
+            guard tokens.isSymbol(position, "("), tokens.isWord(position - 1, "AS", "MATERIALIZED"),
+                tokens.isWord(position + 1, "INSERT", "UPDATE", "DELETE", "MERGE")
+            else { continue }
+            throw .unsupported(
+                "\(tokens.text(position + 1..<position + 2).uppercased()) inside WITH",
+                "run it as a statement of its own, in a transaction if necessary")
         }
     }
 }
@@ -131,6 +159,8 @@ package struct SQLAlteration: Sendable, Equatable {
     package var table: String
     package var ifExists: Bool
     package var text: String
+    /// The `DEFAULT` expression of an added column, which later inserts also use.
+    package var defaultValue: String?
 }
 
 /// A `CREATE TABLE`: `text` makes the temporary table.

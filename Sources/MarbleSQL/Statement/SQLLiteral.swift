@@ -112,7 +112,7 @@ struct SQLLiteralReader {
         "FALSE", "FROM", "NOT", "NULL", "SELECT", "TRUE", "WHERE",
     ]
 
-    var isAtEnd: Bool { position == end }
+    var isAtEnd: Bool { position == end && !tokens.isUnbalanced }
 
     private var kind: SQLTokens.Kind? { position < end ? tokens.tokens[position].kind : nil }
 
@@ -158,17 +158,15 @@ struct SQLLiteralReader {
             let sign = isNegative ? "-" : ""
             guard take(".") else { return Int64(sign + digits).map { .integer($0) } }
             guard case .word(let fraction)? = self.kind, Self.isNumber(fraction),
-                digits.count + fraction.count <= 15
+                digits.count + fraction.count <= 15,
+                tokens.text(position - 2..<position + 1) == "\(digits).\(fraction)"
             else { return nil }
             position += 1
             return Double("\(sign)\(digits).\(fraction)").map { .number($0) }
         case .text where !isNegative:
-            let text = tokens.text(position..<position + 1)
-            guard text.utf8.first == UInt8(ascii: "'"), text.utf8.count >= 2,
-                text.utf8.last == UInt8(ascii: "'")
-            else { return nil }
+            guard let text = tokens.string(position) else { return nil }
             position += 1
-            return .text(String(text.dropFirst().dropLast()).replacing("''", with: "'"))
+            return .text(text)
         default: return nil
         }
     }

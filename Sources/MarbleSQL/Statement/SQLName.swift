@@ -1,4 +1,36 @@
+// These work on UTF-8 bytes, as DuckDB does. `String`'s own methods compare by canonical equivalence, and don't find a quote
+// that is followed by a combining mark.
 extension String {
-    /// The text as a name in a statement: in double quotes.
-    package var sqlName: String { "\"\(replacing("\"", with: "\"\""))\"" }
+    /// The string as a quoted identifier.
+    package var sqlName: String { quoted(with: UInt8(ascii: "\"")) }
+
+    /// The string as a string literal.
+    package var sqlText: String { quoted(with: UInt8(ascii: "'")) }
+
+    /// Equal for two identifiers exactly if DuckDB treats them as one: it ignores the case of ASCII letters only.
+    package var sqlKey: [UInt8] {
+        utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
+    }
+
+    private func quoted(with quote: UInt8) -> String {
+        var bytes = [quote]
+        bytes.reserveCapacity(utf8.count + 2)
+        for byte in utf8 {
+            if byte == quote { bytes.append(quote) }
+            bytes.append(byte)
+        }
+        bytes.append(quote)
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// The content of a quoted identifier or string literal.
+    init(unquoting quoted: ArraySlice<UInt8>) {
+        var bytes: [UInt8] = []
+        var isAfterQuote = false
+        for byte in quoted.dropFirst().dropLast() {
+            if !isAfterQuote { bytes.append(byte) }
+            isAfterQuote = !isAfterQuote && byte == quoted.first
+        }
+        self.init(decoding: bytes, as: UTF8.self)
+    }
 }

@@ -16,15 +16,19 @@ struct SQLTokens {
         var range: Range<Int>
         /// In how many parentheses, brackets and braces.
         var depth: Int
+        /// For one that opens: the position of the token that closes it.
+        var closing: Int?
     }
 
     private let bytes: [UInt8]
     private(set) var tokens: [Token] = []
+    /// Whether a quote, comment or parenthesis is left open, or a parenthesis is closed too often.
+    private(set) var isUnbalanced = false
 
-    /// - Parameter keepsEnd: whether semicolons at the end count, which say nothing of one statement.
+    /// - Parameter keepsEnd: whether to keep semicolons at the beginning and the end, which a single statement doesn't need.
     init(_ sql: String, keepsEnd: Bool = false) {
         bytes = Array(sql.utf8)
-        read()
+        read(keepsStart: keepsEnd)
         while !keepsEnd, tokens.last?.kind == .symbol(";") { tokens.removeLast() }
     }
 
@@ -81,31 +85,104 @@ struct SQLTokens {
         return words.contains(word)
     }
 
-    /// The first of the words, from a place on, that stands in no parentheses.
+    func areWords(_ position: Int, _ words: [String]) -> Bool {
+        words.enumerated().allSatisfy { isWord(position + $0.offset, $0.element) }
+    }
+
+    /// The identifier at a position, without quotes; nil for any other token.
+    func name(_ position: Int) -> String? {
+        guard tokens.indices.contains(position) else { return nil }
+        return switch tokens[position].kind {
+        case .word: text(position..<position + 1)
+        case .name(let quoted): quoted
+        case .text, .symbol: nil
+        }
+    }
+
+    /// The content of the plain string literal at a position; nil for any other token.
+    func string(_ position: Int) -> String? {
+        guard tokens.indices.contains(position), tokens[position].kind == .text, !isUnbalanced,
+            !isWord(position - 1, "E"),
+            bytes[tokens[position].range.lowerBound] == UInt8(ascii: "'")
+        else { return nil }
+        return String(unquoting: bytes[tokens[position].range])
+    }
+
+    /// The position of the token that closes the parenthesis at a position.
+    func closing(_ position: Int) -> Int? { tokens[position].closing }
+
+    /// Whether a query begins at a position.
+    func beginsQuery(_ position: Int) -> Bool {
+        isWord(
+            position, "SELECT", "FROM", "WITH", "TABLE", "PIVOT", "PIVOT_WIDER", "UNPIVOT",
+            "PIVOT_LONGER", "DESCRIBE", "DESC", "SHOW", "SUMMARIZE")
+            || isWord(position, "VALUES") && isSymbol(position + 1, "(")
+    }
+
+    /// The outermost queries in parentheses, without the parentheses.
+    var subqueries: [Range<Int>] {
+        var found: [Range<Int>] = []
+        var position = 0
+        while position < tokens.count {
+            defer { position += 1 }
+            guard isSymbol(position, "(") else { continue }
+            // `((SELECT …) UNION SELECT …)`
+            let isSetOperation =
+                isSymbol(position + 1, "(")
+                && closing(position + 1).map {
+                    isWord($0 + 1, "UNION", "INTERSECT", "EXCEPT", "ORDER", "LIMIT", "OFFSET")
+                } == true
+            guard beginsQuery(position + 1) || isSetOperation, let end = closing(position) else {
+                continue
+            }
+            found.append(position + 1..<end)
+            position = end
+        }
+        return found
+    }
+
+    /// The first of the keywords, from a position on, that is outside all parentheses.
     func first(_ words: [String], from start: Int = 0) -> Int? {
         tokens.indices.dropFirst(start).first { position in
-            guard tokens[position].depth == 0, case .word(let word) = tokens[position].kind else {
-                return false
-            }
+            guard tokens[position].depth == 0, case .word(let word) = tokens[position].kind,
+                !isLabel(position)
+            else { return false }
             // `IS DISTINCT FROM` is an operator.
             return words.contains(word) && !(word == "FROM" && isWord(position - 1, "DISTINCT"))
         }
     }
 
+    /// Whether a word is a name by its place, even if it is reserved: `t.order`, `1 AS limit`.
+    private func isLabel(_ position: Int) -> Bool {
+        guard isSymbol(position - 1, ".") else { return isWord(position - 1, "AS") }
+        // `1. FROM t` ends a number.
+        guard position >= 2, case .word(let word) = tokens[position - 2].kind else { return true }
+        return word.first?.isNumber == false
+    }
+
     // MARK: Reading
 
-    private mutating func read() {
+    private mutating func read(keepsStart: Bool) {
         var position = 0
-        var depth = 0
+        // The positions of the parentheses that are open.
+        var open: [Int] = []
         while position < bytes.count {
             let start = position
             let byte = bytes[position]
+            let depth = open.count
             switch byte {
+            case UInt8(ascii: ";") where tokens.isEmpty && !keepsStart:
+                position += 1
             case UInt8(ascii: " "), 0x09...0x0D:
                 position += 1
                 continue
+            case 0x80... where unicodeSpaceLength(at: position) > 0:
+                position += unicodeSpaceLength(at: position)
+                continue
             case UInt8(ascii: "-") where next(position) == UInt8(ascii: "-"):
-                while position < bytes.count, bytes[position] != 0x0A { position += 1 }
+                while position < bytes.count, bytes[position] != 0x0A, bytes[position] != 0x0D {
+                    position += 1
+                }
                 continue
             case UInt8(ascii: "/") where next(position) == UInt8(ascii: "*"):
                 position = end(ofComment: position)
@@ -119,30 +196,67 @@ struct SQLTokens {
                 tokens.append(Token(kind: .text, range: start..<position, depth: depth))
             case UInt8(ascii: "\""):
                 position = end(ofQuoted: position, hasEscapes: false)
-                let name = String(
-                    decoding: bytes[(start + 1)..<max(position - 1, start + 1)], as: UTF8.self)
+                let name = String(unquoting: bytes[start..<position])
                 tokens.append(
                     Token(
-                        kind: .name(name.replacing("\"\"", with: "\"")), range: start..<position,
+                        kind: .name(name), range: start..<position,
                         depth: depth))
             case UInt8(ascii: "$"):
                 position = end(ofDollar: position)
                 tokens.append(Token(kind: .text, range: start..<position, depth: depth))
             case _ where Self.isWordByte(byte):
-                while position < bytes.count, Self.isWordByte(bytes[position]) { position += 1 }
-                let word = String(decoding: bytes[start..<position], as: UTF8.self)
+                position = end(ofWord: position)
+                let capitals = bytes[start..<position].map {
+                    (0x61...0x7A).contains($0) ? $0 - 0x20 : $0
+                }
                 tokens.append(
-                    Token(kind: .word(word.uppercased()), range: start..<position, depth: depth))
+                    Token(
+                        kind: .word(String(decoding: capitals, as: UTF8.self)),
+                        range: start..<position, depth: depth))
             default:
                 position += 1
-                if ")]}".utf8.contains(byte) { depth = max(depth - 1, 0) }
+                if ")]}".utf8.contains(byte) {
+                    if let opening = open.popLast() {
+                        tokens[opening].closing = tokens.count
+                    } else {
+                        isUnbalanced = true
+                    }
+                }
                 tokens.append(
                     Token(
                         kind: .symbol(Character(UnicodeScalar(byte))), range: start..<position,
-                        depth: depth))
-                if "([{".utf8.contains(byte) { depth += 1 }
+                        depth: open.count))
+                if "([{".utf8.contains(byte) { open.append(tokens.count - 1) }
             }
         }
+        if !open.isEmpty { isUnbalanced = true }
+    }
+
+    /// The byte count of a non-ASCII character that DuckDB reads as a space; 0 for any other.
+    private func unicodeSpaceLength(at position: Int) -> Int {
+        let rest = bytes[position...]
+        if rest.starts(with: [0xC2, 0xA0]) { return 2 }
+        guard rest.count >= 3 else { return 0 }
+        return switch (bytes[position], bytes[position + 1], bytes[position + 2]) {
+        case (0xE2, 0x80, 0x80...0x8B), (0xE2, 0x80, 0xAF), (0xE2, 0x81, 0x9F...0xA0),
+            (0xE3, 0x80, 0x80), (0xEF, 0xBB, 0xBF):
+            3
+        default: 0
+        }
+    }
+
+    private func end(ofWord start: Int) -> Int {
+        var position = start
+        // An identifier may contain dollar signs, and a number may not.
+        let isNumber = (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(bytes[start])
+        while position < bytes.count {
+            let byte = bytes[position]
+            guard Self.isWordByte(byte) || byte == UInt8(ascii: "$") && !isNumber,
+                byte < 0x80 || unicodeSpaceLength(at: position) == 0
+            else { break }
+            position += 1
+        }
+        return position
     }
 
     private func next(_ position: Int) -> UInt8? {
@@ -150,7 +264,7 @@ struct SQLTokens {
     }
 
     /// Comments of this kind may stand in each other.
-    private func end(ofComment start: Int) -> Int {
+    private mutating func end(ofComment start: Int) -> Int {
         var (position, depth) = (start + 2, 1)
         while position < bytes.count, depth > 0 {
             switch (bytes[position], next(position)) {
@@ -161,10 +275,11 @@ struct SQLTokens {
             default: position += 1
             }
         }
+        if depth > 0 { isUnbalanced = true }
         return position
     }
 
-    private func end(ofQuoted start: Int, hasEscapes: Bool) -> Int {
+    private mutating func end(ofQuoted start: Int, hasEscapes: Bool) -> Int {
         let quote = bytes[start]
         var position = start + 1
         while position < bytes.count {
@@ -178,6 +293,7 @@ struct SQLTokens {
                 return position + 1
             }
         }
+        isUnbalanced = true
         return bytes.count
     }
 

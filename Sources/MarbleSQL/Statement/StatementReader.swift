@@ -21,14 +21,8 @@ struct StatementReader {
     /// What stands before the statement: its `WITH`.
     private var prefix: String { start > 0 ? tokens.text(0..<start) + " " : "" }
 
-    static func unsupported(_ what: String, _ remedy: String) -> FlightError {
-        FlightError(.unimplemented, "\(what) isn't supported; \(remedy)")
-    }
-
     private mutating func skip(_ words: String...) -> Bool {
-        for (offset, word) in words.enumerated() where !tokens.isWord(position + offset, word) {
-            return false
-        }
+        guard tokens.areWords(position, words) else { return false }
         position += words.count
         return true
     }
@@ -37,16 +31,16 @@ struct StatementReader {
     private static let schemas = [[], ["main"], ["temp"], ["temp", "main"]]
 
     /// A table's name, without its schema.
-    private mutating func name() throws(FlightError) -> String {
+    ///
+    /// - Parameter isNew: whether a table gets this name, for which the schema `temp` would mean a temporary table.
+    private mutating func name(isNew: Bool = false) throws(FlightError) -> String {
         var (schema, name) = ([String](), "")
         while position < end {
             switch tokens.tokens[position].kind {
             case .word: name = tokens.text(position..<position + 1)
             case .name(let quoted): name = quoted
             case .text, .symbol:
-                throw FlightError(
-                    .invalidArgument,
-                    "there is no table's name where \(tokens.text(position..<position + 1)) stands")
+                throw .syntax("expected a table name at \(tokens.text(position..<position + 1))")
             }
             position += 1
             guard position < end, tokens.tokens[position].kind == .symbol(".") else {
@@ -56,26 +50,70 @@ struct StatementReader {
                         "there is no schema \"\(schema.joined(separator: "."))\": all tables are in main"
                     )
                 }
+                guard !isNew || schema.first?.lowercased() != "temp" else {
+                    throw Self.temporaryTable
+                }
                 return name
             }
             schema.append(name)
             position += 1
         }
-        throw FlightError(.invalidArgument, "the statement ends before the table's name")
+        throw .syntax("the statement ends before the table name")
+    }
+
+    private static var temporaryTable: FlightError {
+        .unsupported("a temporary table", "use WITH for intermediate results")
+    }
+
+    /// Clauses that only queries have. A change is run as a query, where they would silently take effect.
+    private static let queryClauses = [
+        "GROUP", "HAVING", "WINDOW", "QUALIFY", "ORDER", "LIMIT", "OFFSET", "FETCH", "FOR", "UNION",
+        "INTERSECT", "EXCEPT", "SELECT",
+    ]
+
+    /// Refuses query clauses in the rest of the statement.
+    private func refuseQueryClauses(in statement: String) throws(FlightError) {
+        let sample = (position..<end).first {
+            tokens.tokens[$0].depth == 0 && tokens.areWords($0, ["USING", "SAMPLE"])
+                && tokens.first(["WHERE"], from: position) ?? end < $0
+        }
+        guard let clause = tokens.first(Self.queryClauses, from: position) ?? sample, clause < end
+        else { return }
+        throw .unsupported(
+            "\(statement) with \(tokens.text(clause..<clause + 1).uppercased())",
+            "select the rows with WHERE, using a subquery if necessary")
+    }
+
+    /// Refuses expressions that are only valid in a select list, and that depend on or multiply other rows.
+    private func refuseSetExpressions(_ range: Range<Int>, in clause: String) throws(FlightError) {
+        func isRefused(_ position: Int) -> Bool {
+            tokens.isWord(position, "OVER") && tokens.isSymbol(position - 1, ")")
+                || tokens.isWord(position, "UNNEST", "UNLIST") && tokens.isSymbol(position + 1, "(")
+        }
+        let candidates = range.filter(isRefused)
+        guard !candidates.isEmpty else { return }
+        let subqueries = tokens.subqueries
+        for position in candidates where !subqueries.contains(where: { $0.contains(position) }) {
+            throw .unsupported(
+                "\(tokens.isWord(position, "OVER") ? "a window function" : "UNNEST") in \(clause)",
+                "compute the value in a subquery")
+        }
     }
 
     private func expectEnd(of statement: String) throws(FlightError) {
         guard position < end else { return }
-        throw Self.unsupported(
+        throw .unsupported(
             "\(statement) with \(tokens.text(position..<end)) behind the table's name",
             "it takes one table at a time")
     }
 
     /// Takes the statement's end from `RETURNING` on, and returns what it wants of the rows.
-    private mutating func takeReturning() -> String? {
-        guard let start = tokens.first(["RETURNING"], from: position), start + 1 < end else {
-            return nil
-        }
+    private mutating func takeReturning() throws(FlightError) -> String? {
+        guard let start = tokens.first(["RETURNING"], from: position) else { return nil }
+        guard start + 1 < end,
+            tokens.first(Self.queryClauses + ["FROM", "WHERE"], from: start) == nil
+        else { throw .syntax("RETURNING takes a list of expressions, and ends the statement") }
+        try refuseSetExpressions(start..<end, in: "RETURNING")
         defer { end = start }
         return tokens.text(start + 1..<end)
     }
@@ -89,26 +127,31 @@ struct StatementReader {
         let isReplacing = skip("OR", "REPLACE")
         var isIgnoring = !isReplacing && skip("OR", "IGNORE")
         guard skip("INTO") else {
-            throw FlightError(.invalidArgument, "INSERT is followed by INTO and a table's name")
+            throw .syntax("expected INTO and a table name after INSERT")
         }
         let table = try name()
-        let alias = tokens.isWord(position, "AS") ? alias() : nil
-        guard !isReplacing || !tokens.isWord(position, "BY") else {
-            throw Self.unsupported(
+        let alias = try tokens.isWord(position, "AS") ? alias() : nil
+        guard !isReplacing || !tokens.areWords(position, ["BY", "NAME"]) else {
+            throw .unsupported(
                 "INSERT OR REPLACE … BY NAME", "name the columns in parentheses behind the table")
         }
-        let returning = takeReturning()
+        let returning = try takeReturning()
         var conflict: String?
         let conflictStart = (position..<end).first {
             tokens.isWord($0, "ON") && tokens.isWord($0 + 1, "CONFLICT")
                 && tokens.tokens[$0].depth == 0
         }
         if let conflictStart {
+            guard !isReplacing, !isIgnoring else {
+                throw .syntax("OR REPLACE and OR IGNORE can't be combined with ON CONFLICT")
+            }
             conflict = tokens.text(conflictStart..<end)
-            if let set = tokens.first(["SET"], from: conflictStart) {
+            if let set = tokens.first(["SET"], from: conflictStart), set < end {
                 let valuesEnd = tokens.first(["WHERE"], from: set) ?? end
                 for item in items(set + 1..<min(valuesEnd, end)) {
-                    for (column, _) in try assignments(item) {
+                    // Setting a key to the conflicting key changes nothing.
+                    for (column, value) in try assignments(item)
+                    where !isExcluded(column.name, value) {
                         try checkKey(column.name, of: table, keys(table) ?? [])
                     }
                 }
@@ -116,52 +159,61 @@ struct StatementReader {
             isIgnoring = tokens.isWord(end - 2, "DO") && tokens.isWord(end - 1, "NOTHING")
             end = conflictStart
         }
-        let columns = columns()
         let rest = tokens.text(position..<end)
+        let isByName = skip("BY", "NAME")
+        if !isByName { _ = skip("BY", "POSITION") }
+        let columns = try takeColumns()
+        guard position < end else { throw .syntax("expected VALUES or a query in INSERT") }
         var values: [[SQLLiteral]]?
-        if prefix.isEmpty, let start = tokens.first(["VALUES"], from: position) {
-            // Nothing but the columns may stand before it.
-            let hasColumns = columns != nil && tokens.tokens[start - 1].kind == .symbol(")")
-            if start == position || hasColumns {
-                var reader = SQLLiteralReader(tokens, start..<end)
-                values = reader.takeRows()
-            }
+        if prefix.isEmpty, !isByName {
+            var reader = SQLLiteralReader(tokens, position..<end)
+            values = reader.takeRows()
         }
-        var query = tokens.first(["SELECT", "FROM", "WITH", "VALUES"], from: position)
-        // It may stand in parentheses.
-        if query == nil, columns == nil, position < end { query = position }
+        var reads: String?
+        if !tokens.areWords(position, ["DEFAULT", "VALUES"]) {
+            let query = tokens.text(position..<end)
+            // A query can't have two WITH clauses in a row.
+            let hasOwnPrefix = tokens.isWord(position, "WITH") || tokens.isSymbol(position, "(")
+            reads = prefix + (hasOwnPrefix && !prefix.isEmpty ? "FROM (\(query))" : query)
+        }
         return SQLInsert(
             table: table, alias: alias, columns: columns, isReplacing: isReplacing,
             isIgnoring: isIgnoring, conflict: conflict,
             text: "\(prefix)INSERT INTO \(SQLChange.target) \(rest)", returning: returning,
-            values: values, reads: query.map { prefix + tokens.text($0..<end) })
+            values: values, reads: reads)
     }
 
     mutating func update(
-        _ keys: (String) throws(FlightError) -> [String]?
+        _ keys: (String) throws(FlightError) -> [String]?,
+        _ defaults: (_ table: String, _ column: String) -> String?
     ) throws(FlightError) -> SQLRows {
         position += 1
         let nameStart = position
         let table = try name()
-        let returning = takeReturning()
-        let alias = alias(before: "SET")
+        let returning = try takeReturning()
+        let alias = try alias(before: "SET")
         let source = tokens.text(nameStart..<position)
         guard skip("SET") else {
-            throw FlightError(.invalidArgument, "the table's name in UPDATE is followed by SET")
+            throw .syntax("expected SET after the table name in UPDATE")
         }
+        try refuseQueryClauses(in: "UPDATE")
         let valuesEnd = tokens.first(["FROM", "WHERE"], from: position) ?? end
+        try refuseSetExpressions(position..<valuesEnd, in: "SET")
         let keys = try keys(table) ?? []
         guard !keys.isEmpty else {
             throw FlightError(
                 .failedPrecondition,
-                "table \"\(table)\" has no primary key, so its rows can't be updated; write them to a new table"
+                "table \"\(table)\" has no primary key, so its rows can't be updated; write them to a new table",
+                reason: .noPrimaryKey
             )
         }
         var replaced: [String] = []
         var assignments: [Assignment] = []
         for item in items(position..<valuesEnd) { assignments += try self.assignments(item) }
-        for (column, value) in assignments {
+        for (column, range) in assignments {
             try checkKey(column.name, of: table, keys)
+            let isDefault = range.count == 1 && tokens.isWord(range.lowerBound, "DEFAULT")
+            let value = isDefault ? defaults(table, column.name) ?? "NULL" : tokens.text(range)
             // Alone, a parameter has no type; but to give it one here would change how its value is cast.
             let typed =
                 value == "?" && isDescribed
@@ -188,24 +240,27 @@ struct StatementReader {
     ) throws(FlightError) -> SQLChange {
         position += 1
         guard skip("FROM") else {
-            throw FlightError(.invalidArgument, "DELETE is followed by FROM and a table's name")
+            throw .syntax("expected FROM and a table name after DELETE")
         }
         let nameStart = position
         let table = try name()
-        let returning = takeReturning()
-        guard position < end || returning != nil else {
+        let returning = try takeReturning()
+        guard position < end || returning != nil || !prefix.isEmpty else {
             return .truncate(table: table, isDelete: true)
         }
-        guard !tokens.isWord(position, "LIMIT", "ORDER") else {
-            throw Self.unsupported("DELETE with LIMIT", "name the rows in a WHERE")
+        try refuseQueryClauses(in: "DELETE")
+        let alias = try alias(before: "WHERE", "USING")
+        guard position == end || tokens.isWord(position, "WHERE", "USING") else {
+            throw .syntax(
+                "expected USING or WHERE in DELETE at \(tokens.text(position..<position + 1))")
         }
-        let alias = alias(before: "WHERE", "USING")
         let source = tokens.text(nameStart..<position)
         let keys = try keys(table) ?? []
         guard !keys.isEmpty else {
             throw FlightError(
                 .failedPrecondition,
-                "table \"\(table)\" has no primary key, so only all of its rows can be deleted; write those that are to stay to a new table"
+                "table \"\(table)\" has no primary key, so only all of its rows can be deleted; write those that are to stay to a new table",
+                reason: .noPrimaryKey
             )
         }
         let isJoined = skip("USING")
@@ -232,21 +287,40 @@ struct StatementReader {
     mutating func create() throws(FlightError) -> SQLCreation? {
         position += 1
         let isReplacing = skip("OR", "REPLACE")
-        guard !tokens.isWord(position, "TEMP", "TEMPORARY") else {
-            throw Self.unsupported("a temporary table", "use WITH for what one statement needs")
-        }
+        guard !skip("TEMP", "TABLE"), !skip("TEMPORARY", "TABLE") else { throw Self.temporaryTable }
         guard skip("TABLE") else { return nil }
         let ifNotExists = skip("IF", "NOT", "EXISTS")
-        let table = try name()
-        let query = tokens.isWord(position, "AS") ? tokens.text(position + 1..<end) : nil
-        guard query != nil || !(position..<end).contains(where: { tokens.isWord($0, "COLLATE") })
-        else {
-            throw Self.unsupported("COLLATE for a column", "name it where values are compared")
+        guard !isReplacing || !ifNotExists else {
+            throw .syntax("OR REPLACE can't be combined with IF NOT EXISTS")
+        }
+        let table = try name(isNew: true)
+        let text = "CREATE TEMP TABLE \(SQLChange.target) \(tokens.text(position..<end))"
+        if tokens.isSymbol(position, "("), let close = tokens.closing(position) {
+            try ColumnClauses(tokens: tokens).check(position + 1..<close, depth: 1)
+            position = close + 1
+        }
+        let query = try skip("AS") ? takeCreationQuery() : nil
+        guard position == end else {
+            throw .unsupported(
+                "CREATE TABLE with \(tokens.text(position..<end))",
+                "specify column definitions, or AS and a query")
         }
         return SQLCreation(
-            table: table, ifNotExists: ifNotExists, isReplacing: isReplacing,
-            text: "CREATE TEMP TABLE \(SQLChange.target) \(tokens.text(position..<end))",
+            table: table, ifNotExists: ifNotExists, isReplacing: isReplacing, text: text,
             reads: query)
+    }
+
+    /// The query of `CREATE TABLE … AS`, without `WITH [NO] DATA`.
+    private mutating func takeCreationQuery() throws(FlightError) -> String {
+        let suffix = [["WITH", "DATA"], ["WITH", "NO", "DATA"]].first {
+            end - $0.count > position && tokens.areWords(end - $0.count, $0)
+        }
+        let listEnd = tokens.first(["FROM", "WHERE", "GROUP", "ORDER"], from: position) ?? end
+        if let collation = tokens.first(["COLLATE"], from: position), collation < listEnd {
+            try ColumnClauses(tokens: tokens).check(collation..<collation + 1, depth: 0)
+        }
+        defer { position = end }
+        return tokens.text(position..<end - (suffix?.count ?? 0))
     }
 
     /// Nil for what isn't a table.
@@ -269,11 +343,14 @@ struct StatementReader {
         let table = try name()
         let action = position
         if skip("RENAME", "TO") {
-            let other = try name()
+            let other = try name(isNew: true)
             try expectEnd(of: "ALTER TABLE … RENAME TO")
             return .rename(table: table, to: other, ifExists: ifExists)
         }
-        let word = tokens.tokens.indices.contains(action) ? tokens.tokens[action].kind : nil
+        guard action < end else {
+            throw .syntax("expected an action after the table name in ALTER TABLE")
+        }
+        let word = tokens.tokens[action].kind
         position += 1
         _ = skip("COLUMN")
         let isColumn = !tokens.isWord(
@@ -282,55 +359,59 @@ struct StatementReader {
         let hasConstraint =
             isField
             || (position..<end).contains {
-                tokens.isWord($0, "NOT") && tokens.isWord($0 + 1, "NULL")
-                    || tokens.isWord($0, "PRIMARY", "UNIQUE", "CHECK", "REFERENCES", "USING")
+                tokens.tokens[$0].depth == 0
+                    && (tokens.areWords($0, ["NOT", "NULL"]) || tokens.isSymbol($0, ",")
+                        || tokens.isWord($0, "PRIMARY", "UNIQUE", "CHECK", "REFERENCES", "USING"))
             }
         let isType = tokens.isWord(position + 1, "TYPE") || tokens.isWord(position + 2, "DATA")
         guard isColumn, !hasConstraint,
             word == .word("ADD") || word == .word("DROP") || word == .word("RENAME")
                 || word == .word("ALTER") && isType
         else {
-            throw Self.unsupported(
+            throw .unsupported(
                 "ALTER TABLE … \(tokens.text(action..<end))",
                 "it can add, drop and rename columns, change their types, and rename the table")
         }
+        let clauses = ColumnClauses(tokens: tokens)
+        try clauses.check(position..<end, depth: 0)
+        let value = tokens.first(["DEFAULT"], from: position).map { $0 + 1..<end }
+        if let value { try clauses.checkDefault(value) }
         return .alter(
             SQLAlteration(
                 table: table, ifExists: ifExists,
-                text: "ALTER TABLE \(SQLChange.target) \(tokens.text(action..<end))"))
+                text: "ALTER TABLE \(SQLChange.target) \(tokens.text(action..<end))",
+                defaultValue: value.map(tokens.text)))
     }
 
     // MARK: Parts
 
     /// Steps over another name for the table, with `AS` or without, and returns it as it is written.
-    private mutating func alias(before words: String...) -> String? {
-        _ = skip("AS")
-        guard position < end, !words.contains(where: { tokens.isWord(position, $0) }) else {
-            return nil
+    private mutating func alias(before words: String...) throws(FlightError) -> String? {
+        let isExpected = skip("AS")
+        guard position < end, tokens.name(position) != nil,
+            !words.contains(where: { tokens.isWord(position, $0) })
+        else {
+            guard isExpected else { return nil }
+            throw .syntax("expected an alias after AS")
         }
         position += 1
         return tokens.text(position - 1..<position)
     }
 
-    /// The columns that stand in parentheses behind a table's name; nil if there are none.
-    private func columns() -> [String]? {
-        let isOpen = position < end && tokens.tokens[position].kind == .symbol("(")
-        guard isOpen,
-            let close = tokens.tokens[position...].firstIndex(where: {
-                $0.kind == .symbol(")") && $0.depth == tokens.tokens[position].depth
-            })
+    /// Steps over the column list of an `INSERT`; nil if there is none.
+    private mutating func takeColumns() throws(FlightError) -> [String]? {
+        guard tokens.isSymbol(position, "("), !tokens.isSymbol(position + 1, "("),
+            !tokens.beginsQuery(position + 1), let close = tokens.closing(position), close < end
         else { return nil }
         var columns: [String] = []
-        for token in position + 1..<close {
-            switch tokens.tokens[token].kind {
-            case .word: columns.append(tokens.text(token..<token + 1))
-            case .name(let quoted): columns.append(quoted)
-            case .symbol(","): continue
-            case .text, .symbol: return nil
+        for item in items(position + 1..<close, depth: 1) {
+            guard item.count == 1, let name = tokens.name(item.lowerBound) else {
+                throw .syntax("expected a column name in INSERT, but found \(tokens.text(item))")
             }
+            columns.append(name)
         }
-        // A query may stand there too.
-        return columns.count == items(position + 1..<close, depth: 1).count ? columns : nil
+        position = close + 1
+        return columns
     }
 
     /// What commas part.
@@ -343,13 +424,15 @@ struct StatementReader {
             items.append(start..<position)
             start = position + 1
         }
-        return items + [start..<range.upperBound]
+        // DuckDB accepts a trailing comma.
+        return start == range.upperBound && !items.isEmpty
+            ? items : items + [start..<range.upperBound]
     }
 
     private func checkKey(
         _ column: String, of table: String, _ keys: [String]
     ) throws(FlightError) {
-        guard !keys.contains(where: { $0.lowercased() == column.lowercased() }) else {
+        guard !keys.contains(where: { $0.sqlKey == column.sqlKey }) else {
             throw FlightError(
                 .failedPrecondition,
                 "\"\(column)\" belongs to the primary key of table \"\(table)\", which can't be updated; delete the row, and insert another"
@@ -357,13 +440,12 @@ struct StatementReader {
         }
     }
 
-    private typealias Assignment = (column: (name: String, text: String), value: String)
+    private typealias Assignment = (column: (name: String, text: String), value: Range<Int>)
 
     /// `a = 1`, or `(a, b) = (1, 2)`.
     private func assignments(_ item: Range<Int>) throws(FlightError) -> [Assignment] {
-        let unreadable = FlightError(
-            .invalidArgument,
-            "SET has \(tokens.text(item)) where a column, = and a value belong")
+        let unreadable = FlightError.syntax(
+            "expected a column, = and a value in SET, but found \(tokens.text(item))")
         guard let equals = item.first(where: { isSymbol("=", at: $0) }), equals > item.lowerBound,
             equals + 1 < item.upperBound
         else { throw unreadable }
@@ -372,9 +454,15 @@ struct StatementReader {
             guard names.count == 1 else { throw unreadable }
             return [assignment(names.lowerBound, values)]
         }
-        guard isSymbol("(", at: values.lowerBound), isSymbol(")", at: values.upperBound - 1),
+        guard isSymbol("(", at: values.lowerBound),
+            tokens.closing(values.lowerBound) == values.upperBound - 1,
+            tokens.closing(names.lowerBound) == names.upperBound - 1,
             names.count > 2, values.count > 2
         else { throw unreadable }
+        guard !tokens.beginsQuery(values.lowerBound + 1) else {
+            throw .unsupported(
+                "SET of a column list from a subquery", "assign each column separately")
+        }
         let columns = items(names.lowerBound + 1..<names.upperBound - 1, depth: 1)
         let parts = items(values.lowerBound + 1..<values.upperBound - 1, depth: 1)
         guard parts.count == columns.count, columns.allSatisfy({ $0.count == 1 }),
@@ -389,9 +477,13 @@ struct StatementReader {
 
     private func assignment(_ column: Int, _ value: Range<Int>) -> Assignment {
         let text = tokens.text(column..<column + 1)
-        let name = if case .name(let quoted) = tokens.tokens[column].kind { quoted } else { text }
-        // Tables have no defaults.
-        let isDefault = value.count == 1 && tokens.isWord(value.lowerBound, "DEFAULT")
-        return ((name, text), isDefault ? "NULL" : tokens.text(value))
+        return ((tokens.name(column) ?? text, text), value)
+    }
+
+    /// Whether a value is `excluded.` and the column.
+    private func isExcluded(_ column: String, _ value: Range<Int>) -> Bool {
+        value.count == 3 && tokens.name(value.lowerBound)?.sqlKey == "excluded".sqlKey
+            && tokens.isSymbol(value.lowerBound + 1, ".")
+            && tokens.name(value.lowerBound + 2)?.sqlKey == column.sqlKey
     }
 }

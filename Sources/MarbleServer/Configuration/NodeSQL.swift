@@ -11,7 +11,7 @@ public struct NodeSQL: Sendable, Equatable {
     /// How much of larger joins and sorts may lie on the disk, in bytes.
     public var spillByteCountMax: Int
     /// How many statements run at a time; others wait.
-    public var statementCountMax = 16
+    public var statementCountMax = 128
 
     /// A quarter of the memory that the process may use, and four times as much on the disk.
     public init() {

@@ -65,31 +65,36 @@ actor SQLProcess {
         let client = try await client()
         do {
             return try await body(client)
-        } catch let error as FlightError where Self.isFatal(error) {
+        } catch let error as FlightError where error.reason == .sqlEngineFailed {
             // DuckDB refuses everything from then on.
             await end(client)
             throw error
         } catch let error as FlightError where error.code == .unavailable {
-            guard await !isRunning else { throw error }
+            guard !error.isAnswer, await hasEnded(client) else { throw error }
             logger.warning("the SQL process has ended; the next statement starts it again")
             throw FlightError(
                 .resourceExhausted,
-                "the process that ran the statement has ended, perhaps because it took too much memory (sql_memory_bytes); the next statement starts it again",
+                "the SQL process has ended while running the statement, most likely because statements took too much memory (sql_memory_bytes); the next statement restarts it",
+                reason: .outOfMemory,
                 cause: error)
         }
     }
 
-    private static func isFatal(_ error: FlightError) -> Bool {
-        ["INTERNAL Error", "FATAL Error"].contains { error.message.hasPrefix($0) }
-            || error.message.contains("database has been invalidated")
+    /// Whether the process of a client has exited. Its sockets close shortly before that is reported.
+    private func hasEnded(_ client: FlightClient) async -> Bool {
+        for _ in 0..<50 where !isStopped {
+            guard let running, running.client === client, running.process.isRunning else {
+                return true
+            }
+            try? await Task.sleep(for: .milliseconds(10))
+        }
+        return false
     }
 
     /// Ends the process that a client is of, unless another one runs by now.
     private func end(_ client: FlightClient) async {
         if running?.client === client { await end() }
     }
-
-    private var isRunning: Bool { running?.process.isRunning ?? false }
 
     func stop() async {
         isStopped = true
@@ -120,9 +125,9 @@ actor SQLProcess {
         try? FileManager.default.removeItem(atPath: dataDirectory + "/sql")
         let directory = try Self.makeDirectory()
         let sockets = SQLSockets(directory: directory)
-        let server = FlightServer(
-            configuration: FlightServerConfiguration(unixSocketPath: sockets.node),
-            service: tables, logger: logger)
+        var serving = FlightServerConfiguration(unixSocketPath: sockets.node)
+        serving.concurrentStreamsMax = SQLSockets.callCountMax
+        let server = FlightServer(configuration: serving, service: tables, logger: logger)
         try await server.start()
         let process = Process()
         let (input, output) = (Pipe(), Pipe())

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import MarbleEnvironment
 import MarbleFlight
 import MarbleSQL
 
@@ -30,13 +31,22 @@ struct SQLEngineCommand: AsyncParsableCommand {
                 spillByteCountMax: spillBytes / 4 * quarters))
     }
 
-    /// DuckDB doesn't count all of its memory, such as that of a long text. What is far over the limit ends this process, and
-    /// not the machine.
+    /// DuckDB doesn't count all of its memory, such as that of a long string. A statement that goes far over the limit, or
+    /// exhausts the machine or the control group, ends this process and not the node.
     private func limitMemory() {
         #if os(Linux)
-            let byteCount = rlim_t(2 * memoryBytes + 2 << 30)
+            let byteCount = rlim_t(
+                2 * min(memoryBytes, 1 << 60) + 2 << 30 + statementsMax
+                    * SQLEngineService.threadByteCount)
             var limit = rlimit(rlim_cur: byteCount, rlim_max: byteCount)
             setrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit)
+            // Should the kernel have to kill a process, it chooses this one.
+            try? FileHandle(forWritingAtPath: "/proc/self/oom_score_adj")?.write(
+                contentsOf: Data("1000".utf8))
+            let groups = ProcessMemory.text("/proc/self/cgroup") ?? ""
+            MemoryGuard(limitPaths: ProcessMemory.limitPaths(controlGroups: groups)) {
+                ProcessMemory.text($0)
+            }.start()
         #endif
     }
 
@@ -52,13 +62,13 @@ struct SQLEngineCommand: AsyncParsableCommand {
             var configuration = FlightClientConfiguration(host: "localhost", port: 0)
             configuration.unixSocketPath = sockets.node
             configuration.messageByteCountMax = 1 << 30
-            let service = try SQLEngineService(
+            let service = SQLEngineService(
                 database: database, parallelDatabase: parallelDatabase,
                 node: FlightClient(configuration: configuration),
                 statementCountMax: statementsMax)
-            server = FlightServer(
-                configuration: FlightServerConfiguration(unixSocketPath: sockets.engine),
-                service: service)
+            var serving = FlightServerConfiguration(unixSocketPath: sockets.engine)
+            serving.concurrentStreamsMax = SQLSockets.callCountMax
+            server = FlightServer(configuration: serving, service: service)
             try await server.start()
         } catch {
             return try StandardOutput.line(DuckDBLibrary.advising(error).message)

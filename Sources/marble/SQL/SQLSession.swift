@@ -21,8 +21,19 @@ final class SQLSession {
     func run(_ statement: String) async throws {
         let word = statement.split { !$0.isLetter }.first?.uppercased()
         let ends = ["COMMIT", "END", "ROLLBACK", "ABORT"].contains(word)
-        // It has ended also if it can't be committed.
-        defer { if ends { transaction = nil } }
+        do {
+            try await run(statement, begins: word == "BEGIN" || word == "START")
+            if ends { transaction = nil }
+        } catch {
+            // A transaction ends even if its commit fails, but not if the statement itself was refused.
+            let refusal = error as? FlightError
+            let isRefused = refusal?.code == .unimplemented || refusal?.reason == .syntaxError
+            if ends, !isRefused { transaction = nil }
+            throw error
+        }
+    }
+
+    private func run(_ statement: String, begins: Bool) async throws {
         let ticket = JSONWriter.object { writer in
             writer.member("sql", statement)
             if let transaction { writer.member("transaction", transaction) }
@@ -31,7 +42,7 @@ final class SQLSession {
         let schema = try await batches.schema()
         var next = try await batches.next()
         await clock?.stop()
-        if word == "BEGIN" || word == "START" {
+        if begins {
             guard case .text(let name)? = next?.columns.first?.value(at: 0) else { return }
             return transaction = name
         }

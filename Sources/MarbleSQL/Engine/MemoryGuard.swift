@@ -1,0 +1,105 @@
+internal import Foundation
+
+/// Ends the SQL process before the kernel runs out of memory, in its control group or on the machine.
+///
+/// DuckDB's memory limit doesn't cover all that a statement allocates, such as long strings. Leaving that to the kernel isn't
+/// safe: Kubernetes (`memory.oom.group`) and systemd (`OOMPolicy=stop`) then kill the node along with this process.
+package struct MemoryGuard: Sendable {
+    /// The content of a file of `/proc` or `/sys`; nil if there is none.
+    private let read: @Sendable (String) -> String?
+    /// The control groups that the process is in, and those above them.
+    private let groups: [ControlGroup]
+
+    private struct ControlGroup {
+        var directory: String
+        var limitFile: String
+        var usageFile: String
+        /// The keys of `memory.stat` for the page cache, which the kernel reclaims before it kills.
+        var cacheKeys: [String]
+    }
+
+    /// How fast statements are assumed to allocate at most.
+    private static let bytesPerSecondMax = 8e9
+    /// Ending a process that holds less wouldn't help.
+    private static let ownByteCountMin = 64 << 20
+
+    /// - Parameter limitPaths: the files that may hold a control group's memory limit.
+    package init(limitPaths: [String], read: @escaping @Sendable (String) -> String?) {
+        self.read = read
+        groups = limitPaths.compactMap { path in
+            let url = URL(fileURLWithPath: path)
+            let directory = url.deletingLastPathComponent().path
+            return switch url.lastPathComponent {
+            case "memory.max":
+                ControlGroup(
+                    directory: directory, limitFile: "memory.max", usageFile: "memory.current",
+                    cacheKeys: ["active_file", "inactive_file", "slab_reclaimable"])
+            case "memory.limit_in_bytes":
+                ControlGroup(
+                    directory: directory, limitFile: "memory.limit_in_bytes",
+                    usageFile: "memory.usage_in_bytes",
+                    cacheKeys: ["total_active_file", "total_inactive_file"])
+            default: nil
+            }
+        }
+    }
+
+    enum Verdict: Equatable {
+        case exit
+        case checkAgain(afterSeconds: Double)
+    }
+
+    func check() -> Verdict {
+        guard let spare = spareByteCount else { return .checkAgain(afterSeconds: 1) }
+        let ownKibibytes = Self.number("RssAnon:", in: read("/proc/self/status")) ?? 0
+        if spare < 0, ownKibibytes << 10 >= Self.ownByteCountMin { return .exit }
+        return .checkAgain(afterSeconds: min(max(Double(spare) / Self.bytesPerSecondMax, 0.004), 1))
+    }
+
+    /// The memory that is left above the reserve, under the tightest limit; nil where the system doesn't report it.
+    private var spareByteCount: Int? {
+        func spare(_ available: Int, of limit: Int) -> Int {
+            available - min(max(limit / 10, 64 << 20), 512 << 20)
+        }
+        var spares: [Int] = []
+        let machine = read("/proc/meminfo")
+        if let total = Self.number("MemTotal:", in: machine),
+            let available = Self.number("MemAvailable:", in: machine)
+        {
+            let swap = Self.number("SwapFree:", in: machine) ?? 0
+            spares.append(spare((available + swap) << 10, of: total << 10))
+        }
+        for group in groups {
+            func value(_ file: String) -> Int? {
+                read("\(group.directory)/\(file)").flatMap { Int($0.prefix(while: \.isNumber)) }
+            }
+            // Without a limit, the file has "max" or a number near the largest.
+            guard let limit = value(group.limitFile), limit < 1 << 60,
+                let usage = value(group.usageFile)
+            else { continue }
+            let statistics = read("\(group.directory)/memory.stat")
+            let cache = group.cacheKeys.reduce(0) { $0 + (Self.number($1, in: statistics) ?? 0) }
+            spares.append(spare(limit - usage + cache, of: limit))
+        }
+        return spares.min()
+    }
+
+    /// The number after a key at the start of a line.
+    private static func number(_ key: String, in text: String?) -> Int? {
+        for line in (text ?? "").utf8.split(separator: 0x0A) where line.starts(with: key.utf8) {
+            let fields = line.split { $0 == 0x20 || $0 == 0x09 }
+            guard fields.count > 1, fields[0].count == key.utf8.count else { continue }
+            return Int(Substring(fields[1]))
+        }
+        return nil
+    }
+
+    /// Watches the memory on a thread of its own, for as long as the process runs.
+    package func start() {
+        Thread.detachNewThread {
+            while case .checkAgain(let seconds) = check() { Thread.sleep(forTimeInterval: seconds) }
+            // At once: running destructors would take the time that is left.
+            _exit(EXIT_FAILURE)
+        }
+    }
+}

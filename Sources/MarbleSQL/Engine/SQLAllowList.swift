@@ -1,0 +1,113 @@
+internal import MarbleFlight
+
+/// What a client's SQL may contain. All clients share one DuckDB, so nothing may change its catalog or settings, reach a file,
+/// or read another statement's data. Whatever isn't listed is refused, including what a later DuckDB adds.
+enum SQLAllowList {
+    private static let tableFunctions: Set = [
+        "generate_series", "histogram", "histogram_values", "icu_calendar_names", "json_each",
+        "json_tree", "pg_timezone_names", "query", "query_table", "range", "repeat", "repeat_row",
+        "sql_auto_complete", "summary", "test_all_types", "test_vector_types", "unnest",
+    ]
+    /// Those that describe the catalog.
+    static let catalogFunctions: Set = Set(
+        [
+            "columns", "constraints", "coordinate_systems", "databases", "dependencies",
+            "extensions", "functions", "indexes", "keywords", "memory", "optimizers",
+            "prepared_statements", "schemas", "sequences", "settings", "tables", "temporary_files",
+            "triggers", "types", "variables", "views",
+        ].map { "duckdb_\($0)" }
+            + [
+                "collations", "database_size", "metadata_info", "platform", "show", "storage_info",
+                "table_info", "user_agent", "version",
+            ].map { "pragma_\($0)" })
+    /// Those that DuckDB expands to a query of the catalog.
+    private static let pragmas: Set = [
+        "collations", "database_list", "database_size", "extension_versions", "functions",
+        "metadata_info", "platform", "show", "show_databases", "show_tables",
+        "show_tables_expanded", "storage_info", "table_info", "user_agent", "version",
+    ]
+    /// Scalar functions compute values, except these: one binds a statement of any kind, the other writes to the shared log.
+    private static let refusedFunctions: Set = ["json_serialize_plan", "write_log"]
+    private static let queryNodeTypes: Set = [
+        "SELECT_NODE", "SET_OPERATION_NODE", "RECURSIVE_CTE_NODE", "CTE_NODE",
+    ]
+
+    static func check(_ tree: SQLSyntaxTree) throws(FlightError) {
+        let refused =
+            tree.tableFunctions.first {
+                !tableFunctions.contains($0) && !catalogFunctions.contains($0)
+            } ?? tree.functions.intersection(refusedFunctions).min()
+        if let refused {
+            throw FlightError(
+                .permissionDenied,
+                "the function \(refused)() isn't available: statements can't access the node's files, extensions or settings. Load files with marble import"
+            )
+        }
+        guard tree.nodeTypes.allSatisfy({ !$0.hasSuffix("_NODE") || queryNodeTypes.contains($0) })
+        else {
+            throw .unsupported(
+                "a query that changes data",
+                "run INSERT, UPDATE or DELETE as a statement of its own")
+        }
+    }
+
+    /// A statement that is claimed to only read.
+    struct Reading {
+        /// What DuckDB is to run. It is put together from the checked parts, so DuckDB can't read it in another way.
+        var text: String
+        /// The query in it, which remains to be checked; nil for a `PRAGMA`.
+        var query: String?
+
+        init(_ sql: String) throws(FlightError) {
+            let tokens = SQLTokens(sql)
+            let end = tokens.tokens.count
+            var start = 0
+            if tokens.isWord(0, "EXPLAIN") {
+                start = tokens.isWord(1, "ANALYZE", "ANALYSE") ? 2 : 1
+                if tokens.isWord(start, "VERBOSE") { start += 1 }
+                if tokens.isSymbol(start, "("), !tokens.beginsQuery(start + 1),
+                    !tokens.isSymbol(start + 1, "(")
+                {
+                    start = (tokens.closing(start) ?? end - 1) + 1
+                }
+            }
+            let isPragma = tokens.isWord(start, "PRAGMA")
+            if isPragma, !pragmas.contains(tokens.name(start + 1)?.lowercased() ?? "") {
+                throw unsupported(sql)
+            }
+            var words: [String] = []
+            for position in 0..<(isPragma ? end : start) {
+                guard
+                    tokens.name(position) != nil || tokens.string(position) != nil
+                        || "(),.".contains(where: { tokens.isSymbol(position, $0) })
+                else { throw unsupported(sql) }
+                words.append(tokens.text(position..<position + 1))
+            }
+            query = isPragma ? nil : start == 0 ? sql : tokens.text(start..<end)
+            text = (words + (query.map { [$0] } ?? [])).joined(separator: " ")
+        }
+    }
+
+    /// Refuses a statement that is no query by its first words.
+    static func unsupported(_ sql: String) -> FlightError {
+        let tokens = SQLTokens(sql)
+        let positions = tokens.tokens.indices
+        let isQuery = tokens.beginsQuery(0) || tokens.isSymbol(0, "(")
+        if isQuery, positions.contains(where: { tokens.isWord($0, "PIVOT", "PIVOT_WIDER") }) {
+            return .unsupported("PIVOT without IN", "list the values with ON column IN (…)")
+        }
+        var count = 1
+        if tokens.isWord(0, "CREATE", "DROP", "ALTER", "PRAGMA", "EXPLAIN") {
+            let modifiers = positions.dropFirst().prefix {
+                tokens.isWord(
+                    $0, "OR", "REPLACE", "TEMP", "TEMPORARY", "UNIQUE", "MATERIALIZED", "UNLOGGED",
+                    "ANALYZE")
+            }
+            count = 2 + modifiers.count
+        }
+        return .unsupported(
+            tokens.text(0..<min(count, positions.count)).uppercased(),
+            "the statements are SELECT, INSERT, UPDATE, DELETE, TRUNCATE, CREATE TABLE, ALTER TABLE, DROP TABLE, BEGIN, COMMIT, ROLLBACK, and EXPLAIN of a query"
+        )
+    }
+}

@@ -1,0 +1,72 @@
+internal import MarbleArrow
+internal import MarbleFlight
+internal import NIOConcurrencyHelpers
+
+/// Parses what clients send and checks it against the allow list, before DuckDB binds any of it.
+final class SQLParser: Sendable {
+    private let database: SQLDatabase
+    private let threads: StatementThreads
+    /// The checked trees of recent queries: programs repeat them with other parameters.
+    private let cache = NIOLockedValueBox<[ExactText: [SQLSyntaxTree]]>([:])
+    private static let cacheCountMax = 1000
+    private static let cachedTextByteCountMax = 10_000
+
+    init(database: SQLDatabase, threads: StatementThreads) {
+        self.database = database
+        self.threads = threads
+    }
+
+    /// The text to run for a request, and the tables that it reads.
+    ///
+    /// - Parameter parameters: the values that conditions may use.
+    func check(
+        _ request: SQLRequest, parameters: [SQLConstant?]
+    ) async throws -> (sql: String, syntax: SQLSyntax) {
+        guard let change = request.change else {
+            let reading = try SQLAllowList.Reading(request.sql)
+            guard let query = reading.query else { return (reading.text, .allTables) }
+            guard let trees = try await trees(of: query) else {
+                throw SQLAllowList.unsupported(request.sql)
+            }
+            return (reading.text, SQLSyntax(trees, parameters: parameters))
+        }
+        // DuckDB serializes only queries. Outside the main one, a client's SQL can read only in subqueries, as of RETURNING.
+        let texts = (change.reads == nil ? [request.sql] : []) + change.steps + [change.result]
+        let subqueries = texts.map { SQLTokens($0) }.flatMap { $0.subqueries.map($0.text) }
+        var main: [SQLSyntaxTree] = []
+        if let reads = change.reads { main = try await requiredTrees(of: reads) }
+        var others: [SQLSyntaxTree] = []
+        for query in subqueries { others += try await requiredTrees(of: query) }
+        return (request.sql, SQLSyntax(main, others: others, parameters: parameters))
+    }
+
+    private func requiredTrees(of query: String) async throws -> [SQLSyntaxTree] {
+        guard let trees = try await trees(of: query) else { throw SQLAllowList.unsupported(query) }
+        return trees
+    }
+
+    /// The tree of a query, followed by those of the strings that it passes to `query()`; nil if it is no query.
+    private func trees(of query: String) async throws -> [SQLSyntaxTree]? {
+        if let known = cache.withLockedValue({ $0[query.exact] }) { return known }
+        let parsed = try await threads.run { [database] in
+            try SQLSyntaxTree.parse(query, on: database.connect())
+        }
+        guard let tree = parsed else { return nil }
+        try SQLAllowList.check(tree)
+        var trees = [tree]
+        let callCount = tree.tableFunctions.count { $0 == "query" }
+        let nested = callCount == 0 ? [] : tree.stringArguments(of: "query")
+        guard nested.count == callCount else {
+            throw FlightError.unsupported(
+                "query() with a computed argument or in a deeply nested query",
+                "write its query as a subquery")
+        }
+        for text in nested { trees += try await requiredTrees(of: text) }
+        guard query.utf8.count <= Self.cachedTextByteCountMax else { return trees }
+        cache.withLockedValue { cache in
+            if cache.count >= Self.cacheCountMax { cache.removeAll() }
+            cache[query.exact] = trees
+        }
+        return trees
+    }
+}

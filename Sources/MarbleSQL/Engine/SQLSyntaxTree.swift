@@ -1,0 +1,154 @@
+internal import MarbleArrow
+internal import MarbleFlight
+internal import MarbleJSON
+internal import NIOCore
+
+/// A query as DuckDB's own parser has read it, which needs no tables.
+struct SQLSyntaxTree: Sendable {
+    /// Nil where the tree is nested deeper than `JSONValue` allows. The other properties are complete even then.
+    private(set) var root: JSONValue?
+    /// One name for each reference to a table or common table expression, as written.
+    private(set) var tables: [String] = []
+    /// The schemas that these references name, in lowercase.
+    private(set) var schemas: Set<String> = []
+    /// One lowercase name for each call of a table function.
+    private(set) var tableFunctions: [String] = []
+    /// The lowercase names of all other functions.
+    private(set) var functions: Set<String> = []
+    /// The types of all nodes.
+    private(set) var nodeTypes: Set<String> = []
+    /// Whether it has a `SHOW` that lists what the catalog contains.
+    private(set) var showsCatalog = false
+
+    /// - Parameter json: the result of `json_serialize_sql`.
+    init(json: String) {
+        root = try? JSONValue(parsing: ByteBuffer(string: json), subject: "the syntax tree")
+        var scanner = JSONMemberScanner(json)
+        var isInTableFunction = false
+        var isInShow = false
+        while let (key, value) = scanner.next() {
+            switch (key, value) {
+            case ("type", .string(let type)):
+                nodeTypes.insert(type)
+                if type == "SHOW_REF" { isInShow = true }
+            case ("function", _): isInTableFunction = true
+            case ("function_name", .string(let name)):
+                // A function's name precedes its arguments.
+                if isInTableFunction {
+                    tableFunctions.append(name.lowercased())
+                } else {
+                    functions.insert(name.lowercased())
+                }
+                isInTableFunction = false
+            case ("table_name", .string(let name)) where !isInShow: tables.append(name)
+            case ("schema_name", .string(let name)): schemas.insert(name.lowercased())
+            case ("query", _) where isInShow:
+                isInShow = false
+                if value == .null { showsCatalog = true }
+            default: break
+            }
+        }
+    }
+
+    /// Parses a query; nil for a statement of another kind.
+    ///
+    /// - Throws: DuckDB's syntax error.
+    static func parse(
+        _ sql: String, on connection: SQLConnection
+    ) throws(FlightError) -> SQLSyntaxTree? {
+        let statement = try SQLStatement(
+            "SELECT json_serialize_sql(\(sql.sqlText))", on: connection)
+        try statement.start()
+        guard case .text(let json)? = try statement.next()?.columns[0].value(at: 0) else {
+            throw FlightError(.internal, "DuckDB returned no syntax tree")
+        }
+        var scanner = JSONMemberScanner(json)
+        if let (key, value) = scanner.next(), key == "error", value == .bool(false) {
+            return SQLSyntaxTree(json: json)
+        }
+        let failure = try? JSONValue(parsing: ByteBuffer(string: json), subject: "the syntax tree")
+        // The parser's own message also shows the place.
+        if failure?["error_type"]?.stringValue != "not implemented" {
+            try SQLStatement.checkSyntax(sql, on: connection)
+        }
+        return nil
+    }
+
+    /// The string literals that are the first arguments of calls of a table function.
+    func stringArguments(of function: String) -> [String] {
+        var found: [String] = []
+        root?.forEachObject { node in
+            guard node["type"]?.stringValue == "TABLE_FUNCTION", let call = node["function"],
+                call["function_name"]?.stringValue?.lowercased() == function
+            else { return }
+            // DuckDB 1.5 and 2.0 name the arguments differently.
+            let argument =
+                call["children"]?.arrayValue?.first
+                ?? call["arguments"]?.arrayValue?.first?["expression"]
+            if let argument, case .text(let text)? = SQLConstant(literal: argument) {
+                found.append(text)
+            }
+        }
+        return found
+    }
+}
+
+extension JSONValue {
+    /// Visits this value and all below it that are objects.
+    func forEachObject(_ body: (JSONValue) -> Void) {
+        switch self {
+        case .array(let elements): for element in elements { element.forEachObject(body) }
+        case .object(let members):
+            body(self)
+            for member in members { member.value.forEachObject(body) }
+        default: break
+        }
+    }
+}
+
+/// Lists the members of all objects in JSON without white space, in the order of the text. It doesn't recurse, so a tree may
+/// have any depth.
+private struct JSONMemberScanner {
+    private let bytes: [UInt8]
+    private var position = 0
+
+    init(_ json: String) { bytes = Array(json.utf8) }
+
+    /// The next member. Values other than strings, null and false are returned as an empty object.
+    mutating func next() -> (key: String, value: JSONValue)? {
+        while position < bytes.count {
+            guard let key = takeString() else {
+                position += 1
+                continue
+            }
+            guard position < bytes.count, bytes[position] == UInt8(ascii: ":") else { continue }
+            position += 1
+            if let text = takeString() { return (key, .string(text)) }
+            let rest = bytes[position...]
+            if rest.starts(with: "null".utf8) { return (key, .null) }
+            return (key, rest.starts(with: "false".utf8) ? .bool(false) : .object([]))
+        }
+        return nil
+    }
+
+    private mutating func takeString() -> String? {
+        guard position < bytes.count, bytes[position] == UInt8(ascii: "\"") else { return nil }
+        let start = position
+        var hasEscapes = false
+        position += 1
+        while position < bytes.count, bytes[position] != UInt8(ascii: "\"") {
+            if bytes[position] == UInt8(ascii: "\\") {
+                hasEscapes = true
+                position += 1
+            }
+            position += 1
+        }
+        position = min(position + 1, bytes.count)
+        let quoted = bytes[start..<position]
+        guard hasEscapes else {
+            return String(decoding: quoted.dropFirst().dropLast(), as: UTF8.self)
+        }
+        let value = try? JSONValue(parsing: ByteBuffer(bytes: quoted), subject: "the syntax tree")
+        return value?.stringValue ?? ""
+    }
+}

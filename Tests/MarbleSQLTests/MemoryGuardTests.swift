@@ -1,0 +1,46 @@
+import Testing
+
+@testable import MarbleSQL
+
+/// When the SQL process ends itself, by what the kernel reports.
+@Suite struct MemoryGuardTests {
+    private func verdict(
+        limit: String = "\(1024 << 20)", usedMiB: Int, cacheMiB: Int = 0, ownMiB: Int = 300,
+        availableMiB: Int = 16_000
+    ) -> MemoryGuard.Verdict {
+        let files = [
+            "/proc/self/status": "VmRSS:\t 1 kB\nRssAnon:\t  \(ownMiB << 10) kB\n",
+            "/proc/meminfo": "MemTotal:  32000000 kB\nMemAvailable:  \(availableMiB << 10) kB\n",
+            "/pod/memory.max": "\(limit)\n", "/pod/memory.current": "\(usedMiB << 20)\n",
+            "/pod/memory.stat": "active_file_x 0\nactive_file 0\ninactive_file \(cacheMiB << 20)\n",
+            "/pod/node/memory.max": "max\n",
+        ]
+        return MemoryGuard(limitPaths: ["/pod/memory.max", "/pod/node/memory.max"]) { files[$0] }
+            .check()
+    }
+
+    @Test func `it exits before a control group above it reaches its limit`() {
+        #expect(verdict(usedMiB: 950) == .exit)
+        #expect(verdict(usedMiB: 900) != .exit)
+        #expect(verdict(limit: "max", usedMiB: 950) != .exit)
+    }
+
+    @Test func `the page cache counts as free`() {
+        #expect(verdict(usedMiB: 1020, cacheMiB: 400) != .exit)
+    }
+
+    @Test func `it exits before the machine runs out of memory`() {
+        #expect(verdict(usedMiB: 400, availableMiB: 100) == .exit)
+    }
+
+    @Test func `it stays if it holds little memory itself`() {
+        #expect(verdict(usedMiB: 1000, ownMiB: 20) != .exit)
+    }
+
+    @Test func `it checks more often as memory gets scarce`() {
+        guard case .checkAgain(let early) = verdict(usedMiB: 400),
+            case .checkAgain(let late) = verdict(usedMiB: 900)
+        else { return #expect(Bool(false)) }
+        #expect(late < early)
+    }
+}
