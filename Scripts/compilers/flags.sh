@@ -1,9 +1,9 @@
 # shellcheck shell=bash
 # Sourced: what the tests' build and the demo's do to compile faster. CONTRIBUTING.md has the reasons.
 
-# Dependencies that run at start-up, at a login or not at all.
+# Modules that are off the path of reads and writes.
 export MARBLE_UNOPTIMIZED="ArgumentParser ArgumentParserToolInfo AsyncAlgorithms ComplexModule Configuration CryptoExtras \
-InMemoryTracing JWTKit NIOEmbedded NIOHTTP2 OrderedCollections ServiceLifecycle SwiftASN1 SystemPackage X509"
+InMemoryTracing JWTKit marble NIOEmbedded NIOHTTP1 NIOHTTP2 OrderedCollections ServiceLifecycle SwiftASN1 SystemPackage X509"
 
 # quick_flags FOLDER: sets the array `quick` to flags for `swift build`, with the compilers in FOLDER.
 quick_flags() {

@@ -5,8 +5,10 @@
     import Logging
     import NIOCore
 
-    enum TLSContext: Sendable {
+    struct TLSContext: Sendable {
         static let refusal = FlightError(.failedPrecondition, SecurityTrait.refusal(of: "TLS"))
+
+        private init() {}
 
         func addServer(
             to pipeline: ChannelPipeline.SynchronousOperations, before handler: any ChannelHandler
