@@ -13,7 +13,7 @@ else
     [ -e .build/release/marble ] ||
         echo "demo: building MarbleDB without TLS and authentication (make build includes them); this takes several minutes"
     . Scripts/compilers/flags.sh
-    quick_flags "$PWD/Scripts/compilers"
+    quick_flags "$PWD/.build"
     build=(swift_build "${quick[@]}" --product marble --traits Plaintext)
 fi
 "${build[@]}" || { wait; exit 1; }

@@ -42,18 +42,17 @@ choose_build() {
 # build_for_tests [ARGUMENT OF swift build]…
 build_for_tests() {
     if [ "$sources" != "$PWD" ]; then
-        mkdir -p "$sources/Scripts"
-        rsync --recursive --links --perms --checksum --delete --exclude=__pycache__ --exclude=.pytest_cache --relative \
-            Package.swift Sources Tests Fuzz Examples Protos Scripts/compilers "$sources" || return
+        rsync --recursive --links --perms --checksum --delete --exclude=__pycache__ --exclude=.pytest_cache \
+            Package.swift Sources Tests Fuzz Examples Protos "$sources" || return
     fi
     (
         set -o pipefail
-        quick_flags "$sources/Scripts/compilers"
-        [ -z "${MARBLE_CLANG:-}" ] || export CC=$sources/Scripts/compilers/clang
+        quick_flags "$scratch"
+        [ -z "${MARBLE_CLANG:-}" ] || export CC=$scratch/toolchain/clang
         # clang refuses a precompiled header once the system's headers have changed.
         rm -f "$scratch"/release/*.build/precompiled.h.pch
         # BoringSSL takes twice as long to compile if it is optimized. Diagnostics name this checkout's files.
-        swift_build "${quick[@]}" --package-path "$sources" --scratch-path "$scratch" -Xswiftc -enable-testing \
+        swift_build "${quick[@]}" --package-path "$sources" -Xswiftc -enable-testing \
             -Xcc -O0 -Xcxx -O0 "$@" 2>&1 9>&- | sed -u "s|$sources/||g"
     )
 }

@@ -92,8 +92,8 @@ with_packaged_duckdb() {
 }
 
 demo_build() {
-    quick_flags "$PWD/Scripts/compilers"
-    swift_build "${quick[@]}" --scratch-path .build/plaintext --product marble --traits Plaintext || return
+    quick_flags "$PWD/.build/plaintext"
+    swift_build "${quick[@]}" --product marble --traits Plaintext || return
     MARBLE_PLAINTEXT=$PWD/.build/plaintext/release/marble \
         end_to_end_tests -m "" test_demo_build.py --junitxml "$results/demo-build.xml"
 }
