@@ -1,46 +1,136 @@
 /// Where the values of a block of CSV lie (RFC 4180, and what spreadsheets and people make of it).
-struct CSVBlock {
+package struct CSVBlock {
     /// One value, without its quotes.
-    struct Value {
-        var start: Int
-        var count: Int32
-        var isQuoted: Bool
-        /// Whether quotes in it are doubled.
-        var hasQuotes: Bool
+    package struct Value {
+        package var start: Int
+        package var count: Int32
+        package var isQuoted: Bool
+        /// Whether it contains doubled quotes or escape sequences.
+        package var hasQuotes: Bool
 
-        func bytes(in block: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        package func bytes(in block: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
             UnsafeRawBufferPointer(rebasing: block[start..<start + Int(count)])
         }
     }
 
     /// Of all rows, one after the other.
-    var values: [Value] = []
+    package var values: [Value] = []
     /// For each row the number of values up to its end.
-    var rowEnds: [Int] = []
+    package var rowEnds: [Int] = []
     /// How many bytes the rows took, their line ends included.
-    var byteCount = 0
+    package var byteCount = 0
 
-    func row(_ number: Int) -> Range<Int> {
+    package func row(_ number: Int) -> Range<Int> {
         (number == 0 ? 0 : rowEnds[number - 1])..<rowEnds[number]
     }
 }
 
 /// Finds rows and values in CSV.
-struct CSVScanner {
+package struct CSVScanner: Sendable {
     /// Something that is no CSV, and where.
-    struct Flaw: Error {
-        var position: Int
-        var message: String
+    package struct Flaw: Error {
+        package var position: Int
+        package var message: String
     }
 
-    let separator: UInt8
-    let quote: UInt8
+    package let separator: UInt8
+    package let quote: UInt8
     /// Whether lines without anything are rows without a value, rather than nothing.
-    var hasSingleColumn = false
+    package var hasSingleColumn = false
+    /// What precedes a literal quote, or itself, in a quoted value. Doubled quotes are always accepted.
+    package let escape: UInt8
+
+    /// - Parameter escape: nil if quotes are only doubled.
+    package init(separator: UInt8, quote: UInt8, escape: UInt8? = nil) {
+        self.separator = separator
+        self.quote = quote
+        self.escape = escape ?? quote
+    }
+
+    /// The end of the last complete row in `bytes`, which begin with a row; 0 if there is none.
+    ///
+    /// Only quotes and line ends are examined, so that one thread can divide a file for many that `scan` its parts.
+    package func wholeRowsEnd(_ bytes: UnsafeRawBufferPointer) throws(Flaw) -> Int {
+        var (position, end) = (0, 0)
+        while position < bytes.count {
+            let next = Self.find(quote, quote, quote, in: bytes, from: position)
+            var last = next - 1
+            // A line feed may follow a final carriage return.
+            if next == bytes.count, bytes[last] == 0x0D { last -= 1 }
+            while last >= position, bytes[last] != 0x0A, bytes[last] != 0x0D { last -= 1 }
+            if last >= position { end = last + 1 }
+            guard next < bytes.count else { break }
+            var before = next - 1
+            while before >= 0, bytes[before] == 0x20, separator != 0x20 { before -= 1 }
+            let previous = before < 0 ? separator : bytes[before]
+            if previous == separator || previous == 0x0A || previous == 0x0D {
+                guard let quoted = try scanQuoted(bytes, next, false) else { break }
+                position = quoted.end
+            } else {
+                position = next + 1
+            }
+        }
+        return end
+    }
+
+    /// The content of a quoted value, with doubled quotes and escape sequences replaced.
+    package func unescaped(_ bytes: UnsafeRawBufferPointer) -> [UInt8] {
+        var plain: [UInt8] = []
+        plain.reserveCapacity(bytes.count)
+        var position = 0
+        while position < bytes.count {
+            if isEscapeSequence(bytes, position) { position += 1 }
+            plain.append(bytes[position])
+            position += 1
+        }
+        return plain
+    }
+
+    /// The content of a value as a string.
+    package func text(of value: CSVBlock.Value, in block: UnsafeRawBufferPointer) -> String {
+        let bytes = value.bytes(in: block)
+        return String(decoding: value.hasQuotes ? unescaped(bytes) : Array(bytes), as: UTF8.self)
+    }
+
+    @inline(__always)
+    private func isEscapeSequence(_ bytes: UnsafeRawBufferPointer, _ position: Int) -> Bool {
+        guard position + 1 < bytes.count else { return false }
+        let (first, second) = (bytes[position], bytes[position + 1])
+        return first == quote
+            ? second == quote : first == escape && (second == quote || second == escape)
+    }
+
+    /// The position of the next of three bytes, or the end. Compares eight bytes at a time.
+    @inline(__always)
+    private static func find(
+        _ a: UInt8, _ b: UInt8, _ c: UInt8, in bytes: UnsafeRawBufferPointer, from start: Int
+    ) -> Int {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        var position = start
+        while position &+ 8 <= bytes.count {
+            let word = bytes.loadUnaligned(fromByteOffset: position, as: UInt64.self).littleEndian
+            let x = word ^ (ones &* UInt64(a))
+            let y = word ^ (ones &* UInt64(b))
+            let z = word ^ (ones &* UInt64(c))
+            // The lowest bit that is set marks the first zero byte (Warren, "Hacker's Delight", 6-1).
+            var found: UInt64 = (x &- ones) & ~x
+            found |= (y &- ones) & ~y
+            found |= (z &- ones) & ~z
+            found &= 0x8080_8080_8080_8080
+            if found != 0 { return position &+ found.trailingZeroBitCount >> 3 }
+            position &+= 8
+        }
+        while position < bytes.count {
+            let byte = bytes[position]
+            if byte == a || byte == b || byte == c { break }
+            position += 1
+        }
+        return position
+    }
 
     /// The rows that end in some bytes, at most so many. `isEnd` says that no bytes come behind these, so that the last row
     /// needs no line end.
-    func scan(
+    package func scan(
         _ bytes: UnsafeRawBufferPointer, isEnd: Bool, rowCountMax: Int = .max
     ) throws(Flaw) -> CSVBlock {
         var block = CSVBlock()
@@ -98,11 +188,7 @@ struct CSVScanner {
                 (value, position) = (quoted, end)
             } else {
                 let valueStart = position
-                while position < bytes.count {
-                    let byte = bytes[position]
-                    if byte == separator || byte == 0x0A || byte == 0x0D { break }
-                    position += 1
-                }
+                position = Self.find(separator, 0x0A, 0x0D, in: bytes, from: position)
                 value = CSVBlock.Value(
                     start: valueStart, count: 0, isQuoted: false, hasQuotes: false)
             }
@@ -139,14 +225,16 @@ struct CSVScanner {
     ) throws(Flaw) -> (CSVBlock.Value, end: Int)? {
         var position = start + 1
         var hasQuotes = false
-        while position < bytes.count {
-            guard bytes[position] == quote else {
-                position += 1
-                continue
-            }
-            if position + 1 < bytes.count, bytes[position + 1] == quote {
+        while true {
+            position = Self.find(quote, escape, escape, in: bytes, from: position)
+            guard position < bytes.count else { break }
+            if isEscapeSequence(bytes, position) {
                 hasQuotes = true
                 position += 2
+                continue
+            }
+            guard bytes[position] == quote else {
+                position += 1
                 continue
             }
             guard let count = Int32(exactly: position - start - 1) else {

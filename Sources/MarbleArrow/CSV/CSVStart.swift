@@ -51,7 +51,7 @@ struct CSVStart {
                 throw ArrowError(
                     .malformed, "the header is not in UTF-8: save the text as UTF-8")
             }
-            let text = value.text(in: rest, quote)
+            let text = scanner.text(of: value, in: rest)
             let name = value.isQuoted ? text : text.withoutBlanks
             names.append(unused(name.isEmpty ? "column\(position + 1)" : name))
             unnamedCount = name.isEmpty ? unnamedCount + 1 : 0
@@ -105,26 +105,6 @@ struct CSVStart {
             if rowCount > best.rowCount { best = (separator, rowCount) }
         }
         return best.separator
-    }
-}
-
-extension CSVBlock.Value {
-    /// The value without doubled quotes.
-    func text(in block: UnsafeRawBufferPointer, _ quote: UInt8) -> String {
-        let bytes = bytes(in: block)
-        return String(
-            decoding: hasQuotes ? Self.undoubled(bytes, quote) : Array(bytes), as: UTF8.self)
-    }
-
-    static func undoubled(_ bytes: UnsafeRawBufferPointer, _ quote: UInt8) -> [UInt8] {
-        var plain: [UInt8] = []
-        plain.reserveCapacity(bytes.count)
-        var position = 0
-        while position < bytes.count {
-            plain.append(bytes[position])
-            position += bytes[position] == quote ? 2 : 1
-        }
-        return plain
     }
 }
 

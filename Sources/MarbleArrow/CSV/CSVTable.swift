@@ -151,7 +151,7 @@ final class CSVTable {
             return true
         }
         if value.hasQuotes {
-            return CSVBlock.Value.undoubled(bytes, scanner.quote).withUnsafeBytes {
+            return scanner.unescaped(bytes).withUnsafeBytes {
                 column.append($0)
             }
         }
@@ -186,7 +186,7 @@ final class CSVTable {
         if columns[column].isText {
             return ArrowError(.malformed, "\(place): the text is not in UTF-8; save it as UTF-8")
         }
-        let text = value.text(in: window, scanner.quote)
+        let text = scanner.text(of: value, in: window)
         let shown = ArrowJSONFormatter.quoted(text.count > 60 ? text.prefix(60) + "…" : text)
         let isUndecided = format.dateOrder == nil && field.type.isMoment && text.contains("/")
         let remedy =

@@ -1,5 +1,5 @@
 /// Days and times of day from counts, in the proleptic Gregorian calendar.
-enum ArrowCalendar {
+package enum ArrowCalendar {
     /// The date of a day since 1970-01-01.
     static func date(day: Int64) -> String {
         let date = date(ofDay: day)
@@ -9,7 +9,7 @@ enum ArrowCalendar {
     }
 
     /// The year, month and day of the month of a day since 1970-01-01.
-    static func date(ofDay day: Int64) -> (year: Int64, month: Int64, day: Int64) {
+    package static func date(ofDay day: Int64) -> (year: Int64, month: Int64, day: Int64) {
         // Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", civil_from_days: eras of
         // 400 years have 146,097 days; years begin in March.
         let (era, dayOfEra) = (day &+ 719_468).floorDivided(by: 146_097)
@@ -48,7 +48,7 @@ enum ArrowCalendar {
 }
 
 extension ArrowTimeUnit {
-    var perSecond: Int64 {
+    package var perSecond: Int64 {
         switch self {
         case .second: 1
         case .millisecond: 1000
@@ -57,7 +57,7 @@ extension ArrowTimeUnit {
         }
     }
 
-    var fractionDigits: Int {
+    package var fractionDigits: Int {
         switch self {
         case .second: 0
         case .millisecond: 3
@@ -69,7 +69,7 @@ extension ArrowTimeUnit {
 
 extension Int64 {
     /// The quotient rounded down, and the remainder, which is never negative. `divisor` is positive.
-    func floorDivided(by divisor: Int64) -> (quotient: Int64, remainder: Int64) {
+    package func floorDivided(by divisor: Int64) -> (quotient: Int64, remainder: Int64) {
         let (quotient, remainder) = quotientAndRemainder(dividingBy: divisor)
         return remainder < 0 ? (quotient - 1, remainder + divisor) : (quotient, remainder)
     }

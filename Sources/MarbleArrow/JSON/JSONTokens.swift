@@ -1,7 +1,7 @@
 /// Finds the parts of JSON text (RFC 8259) where they lie, so that each value goes into its column without a tree of all.
-struct JSONTokens {
+package struct JSONTokens {
     /// Something that is no JSON, and where; or the text ends too early.
-    enum Flaw: Error {
+    package enum Flaw: Error {
         case incomplete(position: Int)
         case malformed(position: Int, message: String)
     }
@@ -9,20 +9,20 @@ struct JSONTokens {
     static let depthMax = ArrowLimits.nestingDepthMax
 
     let bytes: UnsafeRawBufferPointer
-    var position = 0
+    package var position = 0
 
-    init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
+    package init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
 
-    var byte: UInt8? { position < bytes.count ? bytes[position] : nil }
+    package var byte: UInt8? { position < bytes.count ? bytes[position] : nil }
 
-    mutating func skipBlanks() {
+    package mutating func skipBlanks() {
         while let byte, byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 {
             position += 1
         }
     }
 
     /// Goes on if the next byte, behind blanks, is this character.
-    mutating func take(_ character: Unicode.Scalar) -> Bool {
+    package mutating func take(_ character: Unicode.Scalar) -> Bool {
         skipBlanks()
         guard byte == UInt8(ascii: character) else { return false }
         position += 1
@@ -35,7 +35,7 @@ struct JSONTokens {
     }
 
     /// Calls `body` with the key, its quotes not included, and the text of each member of an object.
-    mutating func takeObject(
+    package mutating func takeObject(
         depth: Int, _ body: (_ key: Range<Int>, _ value: Range<Int>) -> Void = { _, _ in }
     ) throws(Flaw) {
         guard take("{") else { throw malformed("an object was expected") }
@@ -59,7 +59,7 @@ struct JSONTokens {
     }
 
     /// Calls `body` with the text of each item of an array.
-    mutating func takeArray(
+    package mutating func takeArray(
         depth: Int, _ body: (_ item: Range<Int>) -> Void = { _ in }
     ) throws(Flaw) {
         guard take("[") else { throw malformed("an array was expected") }
@@ -74,7 +74,7 @@ struct JSONTokens {
         }
     }
 
-    mutating func takeValue(depth: Int) throws(Flaw) {
+    package mutating func takeValue(depth: Int) throws(Flaw) {
         guard depth < Self.depthMax else { throw malformed("values are nested too deeply") }
         switch byte {
         case UInt8(ascii: "\""): try takeString()
@@ -143,9 +143,9 @@ enum JSONScalar {
 }
 
 /// The texts of JSON strings.
-enum JSONText {
+package enum JSONText {
     /// A string's text, between its quotes, with escapes replaced; nil if one of them is none.
-    static func unescaped(_ bytes: UnsafeRawBufferPointer) -> [UInt8]? {
+    package static func unescaped(_ bytes: UnsafeRawBufferPointer) -> [UInt8]? {
         var plain: [UInt8] = []
         plain.reserveCapacity(bytes.count)
         var position = 0

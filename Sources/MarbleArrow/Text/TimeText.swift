@@ -39,7 +39,7 @@ package enum TimeText {
         return Int128(daysSince1970(year: year, month: month, day: day)) * self.day
     }
 
-    static func dayCount(month: Int, year: Int) -> Int {
+    package static func dayCount(month: Int, year: Int) -> Int {
         let isLeapYear = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
         return switch month {
         case 2: isLeapYear ? 29 : 28
@@ -48,7 +48,7 @@ package enum TimeText {
         }
     }
 
-    static func daysSince1970(year: Int, month: Int, day: Int) -> Int {
+    package static func daysSince1970(year: Int, month: Int, day: Int) -> Int {
         // Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", days_from_civil: years begin
         // in March, so that the day of a leap year is their last.
         let shiftedYear = month <= 2 ? year - 1 : year
