@@ -168,6 +168,10 @@ let package = Package(
                 "MarbleReplication", coreMetrics, lifecycle, locks, logging, nioCore, nioPosix,
             ],
             swiftSettings: settings),
+        .target(
+            name: "MarbleFiles", dependencies: ["CMarbleZlib", "CMarbleZstd", "MarbleArrow"],
+            swiftSettings: settings,
+            linkerSettings: [.linkedLibrary("iconv", .when(platforms: [.macOS]))]),
         .target(name: "CMarbleDuckDB"),
         .target(
             name: "MarbleSQL",
@@ -218,7 +222,7 @@ let package = Package(
         .executableTarget(
             name: "marble",
             dependencies: [
-                "MarbleArrow", auth, backupStore, "MarbleCluster", "MarbleDB",
+                "MarbleArrow", auth, backupStore, "MarbleCluster", "MarbleDB", "MarbleFiles",
                 "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics", "MarbleSQL",
                 "MarbleServer", "MarbleStore", argumentParser, coreMetrics, lifecycle, locks,
                 logging, nioCore,
@@ -261,6 +265,9 @@ let package = Package(
             path: "Examples/WriteTable", swiftSettings: settings),
         .testTarget(
             name: "MarbleArrowTests", dependencies: ["MarbleArrow"], exclude: ["Gold", "Peers"],
+            swiftSettings: testSettings),
+        .testTarget(
+            name: "MarbleFilesTests", dependencies: ["MarbleArrow", "MarbleFiles"],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleJSONTests", dependencies: ["MarbleJSON", nioCore],

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import MarbleFiles
 import MarbleFlight
 import MarbleServer
 import NIOCore
@@ -20,6 +21,9 @@ enum MarbleMain {
             StandardOutput.error("marble: error: \(error.message)")
             exit(1)
         } catch let error as ArrowToolError {
+            StandardOutput.error("marble: error: \(error.message)")
+            exit(1)
+        } catch let error as FileError {
             StandardOutput.error("marble: error: \(error.message)")
             exit(1)
         } catch {

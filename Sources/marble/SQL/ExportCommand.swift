@@ -1,26 +1,41 @@
 import ArgumentParser
 import Foundation
 import MarbleArrow
+import MarbleFiles
 import MarbleFlight
 import MarbleJSON
 import MarbleSQL
+import NIOConcurrencyHelpers
 
 /// Writes a table, or a query's result, to a file.
 struct ExportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "export",
         abstract: "Writes a table or a query's rows to a CSV, JSON, Parquet or Arrow file.",
-        discussion: "The file's name says what it is to be.")
+        discussion: """
+            The file's name selects the format, and a further .gz or .zst compresses CSV and JSON. The file \
+            appears only when it is complete. A value that the format can't hold exactly is an error.
+            """)
 
     @Argument(help: "The table, or a SELECT.") var source: String
-    @Argument(help: "The file.") var file: String
+    @Argument(help: "The file, or - for standard output.") var file: String
 
     @Option(help: "Any node of the cluster: HOST:PORT.")
     var endpoint = "localhost:5001"
 
+    @Option(help: "The format, if the file's name doesn't indicate it.")
+    var format: FileFormat?
+
+    @Flag(help: "Put an apostrophe before CSV cells that a spreadsheet would run as formulas.")
+    var guardFormulas = false
+
     @OptionGroup(title: "TLS and credentials") var access: ClientAccess
 
     func run() async throws {
+        let format = try format ?? FileFormat(writing: file)
+        guard !guardFormulas || format == .csv || format == .tsv else {
+            throw ValidationError("--guard-formulas applies only to CSV and TSV files")
+        }
         try await access.call(endpoint) { client in
             let words = source.split(whereSeparator: \.isWhitespace)
             let isQuery =
@@ -30,22 +45,75 @@ struct ExportCommand: AsyncParsableCommand {
             let info = try await client.getFlightInfo(.command(command))
             guard let ticket = info.endpoints.first?.ticket, let schema = try info.arrowSchema()
             else { throw FlightError(.invalidArgument, "the statement has no rows to write") }
-            if let format = ArrowOutput.Format(extensionOf: file) {
-                return try await write(client.doGet(ticket), schema, as: format)
+            switch format {
+            case .arrow, .arrows:
+                try await writeArrow(
+                    client.doGet(ticket), schema, as: format == .arrow ? .file : .stream)
+            case .csv, .tsv, .json: try await writeText(client.doGet(ticket), schema, as: format)
+            case .parquet: try await writeParquet(ticket, schema, client)
             }
-            let rows = SQLRemoteRows(ticket, schema: schema, name: source, client: client)
-            try SQLFiles(DuckDBLibrary.open()).write(rows, to: file)
         }
     }
 
-    /// Arrow's formats take the rows as they come.
-    private func write(
+    private func writeArrow(
         _ rows: FlightReader<FlightData>, _ schema: ArrowSchema, as format: ArrowOutput.Format
     ) async throws {
         var output = try ArrowOutput(
             path: file, format: format, schema: schema, compression: .none, metadata: [:])
         do {
             for try await batch in rows.batches { try output.write(batch) }
+            try output.finish()
+        } catch {
+            output.discard()
+            throw error
+        }
+    }
+
+    private func writeText(
+        _ rows: FlightReader<FlightData>, _ schema: ArrowSchema, as format: FileFormat
+    ) async throws {
+        var text = try TextExport(
+            schema: schema, format: format, path: file, guardsFormulas: guardFormulas)
+        try await writing { output in
+            for try await batch in rows.batches { try output.write(text.encode(batch)) }
+            try output.write(text.encode(nil))
+        }
+        for note in text.notes { StandardOutput.error("\(file): \(note)") }
+    }
+
+    private func writeParquet(
+        _ ticket: FlightTicket, _ schema: ArrowSchema, _ client: FlightClient
+    ) async throws {
+        let readers = FileReaders()
+        let engine = try readers.engine()
+        try await writing { output in
+            guard let path = output.temporaryPath.map({ URL(filePath: $0).path }) else {
+                throw FileError("\(file): Parquet can be exported only to a regular file")
+            }
+            let shared = NIOLockedValueBox(RoundTripCheck(schema: schema))
+            let rows = SQLRemoteRows(ticket, schema: schema, name: source, client: client) {
+                batch in
+                shared.withLockedValue { $0.add(batch) }
+            }
+            var failure: FlightError?
+            do throws(FlightError) { try engine.writeParquet(rows, to: path) } catch {
+                failure = error
+            }
+            let check = shared.withLockedValue { $0 }
+            try check.verifyIntervals(name: file)
+            if let failure {
+                if let refusal = rows.failure { throw refusal }
+                throw FileError("\(file) can't be written: \(FileReaders.cause(failure))")
+            }
+            try await check.verify(path: path, name: file, readers: readers)
+        }
+    }
+
+    /// Publishes the file if `body` succeeds.
+    private func writing(_ body: (OutputFile) async throws -> Void) async throws {
+        let output = try OutputFile(path: file)
+        do {
+            try await body(output)
             try output.finish()
         } catch {
             output.discard()

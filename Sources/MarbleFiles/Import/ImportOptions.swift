@@ -1,0 +1,66 @@
+internal import Foundation
+package import MarbleArrow
+
+/// What the user has specified about the files of an import.
+package struct ImportOptions {
+    let format: FileFormat?
+    let encoding: TextEncoding?
+    /// The primary key of a new table.
+    let key: [String]?
+    /// The text of `--csv`.
+    let csvText: String?
+    var csv: CSVOptions
+
+    var values: ValueOptions { csv.values }
+
+    package init(
+        format: FileFormat? = nil, encoding: String? = nil, key: String? = nil, csv: String? = nil,
+        dateFormat: String? = nil, timeZone: String? = nil, epochUnit: ArrowTimeUnit? = nil,
+        roundsFloats: Bool = false
+    ) throws {
+        var options = try csv.map(CSVOptions.init(parsing:)) ?? CSVOptions()
+        if let dateFormat { options.values.datePatterns.insert(try DatePattern(dateFormat), at: 0) }
+        options.values.timeZone = try timeZone.map(Self.timeZone(named:))
+        options.values.epochUnit = epochUnit
+        options.values.roundsFloats = roundsFloats
+        self.format = format
+        self.encoding = (encoding ?? options.encoding).map(TextEncoding.init(named:))
+        self.key = key.map(ImportTable.columns(ofKey:))
+        self.csv = options
+        csvText = csv
+    }
+
+    private static func timeZone(named name: String) throws -> TimeZone {
+        let offset = name.withBytes { bytes in
+            var cursor = ByteCursor(bytes)
+            let offset = cursor.offset()
+            return cursor.isAtEnd ? offset : nil
+        }
+        guard
+            let zone = offset.flatMap(TimeZone.init(secondsFromGMT:)) ?? TimeZone(identifier: name)
+        else {
+            throw FileError(
+                "the time zone \(name.quoted) is unknown; use a name such as Europe/Berlin, or +02:00"
+            )
+        }
+        return zone
+    }
+}
+
+/// The existing table that an import writes to.
+package struct ImportTable {
+    static let primaryKeyMetadataKey = "marble.primary_key"
+
+    let schema: ArrowSchema
+    let key: [String]
+
+    /// - Parameter key: the comma-separated columns of the primary key.
+    package init(schema: ArrowSchema, key: String?) {
+        self.schema = schema
+        self.key = key.map(Self.columns(ofKey:)) ?? []
+    }
+
+    static func columns(ofKey key: String) -> [String] {
+        key.split(separator: ",").map { String($0).trimmed }
+    }
+}

@@ -1,0 +1,105 @@
+package import MarbleArrow
+
+/// The files of one import, examined and checked: once a plan exists, every value is known to fit its column.
+package struct ImportPlan {
+    /// One file, and how its rows become rows of the table.
+    package struct File {
+        /// The path as the user specified it.
+        package let name: String
+        /// The same for the same content, whatever the file's name and age.
+        package fileprivate(set) var identity = ""
+        /// The columns of the batches, with the table's names and types.
+        package let schema: ArrowSchema
+        package fileprivate(set) var rowCount = 0
+        /// The format, followed by what was guessed or skipped.
+        package let notes: [String]
+        fileprivate let examined: ExaminedFile
+        fileprivate let plans: [ColumnPlan]
+
+        /// Delivers all rows, in order.
+        package func read(_ deliver: (ArrowRecordBatch) async throws -> Void) async throws {
+            let count = examined.source.columns.count
+            guard count > 0 else { return }
+            try await examined.source.read(as: Array(plans[..<count])) { arrays in
+                guard let length = arrays.first?.length, length > 0 else { return }
+                let constants = try zip(examined.partition, plans[count...]).map {
+                    try constant($0.value, $1, length: length)
+                }
+                try await deliver(ArrowRecordBatch(schema: schema, columns: arrays + constants))
+            }
+        }
+
+        private func constant(_ text: String?, _ plan: ColumnPlan, length: Int) throws -> ArrowArray
+        {
+            let builder = ArrowColumnBuilder(plan.reader.type)
+            do throws(ValueFlaw) {
+                if let text, !text.isEmpty || plan.reader.holdsEmpty {
+                    try plan.reader.append(Array(text.utf8), to: builder)
+                } else {
+                    try plan.appendNull(to: builder)
+                }
+            } catch {
+                throw FileError("the folder of \(name): \(plan.message(error))")
+            }
+            return try builder.makeArray().take(rows: repeatElement(0, count: length))
+        }
+    }
+
+    /// The columns of all files together, and the primary key.
+    package let schema: ArrowSchema
+    /// The columns of the primary key; empty if there is none.
+    package let key: [String]
+    package private(set) var files: [File] = []
+    /// What was guessed about columns, or skipped in folders.
+    package let notes: [String]
+
+    /// Reads all files completely.
+    ///
+    /// - Parameter progress: receives the name of each file before it is read.
+    /// - Throws: `FileError` for the first defect.
+    package init(
+        paths: [String], options: ImportOptions, table: ImportTable?, readers: any TypedReaders,
+        progress: (String) -> Void = { _ in }
+    ) async throws {
+        var options = options
+        // A row without a key can't be stored, so an empty one is only formatting.
+        if options.key != nil || table?.key.isEmpty == false { options.csv.skipsEmptyRows = true }
+        let found = try ImportPaths(paths)
+        var examined: [ExaminedFile] = []
+        for entry in found.entries {
+            progress(entry.path)
+            let first = examined.first?.source.columns.map { ArrowField($0.name, .null) }
+            examined.append(
+                try await ExaminedFile(
+                    entry, number: examined.count, options: options,
+                    known: table?.schema.fields ?? first ?? [], readers: readers))
+        }
+        guard options.csvText == nil || examined.contains(where: { $0.format.isText }) else {
+            throw FileError("--csv applies to CSV files, and \(examined[0].file.name) is not one")
+        }
+        let columns = try TableColumns(examined, options: options, table: table)
+        (schema, key, notes) = (columns.schema, columns.key, found.notes + columns.notes)
+        var copies: [UInt64: [InputFile]] = [:]
+        for (source, mapping) in zip(examined, columns.mappings) {
+            var file = File(
+                name: source.file.name,
+                schema: ArrowSchema(mapping.plans.map(\.field), metadata: schema.metadata),
+                notes: [source.source.summary] + source.notes + mapping.notes, examined: source,
+                plans: mapping.plans)
+            if mapping.isProven, let rowCount = source.source.rowCount {
+                file.rowCount = rowCount
+            } else {
+                progress(file.name)
+                var rowCount = 0
+                try await file.read { rowCount += $0.rowCount }
+                file.rowCount = rowCount
+            }
+            // Distinct files of one command all count, even if their content is the same.
+            let earlier = copies[source.hash, default: []]
+            let copy = earlier.firstIndex(where: source.file.isSame) ?? earlier.count
+            if copy == earlier.count { copies[source.hash, default: []].append(source.file) }
+            file.identity = "\(String(source.hash, radix: 16)) \(file.rowCount) \(copy)"
+            files.append(file)
+        }
+    }
+}

@@ -1,0 +1,181 @@
+internal import MarbleArrow
+
+/// Matches the columns of all files with those of the table, and decides the types of new ones. It does no I/O.
+struct TableColumns {
+    /// How the columns of one file are read.
+    struct Mapping {
+        var plans: [ColumnPlan] = []
+        /// Whether the profiles prove that all values fit, so that no trial run is needed.
+        var isProven = true
+        var notes: [String] = []
+    }
+
+    /// A column of the table, and what the files have for it.
+    private struct Column {
+        var field: ArrowField
+        var isInTable: Bool
+        var profile: ValueProfile?
+        var typed: [ArrowField] = []
+        var cast: ArrowType?
+        var fileCount = 0
+    }
+
+    let schema: ArrowSchema
+    let key: [String]
+    let notes: [String]
+    private(set) var mappings: [Mapping] = []
+
+    init(_ files: [ExaminedFile], options: ImportOptions, table: ImportTable?) throws {
+        var columns = (table?.schema.fields ?? []).map {
+            Column(field: $0, isInTable: true)
+        }
+        let addsColumns = table.map { $0.schema.metadata["marble.add_columns"] == "true" } ?? true
+        let sources = files.map(\.columns)
+        let positions = try zip(files, sources).map {
+            try Self.match($1, of: $0.file.name, with: &columns, addsColumns: addsColumns)
+        }
+        let key = try Self.key(files, columns.map(\.field), options, table)
+        let planner = ColumnPlanner(
+            profiles: columns.filter { !$0.field.type.isText }.compactMap(\.profile),
+            options: options.values
+        ) { $0.file < 0 ? "a folder name" : files[$0.file].source.place(of: $0.offset) }
+        var planned: [(plan: ColumnPlan, isProven: Bool)?] = []
+        for column in columns {
+            guard column.fileCount > 0 else {
+                planned.append(nil)
+                continue
+            }
+            let field = try Self.field(of: column, planner, fileCount: files.count)
+            let reader = try planner.reader(
+                field.name, field.type, column.profile, isCast: column.cast != nil)
+            let plan = ColumnPlan(
+                field: ArrowField(
+                    field.name, reader.type, nullable: field.nullable, metadata: field.metadata),
+                reader: reader, isKey: key.contains(field.name),
+                roundsFloats: options.values.roundsFloats)
+            planned.append(
+                (plan, column.profile.map { planner.isProven(reader.type, $0) } ?? false))
+        }
+        let metadata: ArrowMetadata =
+            key.isEmpty ? [:] : [ImportTable.primaryKeyMetadataKey: key.joined(separator: ",")]
+        self.key = key
+        schema = ArrowSchema(planned.compactMap { $0?.plan.field }, metadata: metadata)
+        notes = planner.notes
+        guard table != nil || !schema.fields.isEmpty else {
+            throw FileError("\(files[0].file.name) has no rows from which to create the table")
+        }
+        for (number, file) in files.enumerated() {
+            var mapping = Mapping()
+            for (source, position) in zip(sources[number], positions[number]) {
+                guard let (plan, isProven) = planned[position] else { continue }
+                mapping.plans.append(plan)
+                if !isProven || plan.isRequired && source.hasNulls { mapping.isProven = false }
+            }
+            let present = Set(positions[number])
+            let missing = columns.indices.filter { !present.contains($0) }.map {
+                columns[$0].field.name
+            }
+            if !present.isEmpty, !missing.isEmpty {
+                if let name = missing.first(where: key.contains) {
+                    throw FileError(
+                        "\(file.file.name) lacks column \(name.quoted) of the primary key")
+                }
+                mapping.notes.append("the file lacks \(Self.list(missing)), which the table has")
+            }
+            mappings.append(mapping)
+        }
+    }
+
+    private static func list(_ names: [String]) -> String {
+        names.prefix(12).map(\.quoted).joined(separator: ", ") + (names.count > 12 ? ", …" : "")
+    }
+
+    /// The position of each of a file's columns in `columns`, to which new ones are added.
+    private static func match(
+        _ sources: [SourceColumn], of file: String, with columns: inout [Column], addsColumns: Bool
+    ) throws -> [Int] {
+        let fields = columns.map(\.field)
+        let exact = Dictionary(zip(fields.map(\.name), 0...), uniquingKeysWith: min)
+        let names = Set(sources.map(\.name))
+        var taken: Set<Int> = []
+        var positions: [Int] = []
+        for source in sources {
+            // A name that differs in case matches unless the file has the exact name too.
+            var position =
+                exact[source.name]
+                ?? fields.position(matching: source.name).flatMap {
+                    names.contains(fields[$0].name) ? nil : $0
+                }
+            if position == nil, addsColumns {
+                position = columns.count
+                columns.append(Column(field: ArrowField(source.name, .null), isInTable: false))
+            }
+            guard let position else {
+                throw FileError(
+                    "\(file): the table has no column \(source.name.quoted), only "
+                        + "\(list(fields.map(\.name))); rename the column, or add it with ALTER TABLE"
+                )
+            }
+            guard taken.insert(position).inserted else {
+                throw FileError("\(file) has column \(source.name.quoted) twice; rename one")
+            }
+            positions.append(position)
+            columns[position].fileCount += 1
+            columns[position].cast = source.cast ?? columns[position].cast
+            switch source.content {
+            case .typed(let field): columns[position].typed.append(field)
+            case .text(let profile):
+                columns[position].profile = columns[position].profile ?? ValueProfile()
+                columns[position].profile?.merge(profile)
+            }
+        }
+        return positions
+    }
+
+    private static func key(
+        _ files: [ExaminedFile], _ fields: [ArrowField], _ options: ImportOptions,
+        _ table: ImportTable?
+    ) throws -> [String] {
+        let exported = table == nil ? (files[0].source as? TypedSource)?.primaryKey : nil
+        guard let names = options.key ?? exported.map(ImportTable.columns(ofKey:)) else {
+            return table?.key ?? []
+        }
+        let key = try names.map { name in
+            guard let position = fields.position(matching: name) else {
+                throw FileError(
+                    "the key column \(name.quoted) doesn't exist; the columns are \(list(fields.map(\.name)))"
+                )
+            }
+            return fields[position].name
+        }
+        guard let table, table.key != key else { return key }
+        let existing = table.key.isEmpty ? "no primary key" : "the primary key \(list(table.key))"
+        throw FileError("the table exists with \(existing); omit --key, or import into a new table")
+    }
+
+    /// The table decides the type, then the user, then formats that have types, and last the text of the values.
+    private static func field(
+        of column: Column, _ planner: ColumnPlanner, fileCount: Int
+    ) throws -> ArrowField {
+        // A column of type null adopts the type of its first values.
+        let hasValues = !column.typed.isEmpty || column.profile?.isEmpty == false
+        if column.isInTable, column.field.type != .null || !hasValues { return column.field }
+        var field = column.field
+        if let cast = column.cast {
+            field.type = cast
+            return field
+        }
+        field.type = column.typed.reduce(.null) { $0.common(with: $1.type) }
+        if let first = column.typed.first, first.type == field.type {
+            field.metadata = first.metadata
+        }
+        field.nullable = column.typed.count < fileCount || column.typed.contains(where: \.nullable)
+        if let profile = column.profile, !profile.isEmpty || field.type == .null {
+            let inferred = try planner.infer(field.name, profile)
+            if field.type == .null || !inferred.isText {
+                field.type = field.type.common(with: inferred)
+            }
+        }
+        return field
+    }
+}

@@ -1,0 +1,302 @@
+internal import Foundation
+internal import MarbleArrow
+
+/// What the user has specified about the values of all files.
+struct ValueOptions: Sendable {
+    var decimalMark: DecimalMark?
+    var hasThousandsSeparator = false
+    var datePatterns: [DatePattern] = []
+    var timeZone: TimeZone?
+    var epochUnit: ArrowTimeUnit?
+    var roundsFloats = false
+}
+
+/// Decides the type of each column and how its values are written, and records every guess in `notes`.
+///
+/// It does no I/O: the profiles are its only evidence.
+final class ColumnPlanner {
+    /// A stray value after this many others is refused as a probable mistake, instead of making the column text.
+    private static let establishedValueCount = 20_000
+
+    private(set) var notes: [String] = []
+    private let options: ValueOptions
+    private let describe: (Place) -> String
+    /// What columns that leave no doubt show. It resolves ambiguous columns if they all agree.
+    private var provenOrders: Set<DateOrder> = []
+    private var provenMarks: Set<DecimalMark> = []
+
+    /// - Parameter describe: names the file and line of a place.
+    init(profiles: [ValueProfile], options: ValueOptions, describe: @escaping (Place) -> String) {
+        self.options = options
+        self.describe = describe
+        for values in profiles.map(\.scalars) {
+            if values.dates.tally.holds, !values.dates.hasShortYears,
+                let order = values.dates.provenOrder
+            {
+                provenOrders.insert(order)
+            }
+            if values.point.tally.holds != values.comma.tally.holds {
+                provenMarks.insert(values.point.tally.holds ? .point : .comma)
+            }
+        }
+    }
+
+    private func note(_ name: String, _ text: String) {
+        let note = "column \(name.quoted) \(text)"
+        if !notes.contains(note) { notes.append(note) }
+    }
+
+    // MARK: Types
+
+    /// The type that holds all values of a new column exactly.
+    func infer(_ name: String, _ profile: ValueProfile) throws -> ArrowType {
+        let hasScalars = profile.scalars.valueCount > 0 || profile.hasBlankStrings
+        switch (hasScalars, profile.items, profile.hasObjects) {
+        case (_, nil, false): return try inferScalar(name, profile) ?? .utf8
+        case (false, let items?, false): return .list(of: try infer(name + "[]", items))
+        case (false, nil, true):
+            if let values = profile.mapValues {
+                note(name, "is a map: its objects have over \(ValueProfile.fieldCountMax) keys")
+                return .map(key: .utf8, value: try infer(name + "[]", values))
+            }
+            guard !profile.fields.isEmpty else { return .utf8 }
+            return .struct(
+                try profile.fields.map {
+                    ArrowField($0.name, try infer("\(name).\($0.name)", $0.profile))
+                })
+        default:
+            note(name, "mixes kinds of JSON values; it is text, with arrays and objects in JSON")
+            return .utf8
+        }
+    }
+
+    private func inferScalar(_ name: String, _ profile: ValueProfile) throws -> ArrowType? {
+        let values = profile.scalars
+        guard values.valueCount > 0, !profile.hasBlankStrings else { return nil }
+        let numbers = profile.hasStrings ? [] : [values.point.tally, values.comma.tally]
+        let others =
+            [values.dates.tally, values.times] + (profile.hasStrings ? [] : [values.bools])
+        guard (numbers + others).contains(where: \.holds) else {
+            try explainText(name, numbers + others, isJSON: profile.isJSON)
+            return nil
+        }
+        if let marker = values.markers.firstMiss {
+            let remedy =
+                "; if it means null, specify --csv \"nullstr=['\(marker.shown.unquoted)', '']\""
+            note(
+                name,
+                "is text because of \(marker.shown) (\(describe(marker.place)))"
+                    + (profile.isJSON ? "" : remedy))
+            return nil
+        }
+        if values.dates.tally.holds { return try inferDate(name, profile) }
+        if values.times.holds {
+            return .time64(values.hasNanosecondTimes ? .nanosecond : .microsecond)
+        }
+        return values.bools.holds ? .bool : inferNumber(name, profile)
+    }
+
+    /// Reports the value that keeps a column from having the type of its other values.
+    private func explainText(_ name: String, _ tallies: [Tally], isJSON: Bool) throws {
+        guard let tally = tallies.filter(\.almostHolds).min(by: { $0.missCount < $1.missCount }),
+            let miss = tally.firstMiss
+        else { return }
+        guard isJSON || miss.precedingMatchCount < Self.establishedValueCount else {
+            throw FileError(
+                "\(describe(miss.place)): column \(name.quoted) has \(miss.shown) after "
+                    + "\(miss.precedingMatchCount) values of another type; correct it, or import the "
+                    + "column as text with --csv \"types={'\(name)': 'VARCHAR'}\"")
+        }
+        note(name, "is text because of \(miss.shown) (\(describe(miss.place)))")
+    }
+
+    private func inferNumber(_ name: String, _ profile: ValueProfile) -> ArrowType? {
+        let values = profile.scalars
+        let mark = decimalMark(profile)
+        let numbers = mark == .comma ? values.comma : values.point
+        let isStated = options.decimalMark != nil || options.hasThousandsSeparator
+        let isPlain = mark == .point && numbers.groupSeparator == 0
+        // 192.168.100.200 and 555 123 456 are not numbers, and "1,2" in a comma-separated file is often a list.
+        let isDoubtful =
+            numbers.hasFraction
+            ? mark == .comma && profile.isCommaSeparated && numbers.groupSeparator == 0
+                && numbers.scaleMax < 2
+            : numbers.groupSeparator != 0 && numbers.groupSeparator != 0x2C
+                && numbers.wholeCountMin == numbers.wholeCountMax
+                || numbers.groupSeparator == 0x2E
+                    && provenMarks != [.comma]
+        guard mark != nil, numbers.tally.holds, isStated || isPlain || !isDoubtful else {
+            note(
+                name,
+                "is text; if it holds numbers, specify --csv \"decimal_separator=','\" or \"thousands=','\""
+            )
+            return nil
+        }
+        if numbers.type == nil {
+            let cause =
+                numbers.hasCodes ? "leading zeros or plus signs" : "more digits than a number holds"
+            note(name, "is text because its values have \(cause)")
+        }
+        return numbers.type
+    }
+
+    private func inferDate(_ name: String, _ profile: ValueProfile) throws -> ArrowType? {
+        let dates = profile.scalars.dates
+        if dates.hasShortYears {
+            let remedy = "specify their format, such as --date-format '\(format(dates, "%y"))'"
+            guard profile.isJSON || !dates.allowsDayFirst || !dates.allowsMonthFirst else {
+                throw FileError(
+                    "the dates in column \(name.quoted) have years of two digits; \(remedy), "
+                        + "or import them as text with --csv \"types={'\(name)': 'VARCHAR'}\"")
+            }
+            note(name, "is text; if it holds dates with years of two digits, \(remedy)")
+            return nil
+        }
+        guard dates.allowsDayFirst || dates.allowsMonthFirst else {
+            note(name, "is text because some dates have the day first and others the month")
+            return nil
+        }
+        guard dates.hasTimes else { return .date32 }
+        guard dates.fitsNanoseconds || !dates.hasNanoseconds else {
+            note(name, "is text because nanoseconds can be stored only from 1678 to 2261")
+            return nil
+        }
+        let hasZone = dates.hasOffsets || options.timeZone != nil
+        return .timestamp(
+            dates.hasNanoseconds ? .nanosecond : .microsecond, timezone: hasZone ? "UTC" : nil)
+    }
+
+    /// Whether the profile proves that `reader` accepts every value for this type, so that no trial run is needed.
+    func isProven(_ type: ArrowType, _ profile: ValueProfile) -> Bool {
+        if type.isText { return true }
+        if case .timestamp(_, .some) = type, options.timeZone != nil { return false }
+        let silent = ColumnPlanner(profiles: [], options: options) { _ in "" }
+        (silent.provenOrders, silent.provenMarks) = (provenOrders, provenMarks)
+        return !type.isNested && (try? silent.infer("", profile)) == type
+    }
+
+    // MARK: Conventions
+
+    /// The reader of a column, whether its type was inferred or is given.
+    ///
+    /// - Parameter isCast: whether the user named the type, which permits rounding and dropping leading zeros.
+    func reader(
+        _ name: String, _ type: ArrowType, _ profile: ValueProfile?, isCast: Bool = false
+    ) throws -> ValueReader {
+        let type = type.valueType
+        let profile = profile ?? ValueProfile()
+        var conventions = ValueConventions(
+            datePatterns: options.datePatterns, timeZone: options.timeZone,
+            epochUnit: options.epochUnit, roundsFloats: options.roundsFloats || isCast)
+        switch type {
+        case .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64, .float16, .float32,
+            .float64, .decimal32, .decimal64, .decimal128, .decimal256:
+            planNumbers(name, profile, &conventions)
+            let numbers = profile.scalars.point
+            conventions.allowsLongPadding = isCast || numbers.wholeCountMin >= 4
+        case .date32, .date64, .timestamp: try planDates(name, type, profile.scalars, &conventions)
+        default: break
+        }
+        return try ValueReader(type, conventions) { field in
+            switch type {
+            case .struct, .union:
+                let member = profile.fields.first { $0.name == field.name }?.profile
+                return try self.reader("\(name).\(field.name)", field.type, member)
+            default: return try self.reader(name + "[]", field.type, profile.items)
+            }
+        }
+    }
+
+    /// Nil if the values are different numbers with either mark, and nothing shows which is meant.
+    private func decimalMark(_ profile: ValueProfile) -> DecimalMark? {
+        let (point, comma) = (profile.scalars.point, profile.scalars.comma)
+        if profile.isJSON, !profile.hasStrings { return .point }
+        if let mark = options.decimalMark { return mark }
+        guard point.tally.missCount == comma.tally.missCount else {
+            return point.tally.missCount < comma.tally.missCount ? .point : .comma
+        }
+        // Only values such as 1.234 or 1,234 can be read both ways.
+        guard point.hasFraction || comma.hasFraction else { return .point }
+        if provenMarks.count == 1, !profile.isJSON {
+            let isPlain = point.groupSeparator == 0 && profile.isCommaSeparated
+            return isPlain ? .point : provenMarks.first
+        }
+        return point.groupSeparator == 0 ? .point : nil
+    }
+
+    private func planNumbers(
+        _ name: String, _ profile: ValueProfile, _ conventions: inout ValueConventions
+    ) {
+        guard let mark = decimalMark(profile) else { return }
+        conventions.decimalMark = mark
+        let values = profile.scalars
+        let numbers = mark == .comma ? values.comma : values.point
+        conventions.allowsGroups = numbers.groupSeparator != 0
+        guard options.decimalMark == nil else { return }
+        let remedy = "--csv \"decimal_separator='\(mark == .comma ? "." : ",")'\" overrides this"
+        if conventions.allowsGroups {
+            let example = mark == .comma ? "1.234,5" : "1,234.5"
+            note(name, "is read with thousands separators, as in \(example); \(remedy)")
+        } else if mark == .comma {
+            note(name, "is read with a decimal comma; \(remedy)")
+        } else if values.comma.tally.holds, values.comma.groupSeparator != 0, provenMarks.isEmpty,
+            !profile.isCommaSeparated, !profile.isJSON
+        {
+            note(name, "is read with a decimal point, not a thousands separator; \(remedy)")
+        }
+    }
+
+    private func planDates(
+        _ name: String, _ type: ArrowType, _ values: ColumnProfile,
+        _ conventions: inout ValueConventions
+    ) throws {
+        let dates = values.dates
+        if dates.ambiguousSeparator != 0, !dates.hasShortYears {
+            let shared = provenOrders.count == 1 ? provenOrders.first : nil
+            let order = dates.provenOrder ?? shared ?? .dayFirst
+            conventions.dateOrder = order
+            let other = format(dates, "%Y", order == .dayFirst ? .monthFirst : .dayFirst)
+            note(
+                name,
+                "is read with the \(order == .dayFirst ? "day" : "month") first"
+                    + (dates.provenOrder == nil
+                        ? "; its values allow both orders, and --date-format '\(other)' selects the other"
+                        : ""))
+        }
+        var isTimestamp = false
+        if case .timestamp(_, let zone) = type {
+            isTimestamp = true
+            if zone != nil, dates.lacksOffsets, options.timeZone == nil {
+                note(name, "has times without an offset, which are read as UTC; see --timezone")
+            }
+        }
+        let numbers = values.point
+        guard numbers.tally.holds, !dates.tally.holds, options.epochUnit == nil else { return }
+        let digits = numbers.wholeCountMin...numbers.wholeCountMax
+        if digits == 8...8 || digits == 14...14 {
+            let format = digits == 8...8 ? "%Y%m%d" : "%Y%m%d%H%M%S"
+            conventions.datePatterns.append(try DatePattern(format))
+            note(name, "is read in the format \(format)")
+        } else if isTimestamp, let unit = Self.epochUnit(digitCounts: digits) {
+            conventions.epochUnit = unit
+            note(name, "is read as Unix time in \(unit)s; --epoch overrides this")
+        }
+    }
+
+    /// The unit in which all numbers are times between 1973 and 2286.
+    private static func epochUnit(digitCounts: ClosedRange<Int>) -> ArrowTimeUnit? {
+        ArrowTimeUnit.allCases.first {
+            digitCounts.lowerBound >= 9 + $0.fractionDigits
+                && digitCounts.upperBound <= 10 + $0.fractionDigits
+        }
+    }
+
+    private func format(_ dates: DateProfile, _ year: String, _ order: DateOrder? = nil) -> String {
+        let parts = (order ?? dates.provenOrder) == .monthFirst ? ["%m", "%d"] : ["%d", "%m"]
+        return (parts + [year]).joined(separator: String(Unicode.Scalar(dates.ambiguousSeparator)))
+    }
+}
+
+extension String {
+    fileprivate var unquoted: String { filter { $0 != "\"" }.replacing("\\\\", with: "\\") }
+}

@@ -1,0 +1,307 @@
+internal import MarbleArrow
+
+/// Where a value is: the number of its file within the command, and its offset in the text.
+struct Place: Sendable {
+    var file: Int
+    var offset: Int
+}
+
+/// Counts the values that are, and are not, of one kind.
+struct Tally: Sendable {
+    /// A value that is not of the kind.
+    struct Miss: Sendable {
+        var place: Place
+        var shown: String
+        var precedingMatchCount: Int
+    }
+
+    /// After this many misses, the kind is no longer tested.
+    private static let missCountMax = 8
+
+    private(set) var matchCount = 0
+    private(set) var missCount = 0
+    private(set) var firstMiss: Miss?
+
+    var isOpen: Bool { missCount <= Self.missCountMax }
+    /// Whether all values are of the kind.
+    var holds: Bool { matchCount > 0 && missCount == 0 }
+    /// Whether all values but a few are of the kind.
+    var almostHolds: Bool { missCount > 0 && matchCount >= missCount * (isOpen ? 1 : 100) }
+
+    @inline(__always)
+    mutating func match() { matchCount &+= 1 }
+
+    mutating func miss(_ bytes: Bytes, at place: Place) {
+        missCount += 1
+        guard firstMiss == nil else { return }
+        firstMiss = Miss(place: place, shown: bytes.shown, precedingMatchCount: matchCount)
+    }
+
+    /// - Parameter other: the tally of later values.
+    mutating func merge(_ other: Tally) {
+        if firstMiss == nil {
+            firstMiss = other.firstMiss
+            firstMiss?.precedingMatchCount += matchCount
+        }
+        matchCount += other.matchCount
+        missCount += other.missCount
+    }
+}
+
+/// What the values of a column are if they are read as numbers with one decimal mark.
+struct NumberProfile: Sendable {
+    var tally = Tally()
+    private(set) var hasFraction = false
+    private(set) var hasSpecial = false
+    /// A thousands separator that occurs; 0 if none does.
+    private(set) var groupSeparator: UInt8 = 0
+    /// Whether a leading zero or plus sign, as in a postal code or telephone number, would be lost.
+    private(set) var hasCodes = false
+    private(set) var fitsInt64 = true
+    private(set) var fitsDouble = true
+    private(set) var wholeCountMin = Int.max
+    private(set) var wholeCountMax = 0
+    private(set) var magnitudeMax = 0
+    private(set) var scaleMax = 0
+
+    @inline(__always)
+    mutating func add(_ number: WrittenNumber) {
+        tally.match()
+        if number.isPadded || number.hasPlus && number.isInteger { hasCodes = true }
+        groupSeparator = max(groupSeparator, number.groupSeparator)
+        wholeCountMin = min(wholeCountMin, number.wholeCount)
+        wholeCountMax = max(wholeCountMax, number.wholeCount)
+        magnitudeMax = max(magnitudeMax, number.magnitude)
+        if number.isInteger {
+            if number.digitCount > 18, number.int64 == nil { fitsInt64 = false }
+        } else {
+            hasFraction = true
+            if number.special != nil { hasSpecial = true }
+            scaleMax = max(scaleMax, 0 &- number.exponent)
+        }
+        if fitsDouble, !number.isExactDouble { fitsDouble = false }
+    }
+
+    mutating func merge(_ other: NumberProfile) {
+        tally.merge(other.tally)
+        hasFraction = hasFraction || other.hasFraction
+        hasSpecial = hasSpecial || other.hasSpecial
+        groupSeparator = max(groupSeparator, other.groupSeparator)
+        hasCodes = hasCodes || other.hasCodes
+        fitsInt64 = fitsInt64 && other.fitsInt64
+        fitsDouble = fitsDouble && other.fitsDouble
+        wholeCountMin = min(wholeCountMin, other.wholeCountMin)
+        wholeCountMax = max(wholeCountMax, other.wholeCountMax)
+        magnitudeMax = max(magnitudeMax, other.magnitudeMax)
+        scaleMax = max(scaleMax, other.scaleMax)
+    }
+
+    /// The first of `int64`, `float64` and `decimal128` that holds all values exactly.
+    var type: ArrowType? {
+        if hasCodes { return nil }
+        if hasFraction ? fitsDouble : fitsInt64 { return hasFraction ? .float64 : .int64 }
+        guard !hasSpecial, magnitudeMax + scaleMax <= 38 else { return nil }
+        return .decimal128(precision: 38, scale: scaleMax)
+    }
+}
+
+/// What the values of a column are if they are read as dates and timestamps.
+struct DateProfile: Sendable {
+    var tally = Tally()
+    /// The separator of dates whose day and month may be swapped; 0 if there are none.
+    private(set) var ambiguousSeparator: UInt8 = 0
+    private(set) var allowsDayFirst = true
+    private(set) var allowsMonthFirst = true
+    private(set) var hasShortYears = false
+    private(set) var hasTimes = false
+    private(set) var hasOffsets = false
+    private(set) var lacksOffsets = false
+    private(set) var hasNanoseconds = false
+    private(set) var fitsNanoseconds = true
+
+    /// False, without any effect, if the date doesn't exist.
+    @inline(__always)
+    mutating func add(_ date: WrittenDate) -> Bool {
+        let isDayFirst = date.isValid(.dayFirst)
+        if date.ambiguousSeparator == 0 {
+            guard isDayFirst, date.year >= 0, date.year <= 9999 else { return false }
+        } else {
+            let isMonthFirst = date.isValid(.monthFirst)
+            guard isDayFirst || isMonthFirst else { return false }
+            ambiguousSeparator = date.ambiguousSeparator
+            allowsDayFirst = allowsDayFirst && isDayFirst
+            allowsMonthFirst = allowsMonthFirst && isMonthFirst
+            hasShortYears = hasShortYears || date.hasShortYear
+        }
+        tally.match()
+        if date.offset == nil { lacksOffsets = true } else { hasOffsets = true }
+        if date.year < 1678 || date.year > 2261 { fitsNanoseconds = false }
+        if let time = date.time {
+            hasTimes = true
+            if time % 1000 != 0 { hasNanoseconds = true }
+        }
+        return true
+    }
+
+    mutating func merge(_ other: DateProfile) {
+        tally.merge(other.tally)
+        ambiguousSeparator = max(ambiguousSeparator, other.ambiguousSeparator)
+        allowsDayFirst = allowsDayFirst && other.allowsDayFirst
+        allowsMonthFirst = allowsMonthFirst && other.allowsMonthFirst
+        hasShortYears = hasShortYears || other.hasShortYears
+        hasTimes = hasTimes || other.hasTimes
+        hasOffsets = hasOffsets || other.hasOffsets
+        lacksOffsets = lacksOffsets || other.lacksOffsets
+        hasNanoseconds = hasNanoseconds || other.hasNanoseconds
+        fitsNanoseconds = fitsNanoseconds && other.fitsNanoseconds
+    }
+
+    /// The only order in which all dates exist, if there is exactly one.
+    var provenOrder: DateOrder? {
+        allowsDayFirst == allowsMonthFirst ? nil : allowsDayFirst ? .dayFirst : .monthFirst
+    }
+}
+
+/// A summary of all values of a column, of constant size, from which `ColumnPlanner` decides how to read them.
+///
+/// The profiles of chunks and of files merge, so they are computed in parallel and decide together.
+struct ColumnProfile: Sendable {
+    /// The values that are neither null nor blank.
+    private(set) var valueCount = 0
+    private(set) var point = NumberProfile()
+    private(set) var comma = NumberProfile()
+    private(set) var dates = DateProfile()
+    private(set) var times = Tally()
+    private(set) var hasNanosecondTimes = false
+    private(set) var bools = Tally()
+    /// Its misses are words such as `NA`, which no other tally counts.
+    private(set) var markers = Tally()
+
+    @inline(__always)
+    mutating func add(_ bytes: Bytes, at place: Place, datePatterns: [DatePattern]) {
+        valueCount &+= 1
+        let isOpen = point.tally.isOpen || comma.tally.isOpen || dates.tally.isOpen
+        guard isOpen || times.isOpen || bools.isOpen else { return }
+        if !bytes[0].isDigit, NullMarkers.contains(bytes) { return markers.miss(bytes, at: place) }
+        var isPlainInteger = false
+        if point.tally.isOpen {
+            if let number = WrittenNumber(bytes, mark: .point) {
+                point.add(number)
+                isPlainInteger = number.isInteger && number.groupSeparator == 0
+                if isPlainInteger, comma.tally.isOpen { comma.add(number) }
+            } else {
+                point.tally.miss(bytes, at: place)
+            }
+        }
+        if !isPlainInteger, comma.tally.isOpen { addWithDecimalComma(bytes, at: place) }
+        if dates.tally.isOpen { addDate(bytes, at: place, datePatterns) }
+        if times.isOpen { addTime(bytes, at: place) }
+        if bools.isOpen { addBool(bytes, at: place) }
+    }
+
+    private mutating func addWithDecimalComma(_ bytes: Bytes, at place: Place) {
+        guard let number = WrittenNumber(bytes, mark: .comma) else {
+            return comma.tally.miss(bytes, at: place)
+        }
+        comma.add(number)
+    }
+
+    private mutating func addDate(_ bytes: Bytes, at place: Place, _ patterns: [DatePattern]) {
+        if let date = patterns.date(bytes), dates.add(date) { return }
+        dates.tally.miss(bytes, at: place)
+    }
+
+    private mutating func addTime(_ bytes: Bytes, at place: Place) {
+        var cursor = ByteCursor(bytes)
+        // 1:30 is more often a ratio or a duration.
+        guard bytes.count > 4, let time = cursor.timeOfDay(), cursor.isAtEnd else {
+            return times.miss(bytes, at: place)
+        }
+        times.match()
+        if time % 1000 != 0 { hasNanosecondTimes = true }
+    }
+
+    private mutating func addBool(_ bytes: Bytes, at place: Place) {
+        func equals(_ word: String) -> Bool { bytes.elementsEqual(word.utf8) { $0 | 0x20 == $1 } }
+        if equals("true") || equals("false") { bools.match() } else { bools.miss(bytes, at: place) }
+    }
+
+    /// - Parameter other: the profile of later values.
+    mutating func merge(_ other: ColumnProfile) {
+        valueCount += other.valueCount
+        point.merge(other.point)
+        comma.merge(other.comma)
+        dates.merge(other.dates)
+        times.merge(other.times)
+        hasNanosecondTimes = hasNanosecondTimes || other.hasNanosecondTimes
+        bools.merge(other.bools)
+        markers.merge(other.markers)
+    }
+}
+
+/// The profile of a column whose values may be nested. It belongs to one task at a time.
+final class ValueProfile: @unchecked Sendable {
+    /// An object with more distinct keys is a map, unless it is a row.
+    static let fieldCountMax = 200
+
+    var scalars = ColumnProfile()
+    /// Whether the values come from JSON, which has syntax for numbers and null.
+    var isJSON = false
+    /// Whether there are JSON strings, which are never inferred to be numbers or booleans.
+    var hasStrings = false
+    var hasBlankStrings = false
+    /// Whether CSV fields were separated by commas, which makes a decimal comma unlikely.
+    var isCommaSeparated = false
+    /// The number of JSON values other than null.
+    var jsonCount = 0
+    /// The items of all arrays; nil if there is no array.
+    var items: ValueProfile?
+    var hasObjects = false
+    /// The members of all objects, in order of first appearance.
+    private(set) var fields: [(name: String, profile: ValueProfile)] = []
+    private var positions: [[UInt8]: Int] = [:]
+    /// The members of all objects together, once there are too many for `fields`.
+    private(set) var mapValues: ValueProfile?
+    /// The last object in which this member occurred, for finding duplicate keys.
+    var lastObjectOffset = -1
+    private let isRow: Bool
+
+    init(isRow: Bool = false) { self.isRow = isRow }
+
+    var isEmpty: Bool { scalars.valueCount == 0 && jsonCount == 0 }
+
+    /// The profile of a member, which is created if the key is new.
+    func member(_ key: [UInt8]) -> ValueProfile {
+        if let mapValues { return mapValues }
+        if let position = positions[key] { return fields[position].profile }
+        guard isRow || fields.count < Self.fieldCountMax else { return collapse() }
+        let profile = ValueProfile()
+        positions[key] = fields.count
+        fields.append((String(decoding: key, as: UTF8.self), profile))
+        return profile
+    }
+
+    private func collapse() -> ValueProfile {
+        let values = mapValues ?? ValueProfile()
+        for field in fields { values.merge(field.profile) }
+        (fields, positions, mapValues) = ([], [:], values)
+        return values
+    }
+
+    /// - Parameter other: the profile of later values.
+    func merge(_ other: ValueProfile) {
+        scalars.merge(other.scalars)
+        isJSON = isJSON || other.isJSON
+        hasStrings = hasStrings || other.hasStrings
+        hasBlankStrings = hasBlankStrings || other.hasBlankStrings
+        isCommaSeparated = isCommaSeparated || other.isCommaSeparated
+        jsonCount += other.jsonCount
+        hasObjects = hasObjects || other.hasObjects
+        if let others = other.items {
+            items = items ?? ValueProfile()
+            items?.merge(others)
+        }
+        if let values = other.mapValues { collapse().merge(values) }
+        for field in other.fields { member(Array(field.name.utf8)).merge(field.profile) }
+    }
+}

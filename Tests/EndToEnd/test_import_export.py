@@ -1,0 +1,416 @@
+"""`marble import` and `marble export`: the table holds exactly what the file says, or nothing is written."""
+
+import datetime as dt
+import gzip
+import json
+import subprocess
+from decimal import Decimal
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from data import KEYLESS, TYPES, column_with_nulls, keyless_column
+from pyarrow import flight
+from rig.client import act, connected, create_table, read, read_system, write
+from rig.cluster import Cluster
+from rig.processes import binary
+
+UTC = dt.UTC
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("cluster"), size=1) as cluster:
+        yield cluster.nodes[0]
+
+
+class Files:
+    """A folder, and the commands for one table."""
+
+    def __init__(self, node, table, folder):
+        self.node, self.table, self.folder = node, table, folder
+
+    def add(self, name, content):
+        path = self.folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        if isinstance(content, pa.Table):
+            pq.write_table(content, path)
+        else:
+            path.write_bytes(content.encode() if isinstance(content, str) else content)
+        return name
+
+    def run(self, *arguments, stdin=b""):
+        command = [binary("marble"), *arguments, "--endpoint", self.node.endpoint]
+        done = subprocess.run(command, cwd=self.folder, input=stdin, capture_output=True, timeout=120, check=False)
+        return done.returncode, done.stderr.decode()
+
+    def load(self, *arguments, **options):
+        """Imports, and returns the report."""
+        code, report = self.run("import", self.table, *arguments, **options)
+        assert code == 0, report
+        return report
+
+    def refuse(self, *arguments):
+        """Returns the error of an import that must write nothing."""
+        code, report = self.run("import", self.table, *arguments)
+        assert code == 1, report
+        counts = {row["table"]: row["rows"] for row in read_system(self.node, "tables").to_pylist()}
+        assert counts.get(self.table, 0) == 0
+        return report
+
+    def sql(self, statement):
+        act(self.node, "sql", {"sql": statement.replace("TABLE", self.table)})
+
+    def rows(self):
+        return read(self.node, self.table)
+
+    def column(self, name):
+        return self.rows()[name].to_pylist()
+
+
+@pytest.fixture
+def files(node, table, tmp_path):
+    return Files(node, table, tmp_path)
+
+
+# Identity
+
+
+@pytest.mark.parametrize("statement", ["truncate TABLE", "drop table TABLE"])
+def test_files_are_imported_again_into_a_new_generation(files, statement):
+    names = [files.add("a.csv", "id\n1\n"), files.add("b.csv", "id\n2\n")]
+    files.load(*names)
+    files.sql(statement)
+    for name in names:
+        files.load(name)
+    assert files.column("id") == [1, 2]
+
+
+def test_a_file_is_identified_by_its_content(files):
+    files.load(files.add("a.csv", "id\n1\n"))
+    assert "already" in files.load(files.add("copy.csv.gz", gzip.compress(b"id\n1\n")))
+    files.load(files.add("a.csv", "id\n2\n"))
+    files.load(files.add("b.csv", "id\n3\n"), files.add("c.csv", "id\n3\n"))
+    assert files.column("id") == [1, 2, 3, 3]
+
+
+def test_tables_with_similar_long_names_both_get_a_file(files):
+    name, prefix = files.add("a.csv", "id\n2\n"), files.table + "x" * 60
+    for end in "ab":
+        files.table = prefix + end
+        write(files.node, files.table, pa.table({"id": [1]}))
+        files.load(name)
+        assert files.column("id") == [1, 2]
+
+
+@pytest.mark.parametrize("path", ["-", "/dev/stdin"])
+def test_standard_input_is_imported(files, path):
+    files.load(path, stdin=b"id\n1\n")
+    files.load(path, stdin=b'{"id": 2}\n')
+    assert files.column("id") == [1, 2]
+
+
+def test_an_interrupted_import_resumes_after_its_last_row(files):
+    name = files.add("a.csv", "id\n1\n2\n3\n")
+    files.load(name)
+    (index,) = (r["created_index"] for r in read_system(files.node, "tables").to_pylist() if r["table"] == files.table)
+    # The second import of this content, which has written two rows. Stored sessions depend on this name.
+    options = {"session": f"import {index} 437f8079b53607 3 0", "sequence": 2**40 + 2}
+    with connected(files.node) as client:
+        batch = pa.record_batch({"id": [1, 2]})
+        writer, _ = client.do_put(flight.FlightDescriptor.for_path(files.table), batch.schema)
+        writer.write_with_metadata(batch, json.dumps(options).encode())
+        writer.close()
+    assert "of which 2 were in the table" in files.load(name)
+    assert files.column("id") == [1, 2, 3, 1, 2, 3]
+
+
+# Paths
+
+
+def test_a_path_is_neither_a_pattern_nor_a_partition(files):
+    files.add("city=all/a1.parquet", pa.table({"city": ["wrong"]}))
+    files.load(files.add("city=all/a[1].parquet", pa.table({"city": ["Oslo"]})))
+    files.load(files.add("city=all/*.csv", "city\nRome\n"))
+    assert files.rows().to_pydict() == {"city": ["Oslo", "Rome"]}
+
+
+def test_a_partitioned_folder_is_imported_as_it_grows(files):
+    files.add("sales/_SUCCESS", "")
+    files.add("sales/year=2024/land=N%2FS/a.parquet", pa.table({"id": [1]}))
+    files.load("sales")
+    files.add("sales/year=2025/land=__HIVE_DEFAULT_PARTITION__/a.parquet", pa.table({"id": [1]}))
+    files.load("sales")
+    assert files.rows().to_pydict() == {"id": [1, 1], "year": [2024, 2025], "land": ["N/S", None]}
+
+
+# Structure
+
+CLEAN = "id,name,price\n1,café – €,1.5\n2,,1234.25\n"
+ROWS = {"id": [1, 2], "name": ["café – €", None], "price": [1.5, 1234.25]}
+
+
+@pytest.mark.parametrize(
+    ("content", "reported"),
+    [
+        (CLEAN, 'UTF-8, delimiter ",", header in line 1'),
+        (CLEAN.encode("utf-8-sig"), "UTF-8"),
+        (CLEAN.encode("cp1252"), "read as Windows-1252"),
+        (CLEAN.encode("utf-16"), "UTF-16LE"),
+        (CLEAN.encode("utf-16-be"), "UTF-16BE"),
+        (gzip.compress(CLEAN[:20].encode()) + gzip.compress(CLEAN[20:].encode()), "CSV"),
+        (pa.compress(CLEAN.encode(), "zstd", asbytes=True), "CSV"),
+        (CLEAN.replace("\n", "\r\n", 1).replace("5\n", "5\r", 1) + "\n  ", "CSV"),
+        ("Sales,,\n,,\n" + CLEAN, "the first 2 lines are skipped"),
+        (CLEAN.replace(",", ", "), "and a space"),
+        (CLEAN.replace("\n", ",\n"), "skipped 1 column"),
+        (CLEAN.replace(",", ";").replace(".", ",").replace("1234", "1.234"), "1.234,5"),
+        (CLEAN.replace("1234.25", '"1,234.25"'), "thousands separators"),
+        ('"id","name","price"\n"1","café – €","1.5"\n"2","","1234.25"', "CSV"),
+    ],
+)
+def test_an_ordinary_file_gives_the_same_table_as_a_clean_one(files, content, reported):
+    assert reported in files.load(files.add("a.csv", content))
+    assert files.rows().to_pydict() == ROWS
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "rows"),
+    [
+        ("a.csv", "land,2020,2021\nNorth,1.5,2\n", {"land": ["North"], "2020": [1.5], "2021": [2]}),
+        ("a.csv", "1,a\n2,b\n", {"column0": [1, 2], "column1": ["a", "b"]}),
+        ("a.tsv", "name\nNorth, upper\nSouth, lower\n", {"name": ["North, upper", "South, lower"]}),
+        ("a.txt", 'a|b\n1|"say \\"hi\\""\n', {"a": [1], "b": ['say "hi"']}),
+        ("a.csv", "v\n10.2.13\n12.10.11\n", {"v": ["10.2.13", "12.10.11"]}),
+        ("a.csv", "n\n1234567890123456.789\n", {"n": [Decimal("1234567890123456.789")]}),
+        ("a.csv", "a,b\n02/03/2024,02/13/2024\n", {"a": [dt.date(2024, 2, 3)], "b": [dt.date(2024, 2, 13)]}),
+        ("a.json", '[{"n": 89440000000000000001},\n {"n": 2}]', {"n": [89440000000000000001, 2]}),
+        ("a.json", '{"p": {"c": 1}}\n{"p": {"c": "K"}}', {"p": [{"c": "1"}, {"c": "K"}]}),
+        ("a.json", json.dumps({f"k{n}": n for n in range(250)}), {f"k{n}": [n] for n in range(250)}),
+        ("a.json", json.dumps({"m": {str(n): n for n in range(250)}}), {"m": [[(str(n), n) for n in range(250)]]}),
+    ],
+)
+def test_a_new_table_holds_what_the_file_says(files, name, content, rows):
+    files.load(files.add(name, content))
+    assert files.rows().to_pydict() == rows
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "message"),
+    [
+        ("a.csv", "id,name,note\n1,a,x\n2,Bolts, Ltd,\n3,c,\n", "a.csv, line 3: the row has 4 fields"),
+        ("a.csv", 'a;b\n"x\ny";1\nz\nw;2\n', "a.csv, line 4: the row has 1 field"),
+        ("a.csv", "name\nNorth, upper\nSouth, lower\n", "single column"),
+        ("a.csv", 'a,b\n1,x\n2,"y\n3,z\n', "a.csv, line 3: a quote is opened"),
+        ("a.csv", "a,b\nx,y\na,b\nz,w\n", "line 3: the header is repeated"),
+        ("a.csv", "a\né\n".encode() + b"\xe9\n", "line 3: the text is not valid UTF-8"),
+        ("a.csv", "a\nПривет\n".encode("cp1251"), "--encoding"),
+        ("a.csv.gz", gzip.compress(b"a\n1\n")[:-4], "damaged or incomplete"),
+        ("a.jsonl", '{"a": 1}\n{"a": 1, "a": 2}\n', 'line 2: column "a" occurs twice'),
+        ("a.jsonl", '{"a": 1}\n{"a": 1,}\n', "a.jsonl, line 2"),
+        ("a.json", '[{"a": 1},\n{"a": 2}', "not closed"),
+        ("a.xlsx", b"PK\x03\x04", "CSV UTF-8"),
+        ("a.parquet", b"PAR1\x15\x00", "a.parquet can't be read"),
+        ("a.parquet", pa.table({"d": pa.array([1], pa.decimal256(50, 2))}), 'column "d" has decimals of 50'),
+    ],
+)
+def test_a_defect_in_any_file_is_named_before_anything_is_written(files, name, content, message):
+    report = files.refuse(files.add("good.csv", "a\n1\n"), files.add(name, content))
+    assert message in report
+    assert "Error" not in report
+    assert "/dev/fd" not in report
+
+
+def test_rows_and_lines_are_counted_across_chunks(files):
+    text = "x" * 3000 + '\n""y""'
+    content = "id,text\r\n" + "".join(f'{n},"{text}"\r\n' for n in range(3000))
+    assert "line 6002" in files.refuse(files.add("a.csv", content + "1,2,3\r\n"))
+    files.load(files.add("a.csv", content))
+    assert files.column("id") == list(range(3000))
+    assert set(files.column("text")) == {text.replace('""', '"')}
+
+
+@pytest.mark.parametrize(
+    ("content", "options", "value"),
+    [
+        ("x\nПривет\n".encode("cp1251"), ["--encoding", "windows-1251"], "Привет"),
+        ("x\n01.02.24\n", ["--csv", "dateformat='%d.%m.%y'"], dt.date(2024, 2, 1)),
+        ("x\n02/03/2024 1:00 PM\n", ["--date-format", "%m/%d/%Y"], dt.datetime.fromisoformat("2024-02-03 13:00")),
+        ("x\n2024-07-01 12:00:00\n", ["--timezone", "Europe/Berlin"], dt.datetime(2024, 7, 1, 10, tzinfo=UTC)),
+        ("x\n1\n", ["--csv", "types={'x': 'VARCHAR'}"], "1"),
+        ('x\n"1,234"\n', ["--csv", "thousands=','"], 1234),
+        ("y,x\n1,NA\n", ["--csv", "nullstr=['NA', '']"], None),
+        ("y,x\n1\n", ["--csv", "null_padding=true"], None),
+        ("7\n", ["--csv", "header=false, names=['x']"], 7),
+        ("x\n# note\n7\n", ["--csv", "comment='#'"], 7),
+    ],
+)
+def test_options_state_what_cannot_be_guessed(files, content, options, value):
+    files.load(files.add("a.csv", content), *options)
+    assert files.column("x") == [value]
+
+
+def test_a_local_time_that_occurs_twice_is_refused(files):
+    name = files.add("a.csv", "x\n2024-10-27 02:30:00\n")
+    assert "skipped or repeated" in files.refuse(name, "--timezone", "Europe/Berlin")
+
+
+# Types
+
+
+def test_the_files_of_a_command_decide_the_types_together(files):
+    files.load(
+        files.add("a.csv", "n,zip,day\n1,12345,02/03/2024\n"),
+        files.add("b.jsonl", '{"n": 2.5, "zip": "01234", "day": "02/13/2024", "more": true}\n'),
+    )
+    assert files.rows().to_pydict() == {
+        "n": [1.0, 2.5],
+        "zip": ["12345", "01234"],
+        "day": [dt.date(2024, 2, 3), dt.date(2024, 2, 13)],
+        "more": [None, True],
+    }
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "content", "value"),
+    [
+        ("int", "a.csv", "x\n01\n", 1),
+        ("timestamptz", "a.csv", "x\n1700000000000\n", dt.datetime(2023, 11, 14, 22, 13, 20, tzinfo=UTC)),
+        ("date", "a.csv", "x\n20240131\n", dt.date(2024, 1, 31)),
+        ("decimal(10, 2)", "a.tsv", "x\n1,5\n", Decimal("1.50")),
+        ("bigint[]", "a.csv", 'x\n"[1, 2]"\n', [1, 2]),
+        ("bigint[]", "a.jsonl", '{"x": []}', []),
+        ("struct(note varchar)", "a.jsonl", '{"x": {"note": "2024-01-31"}}', {"note": "2024-01-31"}),
+        ("map(varchar, bigint)", "a.jsonl", '{"x": {"a": 1}}', [("a", 1)]),
+        ("varchar", "a.jsonl", '{"x": 1.10}', "1.10"),
+        ("date", "a.parquet", pa.table({"x": ["2024-01-31"]}), dt.date(2024, 1, 31)),
+    ],
+)
+def test_an_existing_table_decides_the_types(files, kind, name, content, value):
+    files.sql(f"create table TABLE (x {kind})")
+    files.load(files.add(name, content))
+    assert files.column("x") == [value]
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "content"),
+    [
+        ("decimal(10, 2)", "a.jsonl", '{"x": "1"}\n{"x": "1.239"}'),
+        ("decimal(20, 2)", "a.csv", "x\n1234567890123456.789\n"),
+        ("float", "a.csv", "x\n1e60\n"),
+        ("double", "a.csv", "x\n9007199254740993\n"),
+        ("timestamp", "a.csv", "x\n2024-01-01 00:00:00.123456789\n"),
+        ("timestamp", "a.csv", "x\n45322\n"),
+        ("boolean", "a.jsonl", '{"x": true}\n{"x": 2.5}'),
+        ("int[]", "a.jsonl", '{"x": [1]}\n{"x": [2.5]}'),
+        ("int primary key", "a.jsonl", '{"x": 1}\n{"x": null}'),
+        ("int", "a.parquet", pa.table({"x": [1, 2**40]})),
+    ],
+)
+def test_a_value_that_the_table_would_change_is_refused(files, kind, name, content):
+    files.sql(f"create table TABLE (x {kind})")
+    place = "row 2" if name.endswith("parquet") else "line 2"
+    assert f'{name}, {place}: column "x" has' in files.refuse(files.add(name, content))
+
+
+def test_floats_are_rounded_on_request(files):
+    files.sql("create table TABLE (x float)")
+    files.load(files.add("a.csv", "x\n16777217\n"), "--round-floats")
+    assert files.column("x") == [16777216]
+
+
+@pytest.mark.parametrize("kind", ["csv", "jsonl", "parquet"])
+def test_keys_that_differ_in_nanoseconds_stay_apart(files, kind):
+    texts = ["1970-01-01T00:00:00.000000001Z", "1970-01-01T00:00:00.000000002Z"]
+    expected = pa.table({"x": pa.array([1, 2], pa.timestamp("ns", "UTC"))})
+    content = {"csv": "\n".join(["x", *texts]), "jsonl": json.dumps([{"x": x} for x in texts]), "parquet": expected}
+    files.load(files.add(f"a.{kind}", content[kind]), "--key", "x")
+    assert files.rows()["x"] == expected["x"]
+
+
+def test_parquet_columns_keep_their_names_and_durations(files):
+    rows = pa.table({"x": pa.array([90], pa.duration("s")), "X": pa.array([[1]], pa.list_(pa.duration("ns")))})
+    files.load(files.add("a.parquet", rows))
+    found = files.rows()
+    assert found["x"] == rows["x"]
+    assert found["X"].cast(rows["X"].type) == rows["X"]
+    assert found["X"].type.value_type == pa.duration("ns")
+
+
+def test_rows_that_share_a_key_are_reported(files):
+    report = files.load(files.add("a.csv", "id,v\n7,a\n8,b\n,\n7,c\n"), "--key", "id")
+    assert "1 row shared a key with an earlier row and replaced it (first: a.csv, row 3, key 7)" in report
+    assert files.column("v") == ["c", "b"]
+
+
+# Export
+
+# Parquet's intervals have no sign and no nanoseconds, and DuckDB 1.5 writes no nanoseconds with a time zone.
+REFUSABLE_IN_PARQUET = {"duration", "interval", "timestamp_ns"}
+
+
+def round_trip(files, rows, name):
+    """The rows after an export and an import into the same schema; None if the export is refused."""
+    write(files.node, f"{files.table}_source", rows)
+    code, report = files.run("export", f"{files.table}_source", name)
+    if code != 0:
+        assert "Parquet can't hold" in report
+        assert not list(files.folder.iterdir())
+        return None
+    create_table(files.node, files.table, rows.schema)
+    files.load(name)
+    return files.rows()
+
+
+@pytest.mark.parametrize("name", ["a.csv", "a.tsv.gz", "a.json", "a.jsonl.zst", "a.parquet", "a.arrow"])
+def test_all_types_survive_a_round_trip(files, name):
+    columns = {kind: column_with_nulls(kind) for kind in TYPES}
+    for kind in KEYLESS:
+        values = keyless_column(kind)
+        columns[kind] = pa.concat_arrays([values, pa.nulls(7 - len(values), values.type)])
+    columns["tricky"] = pa.array(["", " ", "NA", 'a,"b"\r\n', "\\N", "'x'", "\0"])
+    rows = pa.table({k: v for k, v in columns.items() if name != "a.parquet" or k not in REFUSABLE_IN_PARQUET})
+    found = round_trip(files, rows, name)
+    # DuckDB 1.5 reads Parquet's null type as integers, and the column adopts that type.
+    assert found["null"].null_count == rows.num_rows
+    assert [column for column in rows.column_names if column != "null" and found[column] != rows[column]] == []
+
+
+@pytest.mark.parametrize(
+    "column",
+    [
+        pa.array([1_000_000_001], pa.duration("ns")),
+        pa.array([[1]], pa.list_(pa.duration("ns"))),
+        pa.array([2**40], pa.duration("ms")),
+    ],
+)
+def test_parquet_keeps_a_duration_or_refuses_it(files, column):
+    """Which of the two depends on DuckDB's version."""
+    rows = pa.table({"x": column})
+    found = round_trip(files, rows, "a.parquet")
+    assert found is None or found == rows
+
+
+def test_whole_seconds_survive_parquet(files):
+    rows = pa.table({"x": pa.array([90], pa.duration("s"))})
+    assert round_trip(files, rows, "a.parquet") == rows
+
+
+def test_the_name_selects_the_format(files):
+    query = "select 1 as a, timestamp '2024-01-31 10:00:00.5' as b"
+    for name in ("a.tsv", "a.pq", "a.csv.gz"):
+        assert files.run("export", query, name)[0] == 0
+    assert (files.folder / "a.tsv").read_text() == "a\tb\n1\t2024-01-31 10:00:00.5\n"
+    assert pq.read_table(files.folder / "a.pq")["a"].to_pylist() == [1]
+    assert gzip.decompress((files.folder / "a.csv.gz").read_bytes()).startswith(b"a,b\n1,")
+    code, report = files.run("export", query, "a.xlsx")
+    assert code == 1
+    assert "--format" in report
+
+
+def test_formulas_are_reported_or_guarded(files):
+    write(files.node, files.table, pa.table({"x": ["-5", "=1+1", "@a"]}))
+    assert '2 cells (first: row 2, column "x")' in files.run("export", files.table, "a.csv")[1]
+    assert (files.folder / "a.csv").read_text() == "x\n-5\n=1+1\n@a\n"
+    assert files.run("export", files.table, "a.csv", "--guard-formulas")[0] == 0
+    assert (files.folder / "a.csv").read_text() == "x\n-5\n'=1+1\n'@a\n"
