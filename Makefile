@@ -60,7 +60,7 @@ chaos: ## kill, freeze, cut off and replace real nodes for DURATION=60 seconds, 
 	swift build -c release --product marble-bench
 	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) $(if $(SEED),--seed $(SEED))
 
-bench: ## measure against C++ Arrow Flight, plain TCP and etcd (NAME=arrow, flight, tls, tcp, memory, store, tables, sql, commit, latency or failover: only that)
+bench: ## measure against C++ Arrow Flight, plain TCP and etcd (NAME=arrow, flight, tls, tcp, memory, store, tables, sql, import, commit, latency or failover: only that)
 	@Scripts/setup.sh bench
 	swift build -c release
 	@.venv/bin/python Benchmarks/run.py $(NAME)
