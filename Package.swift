@@ -188,6 +188,13 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(
+            name: "MarbleSQLService",
+            dependencies: [
+                "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleFlight", "MarbleJSON",
+                "MarbleSQL", "MarbleStore", locks, nioCore,
+            ],
+            swiftSettings: settings),
+        .target(
             name: "MarbleBackupStore",
             dependencies: ["MarbleEnvironment", crypto, http1, nioCore, nioPosix] + tls,
             swiftSettings: settings),
@@ -196,7 +203,7 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", auth, "MarbleCluster", "MarbleDB",
                 "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics", "MarbleRaft",
-                "MarbleSQL", "MarbleStore",
+                "MarbleSQL", "MarbleSQLService", "MarbleStore",
                 configuration,
                 coreMetrics, lifecycle, locks, logging, nioCore, nioPosix,
             ],

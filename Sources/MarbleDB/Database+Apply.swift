@@ -53,6 +53,7 @@ extension Database {
             case .truncateTable(let id): return try truncate(id, entry)
             case .transaction(let command): return try apply(command, entry)
             case .redefineTable(let command): return try redefine(command, entry)
+            case .publishTable(let command): return try publish(command, entry)
             }
         } catch {
             // That is no outcome: the other nodes, whose files are good, carry the command out.
@@ -147,7 +148,7 @@ extension Database {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
             throw DatabaseError(
                 .notFound,
-                "\(Self.alteredTableText) before the batch was applied; look at its columns, then write again",
+                "the table was dropped, or got other columns, before the batch was applied; look at its columns, then write again",
                 reason: .tableAltered
             )
         }
@@ -327,28 +328,44 @@ extension Database {
             throw DatabaseError(
                 .notFound, "the table was dropped before it was emptied", reason: .tableAltered)
         }
-        let definition = try TableDefinition(
-            name: table.name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
-        changeFeed.truncate(table.writeID, to: entry.index, at: entry.index)
-        _ = try drop(table.name, entry)
-        let empty = Table(id: entry.index, definition: definition, store: storeConfiguration)
-        catalog.withLock { $0.add(empty) }
+        _ = try empty(table, as: entry.index, at: entry.index)
         return AppliedOutcome(
             index: entry.index, term: entry.term, rowCount: table.store.capture().rowCount)
+    }
+
+    /// Replaces a table by an empty one with the same definition and another ID, and returns that.
+    func empty(_ table: Table, as id: UInt64, at index: RaftIndex) throws(DatabaseError) -> Table {
+        let definition = try TableDefinition(
+            name: table.name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
+        changeFeed.truncate(table.writeID, to: id, at: index)
+        let empty = Table(id: id, definition: definition, store: storeConfiguration)
+        if id < index { empty.markChanged(at: index) }
+        replace(table, with: empty)
+        changeFeed.end(table.writeID, .dropped)
+        return empty
     }
 
     func drop(
         _ name: String, _ entry: RaftEntry
     ) throws(DatabaseError) -> AppliedOutcome {
         let table = try find(name)
-        remove(table)
+        replace(table, with: nil)
         changeFeed.end(table.writeID, .dropped)
         return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
     }
 
-    /// Takes a table out of the catalog.
-    func remove(_ table: Table) {
-        catalog.withLock { $0.remove(table) }
+    /// Takes a table out of the catalog. Its successor appears in the same step, because scans look tables up while entries are
+    /// applied.
+    func replace(_ table: Table, with successor: Table?) {
+        catalog.withLock { catalog in
+            catalog.remove(table)
+            if let successor { catalog.add(successor) }
+        }
+        release(table)
+    }
+
+    /// Stops accounting for a table that has left the catalog.
+    func release(_ table: Table) {
         dropStagedBatch { $0.table.id == table.id }
         unsealedByteCount.withLock { $0 -= table.store.changes.memoryByteCount }
         tablesWithJobs.withLock { $0[table.writeID] = nil }

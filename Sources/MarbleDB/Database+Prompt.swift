@@ -9,6 +9,10 @@ extension Database: RaftEvolvingStateMachine {
     package static func isIncompatible(_ command: ByteBuffer) -> Bool {
         CommandFormat.isIncompatible(command)
     }
+
+    package static func isExtended(_ command: ByteBuffer) -> Bool {
+        CommandFormat.isExtended(command)
+    }
 }
 
 extension Database: RaftPromptStateMachine {
@@ -24,20 +28,31 @@ extension Database: RaftPromptStateMachine {
         }
         guard files?.jobs.isKeepingUp ?? true else { return false }
         var byteCount = 0
-        var rowCount = 0
+        var (batchCount, rowCount) = (0, 0)
         var tableIDs: [UInt64] = []
+        func count(_ batchRowCount: Int, for tableID: UInt64) {
+            batchCount += 1
+            rowCount += batchRowCount
+            if !tableIDs.contains(tableID) { tableIDs.append(tableID) }
+        }
         for entry in entries {
             byteCount += entry.payload.readableBytes
             guard byteCount <= Self.promptByteCountMax,
-                let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(entry.payload)),
-                prefix.operation.isWrite, prefix.part == nil
+                let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(entry.payload))
             else { return false }
-            rowCount += prefix.rowCount
-            if !tableIDs.contains(prefix.tableID) { tableIDs.append(prefix.tableID) }
+            if prefix.operation.isWrite, prefix.part == nil {
+                count(prefix.rowCount, for: prefix.tableID)
+                continue
+            }
+            guard prefix.operation == .transaction,
+                case .transaction(let transaction)? = try? CommandDecoder.decode(entry.payload),
+                transaction.truncations.isEmpty
+            else { return false }
+            for write in transaction.writes { count(write.rowCount, for: write.tableID) }
         }
         return tableIDs.allSatisfy { id in
             catalog.withLock { $0.byID[id] }?.store.takesPromptly(
-                batchCount: entries.count, rowCount: rowCount, byteCount: byteCount) ?? true
+                batchCount: batchCount, rowCount: rowCount, byteCount: byteCount) ?? true
         }
     }
 }

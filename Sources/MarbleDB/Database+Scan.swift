@@ -3,6 +3,7 @@ import MarbleJSON
 import MarbleQuery
 import MarbleRaft
 import MarbleStore
+import Synchronization
 
 extension Database {
     /// Captures a table's rows as of now, to be read in batches.
@@ -72,6 +73,20 @@ extension Database {
             }
             return (table, capture, index)
         }
+        // A scan takes the lock only if it may have seen a part of a transaction.
+        let epoch = transactionEpoch.load(ordering: .sequentiallyConsistent)
+        let source = try currentSource(of: request)
+        if epoch.isMultiple(of: 2),
+            transactionEpoch.load(ordering: .sequentiallyConsistent) == epoch
+        {
+            return source
+        }
+        return try applying.withLock { (_) throws(DatabaseError) in try currentSource(of: request) }
+    }
+
+    private func currentSource(
+        of request: ScanRequest
+    ) throws(DatabaseError) -> (table: Table, capture: TableCapture, index: RaftIndex) {
         // Before the table is found: what it has then is at least what this index says.
         let applied = lastApplied
         let table = try find(request.table)
@@ -173,7 +188,7 @@ extension Database {
 }
 
 extension ScanParameter {
-    fileprivate var value: QueryParameter {
+    var value: QueryParameter {
         switch self {
         case .null: .null
         case .bool(let value): .bool(value)

@@ -1,4 +1,5 @@
 package import MarbleArrow
+import MarbleJSON
 package import MarbleRaft
 import MarbleStore
 import Synchronization
@@ -17,18 +18,38 @@ package struct DatabaseState: Sendable {
         /// As it was asked for.
         package var askedName: String
         package var name: String
+        /// Changes when the table is replaced, truncated or gets other columns.
+        package var id: UInt64
         package var schema: ArrowSchema
         package var primaryKey: [String]
         package var rowCount: Int
+
+        fileprivate init(_ captured: Captured, askedName: String) {
+            self.askedName = askedName
+            (name, id) = (captured.table.name, captured.table.writeID)
+            (schema, primaryKey) = (captured.table.schema, captured.table.primaryKey)
+            rowCount = captured.capture.rowCount
+        }
     }
 
     /// The tables, by the names that they were asked for by.
     package var outlines: [TableOutline] {
-        tables.map { name, captured in
-            TableOutline(
-                askedName: name, name: captured.table.name, schema: captured.table.schema,
-                primaryKey: captured.table.primaryKey, rowCount: captured.capture.rowCount)
-        }.sorted { $0.askedName < $1.askedName }
+        tables.map { TableOutline($1, askedName: $0) }.sorted { $0.askedName < $1.askedName }
+    }
+
+    /// The table that a name of SQL stands for. Throws `notFound`.
+    package func outline(of name: String) throws(DatabaseError) -> TableOutline {
+        guard
+            let captured = tables[name] ?? Self.alike(name, in: tables.keys).flatMap({ tables[$0] })
+        else { throw Database.noTable(JSONValue.quoted(name)) }
+        return TableOutline(captured, askedName: name)
+    }
+
+    /// The same tables by their own names, whatever names they were asked for by.
+    package var byOwnNames: DatabaseState {
+        DatabaseState(
+            index: index,
+            tables: Dictionary(tables.values.map { ($0.table.name, $0) }) { first, _ in first })
     }
 
     /// Some of the tables.
@@ -74,6 +95,16 @@ package struct DatabaseState: Sendable {
 }
 
 extension Database {
+    /// The table that a name of SQL stands for now. Unlike `state(of:)`, it doesn't wait for entries that are being applied.
+    ///
+    /// - Throws: `notFound`.
+    package func outline(of name: String) throws(DatabaseError) -> DatabaseState.TableOutline {
+        guard
+            let table = try DatabaseState.select([name], from: catalog.withLock { $0.byName })[name]
+        else { throw Self.noTable(JSONValue.quoted(name)) }
+        return DatabaseState.TableOutline((table, table.store.capture()), askedName: name)
+    }
+
     /// The rows of a table with some keys, and the positions of those among the keys that there are.
     ///
     /// - Parameter keys: a column for each of the primary key's, in its order, of the same types.
@@ -98,12 +129,13 @@ extension Database {
         let result = applying.withLock { _ in
             Result { () throws(DatabaseError) in
                 let all = catalog.withLock { $0.byName }
-                let tables = try names.map { (names) throws(DatabaseError) in
-                    try DatabaseState.select(names, from: all)
-                }
+                let tables =
+                    try names.map { (names) throws(DatabaseError) in
+                        try DatabaseState.select(names, from: all)
+                    } ?? all.filter { !StagingTable.isName($0.key) }
                 return DatabaseState(
                     index: lastApplied,
-                    tables: (tables ?? all).mapValues { ($0, $0.store.capture()) })
+                    tables: tables.mapValues { ($0, $0.store.capture()) })
             }
         }
         return try result.get()

@@ -37,6 +37,8 @@ public final class Database: RaftStateMachine {
     let changeFeed: ChangeFeed
     /// Held while entries are applied, so that tables can be looked at as they are between two entries.
     let applying = Mutex(())
+    /// Odd while a transaction is applied in several steps, and incremented before and after.
+    let transactionEpoch = Atomic<UInt64>(0)
     /// What all members can do. Until they have said so, a node uses only what the first release knew.
     let memberFeatures = Mutex(FeatureSource(read: { .own }))
     private let applied = Atomic<UInt64>(0)
@@ -89,15 +91,15 @@ public final class Database: RaftStateMachine {
         applied.store(index, ordering: .releasing)
     }
 
-    /// What an error says of a table that a write no longer reaches.
-    package static let alteredTableText = "the table was dropped, or got other columns,"
-    /// How the message begins by which a stream is refused whose columns aren't the table's.
-    package static let misfitText = "the stream's schema doesn't fit table"
-
     // MARK: Tables
 
     /// The tables, by name.
     public var tables: [TableDescription] {
+        tablesIncludingStaged.filter { !StagingTable.isName($0.name) }
+    }
+
+    /// The tables by name, including staging tables.
+    package var tablesIncludingStaged: [TableDescription] {
         catalog.withLock { $0.sortedByName }.map(\.description)
     }
 
@@ -292,6 +294,10 @@ public final class Database: RaftStateMachine {
         case .redefineTable(let redefine):
             return CommandSummary(
                 operation: operation, table: redefine.name, tableID: redefine.tableID, rowCount: 0,
+                byteCount: payload.readableBytes)
+        case .publishTable(let publish):
+            return CommandSummary(
+                operation: operation, table: publish.name, tableID: publish.tableID, rowCount: 0,
                 byteCount: payload.readableBytes)
         case .compactTable(let id), .compactUnkeyedTable(let id), .truncateTable(let id):
             let name = catalog.withLock { $0.byID[id]?.name }

@@ -120,8 +120,11 @@ package struct SQLState: Codable, Sendable {
         /// An encapsulated Arrow schema.
         package var schema: Data
         package var rowCount: Int
+        /// Whether a statement that only counts rows must scan them, so that the node records the read.
+        package var isCountedByScan: Bool
 
-        package init(name: String, schema: Data, rowCount: Int) {
+        package init(name: String, schema: Data, rowCount: Int, isCountedByScan: Bool) {
+            self.isCountedByScan = isCountedByScan
             self.name = name
             self.schema = schema
             self.rowCount = rowCount

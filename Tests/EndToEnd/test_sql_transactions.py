@@ -99,7 +99,7 @@ def test_a_conflict_is_said_as_soon_as_it_is_known(cluster, accounts):
         cursor.fetchall()
         statement(node, f"update {accounts} set balance = 1 where id = 1")
         with pytest.raises(adbc.Error, match="has changed"):
-            cursor.execute(f"update {accounts} set balance = 2 where id = 2")
+            cursor.execute(f"update {accounts} set balance = 2 where id = 1")
         connection.rollback()
         cursor.execute(f"update {accounts} set balance = 2 where id = 2")
         connection.commit()

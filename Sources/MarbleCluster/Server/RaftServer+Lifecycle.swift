@@ -226,6 +226,7 @@ extension RaftServer: Service {
             stateMachine is any RaftDurableStateMachine && !configuration.core.isWitness
         if let stateMachine = stateMachine as? any RaftEvolvingStateMachine {
             configuration.isIncompatible = type(of: stateMachine).isIncompatible
+            configuration.isExtended = type(of: stateMachine).isExtended
         }
         return configuration
     }

@@ -186,6 +186,9 @@ public final class RaftServer: Sendable {
     /// Proposes consecutive commands, from any thread. The owner is told the outcome of each by its token;
     /// the first has `firstToken`.
     ///
+    /// Commands reach the log in the order of the calls, whichever threads make them, and the owner is never called from within
+    /// the call. A caller may therefore hold a lock to order its proposals.
+    ///
     /// - Parameter sequence: the sequence that the commands belong to, if they may take effect only after
     ///   earlier ones.
     package func propose(
@@ -193,10 +196,13 @@ public final class RaftServer: Sendable {
         in sequence: RaftProposalSequence? = nil
     ) {
         guard let group else {
-            return owner.proposalsFailed(
-                (0..<UInt64(payloads.count)).map { firstToken + $0 }, RaftGroup.notRunning)
+            let tokens = (0..<UInt64(payloads.count)).map { firstToken + $0 }
+            Task { owner.proposalsFailed(tokens, RaftGroup.notRunning) }
+            return
         }
-        group.propose(payloads, owner: owner, firstToken: firstToken, in: sequence)
+        group.eventLoop.execute {
+            group.propose(payloads, owner: owner, firstToken: firstToken, in: sequence)
+        }
     }
 
     /// A linearizable barrier from any node (ReadIndex, thesis §6.4): returns once the state machine
@@ -276,6 +282,11 @@ public final class RaftServer: Sendable {
     /// Whether this node leads, as far as it knows. Cheap, from any thread.
     public var isLeader: Bool {
         group?.published.withLockedValue { $0.role == .leader } ?? false
+    }
+
+    /// The term in which this node leads, as far as it knows; nil if it doesn't lead. Cheap, from any thread.
+    package var leadingTerm: RaftTerm? {
+        group?.published.withLockedValue { $0.role == .leader ? $0.term : nil }
     }
 
     /// The last entry that the state machine has applied. Cheap, from any thread.

@@ -166,8 +166,7 @@ extension Database {
             let redefined = try table.redefined(
                 by: command, at: entry.index, limit: scanLimit(columnCount: 0),
                 store: storeConfiguration)
-            remove(table)
-            catalog.withLock { $0.add(redefined) }
+            replace(table, with: redefined)
             changeFeed.redefine(
                 table.writeID, table.schema, to: redefined.writeID, at: entry.index)
             if command.name != table.name {

@@ -73,6 +73,9 @@ final class Table: Sendable {
             changedIndex: max(capture.version, writeID))
     }
 
+    /// Makes the table count as changed at a log index, without changing a row.
+    func markChanged(at index: UInt64) { store.upsert(.empty(schema), version: index) }
+
     /// What a batch of a layout looks like.
     func schema(of layout: BatchLayout) -> ArrowSchema {
         switch layout {

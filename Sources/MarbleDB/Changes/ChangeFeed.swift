@@ -195,6 +195,15 @@ final class ChangeFeed: Sendable {
         }
     }
 
+    /// All changes of a table after an entry, including those of an entry that is being applied; nil if some are no longer kept.
+    func changes(of tableID: UInt64, after index: RaftIndex) -> [TableChange]? {
+        state.withLock { state in
+            let history = state.histories[tableID] ?? ChangeHistory(after: state.begin)
+            guard history.reachesBack(to: index) else { return nil }
+            return history.changes(after: index, through: .max, byteCountMax: .max).changes
+        }
+    }
+
     // MARK: Subscribing
 
     /// - Returns: the subscriber's ID, and the entry after which its changes begin.

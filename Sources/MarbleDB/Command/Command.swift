@@ -17,6 +17,7 @@ enum Command {
     case truncateTable(UInt64)
     case transaction(TransactionCommand)
     case redefineTable(RedefineTableCommand)
+    case publishTable(PublishTableCommand)
 
     var operation: CommandOperation {
         switch self {
@@ -31,6 +32,7 @@ enum Command {
         case .truncateTable: .truncateTable
         case .transaction: .transaction
         case .redefineTable: .redefineTable
+        case .publishTable: .publishTable
         }
     }
 }
@@ -61,10 +63,28 @@ struct WriteCommand {
 
 /// Writes that take effect together, or not at all.
 struct TransactionCommand {
+    /// A table without a primary key that is emptied before the writes are applied.
+    struct Truncation {
+        /// The ID by which the transaction's writes name the table.
+        var tableID: UInt64
+        /// The ID of the empty table: the index of an earlier entry that created no table, or nil for this entry's.
+        var newID: UInt64?
+    }
+
+    var truncations: [Truncation] = []
     /// Whole batches of no session and no condition of their own.
     var writes: [WriteCommand]
     /// Nil if they take effect whatever else was written.
     var condition: WriteCondition?
+}
+
+/// Gives a staging table its final name.
+struct PublishTableCommand {
+    /// The staging table's write ID.
+    var tableID: UInt64
+    var name: String
+    /// Whether a table with that name is dropped in the same step.
+    var isReplacing: Bool
 }
 
 /// Another name, or other columns, for a table and the rows that it has.

@@ -42,6 +42,11 @@ enum CommandDecoder {
         case .truncateTable: return .truncateTable(prefix.tableID)
         case .transaction: return .transaction(try transaction(prefix, payload))
         case .redefineTable: return .redefineTable(try redefineTable(prefix, payload))
+        case .publishTable:
+            return .publishTable(
+                PublishTableCommand(
+                    tableID: prefix.tableID, name: try text(bytes, prefix.text),
+                    isReplacing: prefix.layout & CommandFormat.replacesFlag != 0))
         }
     }
 
@@ -169,18 +174,28 @@ enum CommandDecoder {
     ) throws(DatabaseError) -> TransactionCommand {
         var body = try slice(payload, prefix.body)
         var writes: [WriteCommand] = []
+        var truncations: [TransactionCommand.Truncation] = []
+        let mayTruncate = prefix.layout == CommandFormat.truncatesFlag
         while let byteCount = body.readInteger(endianness: .little, as: UInt64.self) {
             guard let length = Int(exactly: byteCount), let write = body.readSlice(length: length),
                 body.readSlice(length: CommandFormat.padding(after: length)) != nil
             else { throw damaged("a write of its transaction is cut off") }
             let bytes = ArrowBuffer(write)
             let prefix = try self.prefix(of: bytes)
+            if mayTruncate, prefix.operation == .truncateTable {
+                truncations.append(
+                    .init(
+                        tableID: prefix.tableID, newID: prefix.sequence == 0 ? nil : prefix.sequence
+                    ))
+                continue
+            }
             guard prefix.operation.isWrite, prefix.part == nil, prefix.condition == nil,
                 prefix.text.isEmpty
             else { throw damaged("its transaction has something that is no plain write") }
             writes.append(try self.write(prefix, bytes))
         }
-        return TransactionCommand(writes: writes, condition: prefix.condition)
+        return TransactionCommand(
+            truncations: truncations, writes: writes, condition: prefix.condition)
     }
 
     private static func redefineTable(

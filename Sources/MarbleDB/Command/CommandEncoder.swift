@@ -58,6 +58,17 @@ enum CommandEncoder {
         return buffer
     }
 
+    static func publishTable(_ command: PublishTableCommand) -> ByteBuffer {
+        let textByteCount = command.name.utf8.count
+        var buffer = prefix(
+            operation: .publishTable, layout: command.isReplacing ? CommandFormat.replacesFlag : 0,
+            tableID: command.tableID, sequence: 0, rowCount: 0, headerByteCount: 0,
+            textByteCount: textByteCount, bodyByteCount: 0)
+        buffer.writeString(command.name)
+        pad(&buffer, after: textByteCount)
+        return buffer
+    }
+
     static func alterTable(id: UInt64, schemaMessage: ByteBuffer) -> ByteBuffer {
         var buffer = prefix(
             operation: .alterTable, layout: 0, tableID: id, sequence: 0, rowCount: 0,
@@ -82,11 +93,15 @@ enum CommandEncoder {
 
     /// - Parameter writes: commands of writes.
     static func transaction(
-        _ writes: [ByteBuffer], rowCount: Int, condition: WriteCondition?
+        _ writes: [ByteBuffer], rowCount: Int, condition: WriteCondition?,
+        truncations: [TransactionCommand.Truncation] = []
     ) -> ByteBuffer {
+        let writes =
+            truncations.map { bare(.truncateTable, id: $0.tableID, number: $0.newID ?? 0) } + writes
         let byteCount = writes.reduce(0) { $0 + $1.readableBytes + 2 * CommandFormat.alignment }
         var buffer = prefix(
-            operation: .transaction, layout: 0, tableID: 0, sequence: 0,
+            operation: .transaction, layout: truncations.isEmpty ? 0 : CommandFormat.truncatesFlag,
+            tableID: 0, sequence: 0,
             condition: condition ?? WriteCondition(index: 0, tableIDs: []), rowCount: rowCount,
             headerByteCount: 0, textByteCount: 0, bodyByteCount: byteCount)
         for write in writes {

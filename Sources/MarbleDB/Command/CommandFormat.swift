@@ -32,6 +32,12 @@ enum CommandFormat {
     /// In a create-table command's layout byte: a table with the same definition is no error.
     static let ifNotExistsFlag: UInt8 = 1
 
+    /// In a publish-table command's layout byte: a table with the name is replaced.
+    static let replacesFlag: UInt8 = 1
+
+    /// In a transaction's layout byte: it has truncations. All members must have `RaftFeatures.tableReplacement`.
+    static let truncatesFlag: UInt8 = 1
+
     /// In a write's layout byte, of a session: if the sequence was refused before, it is tried again. All members must have
     /// `RaftFeatures.commands6`.
     static let retriesRefusedFlag: UInt8 = 1 << 7
@@ -52,6 +58,17 @@ enum CommandFormat {
             return true
         }
         return version > streamVersion || operation > CommandOperation.compactTable.rawValue
+    }
+
+    /// Whether a command requires `RaftFeatures.tableReplacement`.
+    static func isExtended(_ payload: ByteBuffer) -> Bool {
+        let start = payload.readerIndex
+        switch payload.getInteger(at: start + operationOffset, as: UInt8.self) {
+        case CommandOperation.publishTable.rawValue: return true
+        case CommandOperation.transaction.rawValue:
+            return payload.getInteger(at: start + layoutOffset, as: UInt8.self) == truncatesFlag
+        default: return false
+        }
     }
 
     static func padding(after byteCount: Int) -> Int {
@@ -79,6 +96,8 @@ enum CommandOperation: UInt8, Sendable {
     case redefineTable = 12
     /// All members must have `RaftFeatures.commands6`.
     case compactUnkeyedTable = 13
+    /// All members must have `RaftFeatures.tableReplacement`.
+    case publishTable = 14
 
     /// Whether it changes the rows of a table.
     var isWrite: Bool { self == .upsert || self == .insert || self == .delete }
@@ -97,6 +116,7 @@ enum CommandOperation: UInt8, Sendable {
         case .truncateTable: "truncate_table"
         case .transaction: "transaction"
         case .redefineTable: "redefine_table"
+        case .publishTable: "publish_table"
         }
     }
 }

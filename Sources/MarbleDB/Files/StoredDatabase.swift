@@ -42,7 +42,7 @@ package struct StoredDatabase: Sendable {
         try database.restore(from: source, index: index)
         let files = Dictionary(grouping: database.tableFiles, by: \.table)
         self.index = index
-        self.tables = database.tables.map { table in
+        self.tables = database.tablesIncludingStaged.map { table in
             Table(
                 name: table.name, rowCount: table.rowCount,
                 files: (files[table.name] ?? []).map(\.file))

@@ -123,7 +123,7 @@ struct StreamColumns {
     private static func misfit(_ table: Table, _ what: String) -> DatabaseError {
         DatabaseError(
             .failedPrecondition,
-            "\(Database.misfitText) \"\(table.name)\": \(what); the table has "
+            "the stream's schema doesn't fit table \"\(table.name)\": \(what); the table has "
                 + table.schema.fields.prefix(32).map(\.description).joined(separator: ", "),
             reason: .schemaMismatch)
     }

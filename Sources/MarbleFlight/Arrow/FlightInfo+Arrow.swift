@@ -39,7 +39,7 @@ extension FlightSchemaResult {
 }
 
 extension ByteBuffer {
-    init(encapsulating schema: ArrowSchema) {
+    package init(encapsulating schema: ArrowSchema) {
         self.init(bytes: ArrowIPC.encodeEncapsulatedSchema(schema))
     }
 

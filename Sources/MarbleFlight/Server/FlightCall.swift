@@ -35,6 +35,9 @@ public final class FlightCallContext: Sendable {
     /// Who calls; `nil` on a server without an authenticator.
     public let identity: FlightIdentity?
 
+    /// The client's connection; `nil` for a call from within the process, or over HTTP/1.
+    package let connection: FlightServerConnection?
+
     /// The context of the call's span.
     let serviceContext: ServiceContext?
 
@@ -45,7 +48,9 @@ public final class FlightCallContext: Sendable {
     }
     private let answer = NIOLockedValueBox(Answer())
 
+    /// On the stream's event loop.
     package init(_ call: FlightCall) {
+        connection = call.stream.connection?.serverConnection
         method = call.method
         metadata = call.metadata
         remoteAddress = call.remoteAddress
@@ -79,7 +84,8 @@ public final class FlightCallContext: Sendable {
         }
     }
 
-    func apply(to stream: FlightStream) {
+    /// Hands the added headers and trailers to the stream. On its event loop.
+    package func apply(to stream: FlightStream) {
         answer.withLockedValue { answer in
             guard answer.isChanged else { return }
             answer.isChanged = false

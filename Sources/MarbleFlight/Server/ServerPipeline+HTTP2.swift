@@ -42,6 +42,8 @@ extension ServerPipeline {
         _ = try HTTP2Connection.add(
             to: channel, .server, configuration.http2, handler: connection, opener: opener,
             counter: management.http2StreamDelegate)
+        connection.serverConnection = FlightServerConnection(
+            channel, streams: management.http2StreamDelegate)
         let pipeline = channel.pipeline.syncOperations
         try pipeline.addHandlers([management, ConnectionErrorHandler(logger: logger)])
         // The channel is active already, but the handler only starts its timers when it is told so.

@@ -15,6 +15,8 @@ final class FlightConnectionHandler: ChannelDuplexHandler {
     var authentication: ConnectionAuthentication?
     /// On a server: set if the connection was accepted beyond the limit.
     var reserved: ReservedConnection?
+    /// On a server that speaks HTTP/2: the connection as services see it.
+    var serverConnection: FlightServerConnection?
     /// The connection's streams, if it speaks HTTP/2.
     var http2: HTTP2Connection?
     private var context: ChannelHandlerContext?
@@ -43,6 +45,7 @@ final class FlightConnectionHandler: ChannelDuplexHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
+        serverConnection = nil
         queued.removeAll()
     }
 
@@ -115,6 +118,11 @@ final class FlightConnectionHandler: ChannelDuplexHandler {
         // If a flush fails, NIO delivers the remaining input from within it: this may be in the middle of
         // writing.
         if !isWriting { writeQueued() }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is ChannelShouldQuiesceEvent { serverConnection?.shutdownBegan() }
+        context.fireUserInboundEventTriggered(event)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

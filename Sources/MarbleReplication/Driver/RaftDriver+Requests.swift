@@ -47,6 +47,7 @@ extension RaftDriver {
                 let index = first + UInt64(offset)
                 var entry = RaftEntry(index: index, term: term, kind: .command, payload: payload)
                 entry.isIncompatible = configuration.isIncompatible(payload)
+                entry.isExtended = entry.isIncompatible && configuration.isExtended(payload)
                 tail.append(entry)
                 proposals.add(
                     index: index, term: term, token: firstToken + UInt64(offset),

@@ -51,6 +51,8 @@ package final class RaftDriver {
         package var isStateDurable = false
         /// Whether there are releases that don't know a command (`RaftEvolvingStateMachine`).
         package var isIncompatible: @Sendable (ByteBuffer) -> Bool = { _ in false }
+        /// `RaftEvolvingStateMachine.isExtended`.
+        package var isExtended: @Sendable (ByteBuffer) -> Bool = { _ in false }
         /// Where this node keeps its log, for messages about a full disk.
         package var storageName: String = "the node's data directory"
         /// Acknowledges what isn't durable: a bug that the simulator's own tests must find.

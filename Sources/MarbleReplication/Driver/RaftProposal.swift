@@ -28,7 +28,8 @@ package final class RaftProposalSequence: @unchecked Sendable {
     private var term: RaftTerm?
     private var isBroken = false
 
-    package init() {}
+    /// - Parameter term: the only term in which its proposals are accepted; nil for the term of the first one.
+    package init(term: RaftTerm? = nil) { self.term = term }
 
     /// Whether the sequence may go on in a term.
     func isOpen(in term: RaftTerm) -> Bool {
@@ -45,7 +46,7 @@ package final class RaftProposalSequence: @unchecked Sendable {
 }
 
 /// Whoever proposes in bulk and wants the outcomes in bulk. Both methods are called on the group's event
-/// loop; only when the node isn't running, `proposalsFailed` is called at once, on the proposer's thread.
+/// loop; only when the node isn't running, `proposalsFailed` is called on another thread.
 /// Each token is answered exactly once.
 package protocol RaftProposalOwner: AnyObject, Sendable {
     /// Committed and applied on this node, in log order.

@@ -23,6 +23,8 @@ public struct RaftEntry: Sendable, Equatable {
     public var kind: RaftEntryKind
     /// A command that earlier releases don't know (`RaftEvolvingStateMachine`).
     package var isIncompatible = false
+    /// A command that even the releases which accept `isIncompatible` don't know.
+    package var isExtended = false
     /// The proposal's bytes as they were proposed; empty for a no-op.
     public var payload: ByteBuffer
 
@@ -40,9 +42,11 @@ public struct RaftEntry: Sendable, Equatable {
 extension RaftEntry {
     private static let membersCode: UInt8 = 2
     private static let incompatibleCommandCode: UInt8 = 3
+    private static let extendedCommandCode: UInt8 = 4
 
     package var kindCode: UInt8 {
         if hasMembers { return Self.membersCode }
+        if isExtended { return Self.extendedCommandCode }
         return isIncompatible ? Self.incompatibleCommandCode : kind.rawValue
     }
 
@@ -51,12 +55,13 @@ extension RaftEntry {
         let kind: RaftEntryKind? =
             switch kindCode {
             case Self.membersCode: .noop
-            case Self.incompatibleCommandCode: .command
+            case Self.incompatibleCommandCode, Self.extendedCommandCode: .command
             default: RaftEntryKind(rawValue: kindCode)
             }
         guard let kind else { return nil }
         self.init(index: index, term: term, kind: kind, payload: payload)
         isIncompatible = kindCode == Self.incompatibleCommandCode
+        isExtended = kindCode == Self.extendedCommandCode
     }
 
     /// Whether the entry says who belongs to the group.

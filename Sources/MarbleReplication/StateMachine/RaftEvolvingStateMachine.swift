@@ -7,4 +7,6 @@ package import NIOCore
 package protocol RaftEvolvingStateMachine: RaftStateMachine {
     /// Whether there are releases that don't know a command.
     static func isIncompatible(_ command: ByteBuffer) -> Bool
+    /// Whether there are releases that accept incompatible commands, but don't know this one.
+    static func isExtended(_ command: ByteBuffer) -> Bool
 }

@@ -32,9 +32,12 @@ package struct RaftFeatures: OptionSet, Sendable, Codable {
     /// Knows the database's command compact_unkeyed_table, and writes that are tried again after a refusal.
     package static let commands6 = RaftFeatures(rawValue: 1 << 8)
 
+    /// Knows the database's command publish_table, and truncations inside its command transaction.
+    package static let tableReplacement = RaftFeatures(rawValue: 1 << 9)
+
     /// What this code can do, whatever the settings say.
     package static let own: RaftFeatures = [
         .commands2, .stateFiles, .commands3, .members, .commands4, .commands5, .witnesses,
-        .commands6,
+        .commands6, .tableReplacement,
     ]
 }

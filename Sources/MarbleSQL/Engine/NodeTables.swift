@@ -38,7 +38,8 @@ struct NodeTables: Sendable {
                 return fields.count == 1 ? comparison.text(for: fields[0]) : nil
             }
             return NodeTable(
-                name: table.name, schema: schema, rowCount: table.rowCount, stateID: state.id,
+                name: table.name, schema: schema, rowCount: table.rowCount,
+                isCountedByScan: table.isCountedByScan, stateID: state.id,
                 condition: conditions.isEmpty ? nil : conditions.joined(separator: " and "),
                 client: client)
         } catch {
@@ -52,18 +53,21 @@ final class NodeTable: SQLTableSource {
     let name: String
     let schema: ArrowSchema
     let rowCount: Int
+    let isCountedByScan: Bool
     private let stateID: UInt64
     private let condition: NIOLockedValueBox<String?>
     private let client: FlightClient
     private let reads = NIOLockedValueBox<[NodeBatches]>([])
 
     init(
-        name: String, schema: ArrowSchema, rowCount: Int, stateID: UInt64, condition: String?,
+        name: String, schema: ArrowSchema, rowCount: Int, isCountedByScan: Bool, stateID: UInt64,
+        condition: String?,
         client: FlightClient
     ) {
         self.name = name
         self.schema = schema
         self.rowCount = rowCount
+        self.isCountedByScan = isCountedByScan
         self.stateID = stateID
         self.condition = NIOLockedValueBox(condition)
         self.client = client

@@ -140,7 +140,8 @@ private final class SQLScan: Sendable {
         _ source: any SQLTableSource, columns: [Int?], database: SQLDatabase
     ) throws(FlightError) {
         let connection = try database.connect()
-        let read = columns.compactMap(\.self)
+        var read = columns.compactMap(\.self)
+        if read.isEmpty, source.isCountedByScan { read = [0] }
         var types: [SQLColumnType?] = []
         for column in columns {
             types.append(

@@ -6,9 +6,15 @@ package protocol SQLTableSource: Sendable {
     var name: String { get }
     var schema: ArrowSchema { get }
     var rowCount: Int { get }
+    /// Whether a statement that only counts rows must scan them, instead of using `rowCount`.
+    var isCountedByScan: Bool { get }
     /// Begins to read the columns at these positions, of all rows, or of fewer: those that a statement can't need may be
     /// left out.
     func read(_ columns: [Int]) -> any SQLBatchSource
+}
+
+extension SQLTableSource {
+    package var isCountedByScan: Bool { false }
 }
 
 /// Rows for DuckDB.

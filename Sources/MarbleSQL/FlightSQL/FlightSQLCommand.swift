@@ -156,12 +156,33 @@ package struct FlightSQLIngest: Sendable, Equatable {
 
     init(_ fields: FlightSQLFields) throws(FlightError) {
         table = try fields.text(2)
-        isTemporary = fields.numbers[5] == 1
+        isTemporary = fields.numbers[5, default: 0] != 0
         transaction = try fields.optionalText(6)
+        guard
+            FlightSQLTable.isIn(
+                catalog: try fields.optionalText(4), schema: try fields.optionalText(3))
+        else {
+            let names = [try fields.text(4), try fields.text(3)].filter { !$0.isEmpty }
+            throw FlightError(
+                .notFound,
+                "there is no schema \"\(names.joined(separator: "."))\": all tables are in main")
+        }
+        // A map's entries are messages with a key and a value.
+        if let option = try fields.messages(1000).first {
+            throw FlightError(
+                .invalidArgument,
+                "the ingest option \"\(try option.text(1))\" is unknown; there are no ingest options"
+            )
+        }
         guard let options = fields.bytes[1] else { return }
         let definition = try FlightSQLFields(options)
-        ifMissing = IfMissing(rawValue: definition.numbers[1] ?? 0) ?? .unspecified
-        ifThere = IfThere(rawValue: definition.numbers[2] ?? 0) ?? .unspecified
+        guard let ifMissing = IfMissing(rawValue: definition.numbers[1] ?? 0),
+            let ifThere = IfThere(rawValue: definition.numbers[2] ?? 0)
+        else {
+            throw FlightError(
+                .invalidArgument, "the ingest's if_not_exist or if_exists has an unknown value")
+        }
+        (self.ifMissing, self.ifThere) = (ifMissing, ifThere)
     }
 }
 

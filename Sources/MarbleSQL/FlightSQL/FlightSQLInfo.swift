@@ -89,7 +89,7 @@ enum FlightSQLInfo {
         (556, flag(true)),  // SQL_MAX_ROW_SIZE_INCLUDES_BLOBS
         (562, number(3)),  // SQL_DEFAULT_TRANSACTION_ISOLATION: repeatable read
         (563, flag(true)),  // SQL_TRANSACTIONS_SUPPORTED
-        (564, mask(1 << 3)),  // SQL_SUPPORTED_TRANSACTIONS_ISOLATION_LEVELS: repeatable read
+        (564, mask(1 << 3 | 1 << 4)),  // SQL_SUPPORTED_TRANSACTIONS_ISOLATION_LEVELS: also serializable
         (565, flag(true)),  // SQL_DATA_DEFINITION_CAUSES_TRANSACTION_COMMIT
         (566, flag(false)),  // SQL_DATA_DEFINITIONS_IN_TRANSACTIONS_IGNORED
         (567, mask(0b11)),  // SQL_SUPPORTED_RESULT_SET_TYPES: unspecified, forward only
@@ -165,9 +165,10 @@ enum FlightSQLTypeInfo {
         ("TIMESTAMP", 93, 26, "'"),
     ]
 
-    static func rows() throws(ArrowError) -> ArrowRecordBatch {
+    /// - Parameter dataType: nil for all types.
+    static func rows(dataType: Int32?) throws(ArrowError) -> ArrowRecordBatch {
         var rows = ArrowRecordBatchBuilder(schema: schema)
-        for (name, type, size, quote) in types {
+        for (name, type, size, quote) in types where dataType.map({ Int64($0) == type }) ?? true {
             let quote: ArrowValue = quote.map { .text($0) } ?? .null
             let isNumber = (-7...8).contains(type) && type != -3 && type != -7
             let values: [ArrowValue] = [

@@ -5,12 +5,14 @@ package import MarbleFlight
 /// `format/FlightSql.proto`: drivers check them.
 package enum FlightSQLMetadata: Sendable, Equatable {
     case sqlInfo(codes: [UInt32])
-    case typeInfo
+    /// Nil for all types.
+    case typeInfo(dataType: Int32?)
     case catalogs
     case schemas(catalog: String?, schemaPattern: String?)
     case tables(FlightSQLTableFilter)
     case tableTypes
-    case primaryKeys(table: String)
+    /// Nil for a table of another catalog or schema, which doesn't exist.
+    case primaryKeys(table: String?)
     /// Imported, exported and crossing foreign keys: there are none here.
     case foreignKeys
 
@@ -19,14 +21,18 @@ package enum FlightSQLMetadata: Sendable, Equatable {
         switch name {
         case "CommandGetSqlInfo":
             self = .sqlInfo(codes: try fields.numberList(1).map { UInt32(truncatingIfNeeded: $0) })
-        case "CommandGetXdbcTypeInfo": self = .typeInfo
+        case "CommandGetXdbcTypeInfo":
+            self = .typeInfo(dataType: fields.numbers[1].map { Int32(truncatingIfNeeded: $0) })
         case "CommandGetCatalogs": self = .catalogs
         case "CommandGetDbSchemas":
             self = .schemas(
                 catalog: try fields.optionalText(1), schemaPattern: try fields.optionalText(2))
         case "CommandGetTables": self = .tables(try FlightSQLTableFilter(fields))
         case "CommandGetTableTypes": self = .tableTypes
-        case "CommandGetPrimaryKeys": self = .primaryKeys(table: try fields.text(3))
+        case "CommandGetPrimaryKeys":
+            let isOwn = FlightSQLTable.isIn(
+                catalog: try fields.optionalText(1), schema: try fields.optionalText(2))
+            self = .primaryKeys(table: isOwn ? try fields.text(3) : nil)
         case "CommandGetExportedKeys", "CommandGetImportedKeys", "CommandGetCrossReference":
             self = .foreignKeys
         default: return nil
@@ -98,7 +104,7 @@ package enum FlightSQLMetadata: Sendable, Equatable {
         }
         switch self {
         case .sqlInfo(let codes): return try FlightSQLInfo.rows(codes, version: version)
-        case .typeInfo: return try FlightSQLTypeInfo.rows()
+        case .typeInfo(let dataType): return try FlightSQLTypeInfo.rows(dataType: dataType)
         case .foreignKeys: break
         // Drivers look for tables only in what is named here: a catalog and a schema without names.
         case .catalogs: add(.text(""))
@@ -116,7 +122,8 @@ package enum FlightSQLMetadata: Sendable, Equatable {
                     [.text(""), .text(""), .text(table.name), .text(FlightSQLTable.type)] + schema
                 for (column, value) in zip(rows.columns, values) { column.append(value) }
             }
-        case .primaryKeys(let name):
+        case .primaryKeys(nil): break
+        case .primaryKeys(let name?):
             for (position, column) in (tables.first { $0.name == name }?.primaryKey ?? [])
                 .enumerated()
             {
@@ -136,6 +143,13 @@ package struct FlightSQLTable: Sendable {
     package var name: String
     package var schema: ArrowSchema
     package var primaryKey: [String]
+
+    /// Whether a catalog and a schema are the ones that all tables are in. Flight SQL lists both without a name; SQL calls them
+    /// `temp` and `main`.
+    static func isIn(catalog: String?, schema: String?) -> Bool {
+        ["", "temp"].contains((catalog ?? "").lowercased())
+            && ["", "main"].contains((schema ?? "").lowercased())
+    }
 
     package init(name: String, schema: ArrowSchema, primaryKey: [String]) {
         self.name = name

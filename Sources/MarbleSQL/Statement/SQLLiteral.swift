@@ -66,11 +66,20 @@ package struct SQLPointQuery: Sendable, Equatable {
     }
 }
 
-/// An `UPDATE` or `DELETE` of the row with a key, by values alone. DuckDB isn't needed for it.
+/// An `UPDATE` or `DELETE` of the row with a key, which sets columns to values or adds values to them. DuckDB isn't needed for it.
 package struct SQLPointChange: Sendable {
+    /// `column = value`, `column = column + value` or `column = column - value`.
+    package struct Assignment: Sendable {
+        package enum Operation: Sendable { case set, add, subtract }
+
+        package var column: String
+        package var operation: Operation
+        package var value: SQLLiteral
+    }
+
     package var table: String
     /// The new values of columns; nil for a `DELETE`.
-    package var assignments: [(column: String, value: SQLLiteral)]?
+    package var assignments: [Assignment]?
     /// The values that columns must have.
     package var values: [(column: String, value: SQLLiteral)] = []
 
@@ -82,7 +91,7 @@ package struct SQLPointChange: Sendable {
             self.table = table
         } else {
             guard reader.take("UPDATE"), let table = reader.takeName(), reader.take("SET"),
-                let assignments = reader.takeValues(separatedBy: ",")
+                let assignments = reader.takeAssignments()
             else { return nil }
             (self.table, self.assignments) = (table, assignments)
         }
@@ -99,6 +108,8 @@ struct SQLLiteralReader {
     private var position: Int
     private let end: Int
     private var parameterCount = 0
+    /// How `?` and `$1` combine is left to DuckDB.
+    private var hasNumberedParameter = false
 
     init(_ tokens: SQLTokens, _ range: Range<Int>? = nil) {
         self.tokens = tokens
@@ -140,7 +151,11 @@ struct SQLLiteralReader {
     mutating func takeLiteral() -> SQLLiteral? {
         if take("?") {
             parameterCount += 1
-            return .parameter(parameterCount - 1)
+            return hasNumberedParameter ? nil : .parameter(parameterCount - 1)
+        }
+        if let number = takeParameterNumber() {
+            hasNumberedParameter = true
+            return parameterCount > 0 ? nil : .parameter(number - 1)
         }
         let start = position
         let isNegative = take("-")
@@ -171,6 +186,18 @@ struct SQLLiteralReader {
         }
     }
 
+    /// The number of a parameter such as `$1`.
+    private mutating func takeParameterNumber() -> Int? {
+        guard kind == .text else { return nil }
+        let text = tokens.text(position..<position + 1)
+        let digits = String(text.dropFirst())
+        guard text.first == "$", Self.isNumber(digits), let number = Int(digits), number > 0 else {
+            return nil
+        }
+        position += 1
+        return number
+    }
+
     private static func isNumber(_ word: String) -> Bool {
         !word.isEmpty
             && word.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
@@ -186,6 +213,23 @@ struct SQLLiteralReader {
             values.append((column, value))
         } while take(separator)
         return values
+    }
+
+    /// What follows `SET`.
+    mutating func takeAssignments() -> [SQLPointChange.Assignment]? {
+        var assignments: [SQLPointChange.Assignment] = []
+        repeat {
+            guard let column = takeName(), take("=") else { return nil }
+            var operation = SQLPointChange.Assignment.Operation.set
+            if let operand = takeName() {
+                guard operand.utf8.elementsEqual(column.utf8) else { return nil }
+                operation = take("+") ? .add : take("-") ? .subtract : .set
+                guard operation != .set else { return nil }
+            }
+            guard let value = takeLiteral() else { return nil }
+            assignments.append(.init(column: column, operation: operation, value: value))
+        } while take(",")
+        return assignments
     }
 
     /// The rows behind `VALUES`, if each value is a literal.

@@ -3,6 +3,7 @@ internal import MarbleDB
 package import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQL
+internal import MarbleSQLService
 internal import NIOCore
 
 extension DatabaseFlightService {
@@ -31,6 +32,9 @@ extension DatabaseFlightService {
                 || FlightSQLAction.types.contains(where: { $0.type == action.type })
         {
             throw await needsTables("SQL")
+        }
+        if let result = try await CommitRouter(service: self).answer(action, context) {
+            return [result]
         }
         if let result = try await performStandard(action, context) { return [result] }
         if let results = try await flightSQL.perform(action, context) {
@@ -95,7 +99,7 @@ extension DatabaseFlightService {
     }
 
     /// Returns nil when the action certainly had no effect, since the leader wasn't reached or doesn't lead.
-    private func forward(
+    func forward(
         _ kind: ServerAction, _ action: FlightAction, to client: FlightClient, _ leader: String
     ) async throws(FlightError) -> [FlightResult]? {
         let response = FlightResponseMetadata()

@@ -40,7 +40,7 @@ extension DatabaseFlightService {
             logging.setLevels(configuration.logLevel, ofComponents: configuration.logLevels)
             database.setMemoryLimit(byteCount: configuration.memoryByteCountMax)
             database.setChangesLimit(byteCount: configuration.changesByteCountMax)
-            sql.process.change(configuration.sql)
+            sqlProcess.change(configuration.sql)
             try? raft().change(
                 snapshotDistance: UInt64(configuration.snapshotDistance),
                 leaderPriority: UInt64(configuration.leaderPriority),

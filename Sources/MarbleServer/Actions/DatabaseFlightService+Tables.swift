@@ -66,15 +66,11 @@ extension DatabaseFlightService {
         let givenName = try reader.string("table")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("table") }
-        let result = try await raft().propose(try database.truncateTableCommand(name: name))
-        switch try WriteOutcome(decoding: result.outcome) {
-        case .failed(let error): throw error
-        case .done(let receipt):
-            return JSONWriter.object { writer in
-                writer.member("table", name)
-                writer.member("index", receipt.index)
-                writer.member("rows", receipt.rowCount)
-            }
+        let receipt = try await commit(try database.truncateTableCommand(name: name))
+        return JSONWriter.object { writer in
+            writer.member("table", name)
+            writer.member("index", receipt.index)
+            writer.member("rows", receipt.rowCount)
         }
     }
 
@@ -142,14 +138,10 @@ extension DatabaseFlightService {
         let command = try database.transactionCommand(
             writes, unchangedSince: index.map { UInt64($0) },
             tables: tables ?? Set(writes.map(\.table)).sorted())
-        let result = try await raft().propose(command)
-        switch try WriteOutcome(decoding: result.outcome) {
-        case .failed(let error): throw error
-        case .done(let receipt):
-            return JSONWriter.object { writer in
-                writer.member("index", receipt.index)
-                writer.member("rows", receipt.rowCount)
-            }
+        let receipt = try await commit(command)
+        return JSONWriter.object { writer in
+            writer.member("index", receipt.index)
+            writer.member("rows", receipt.rowCount)
         }
     }
 
@@ -183,14 +175,6 @@ extension DatabaseFlightService {
             writer.key("index")
             if let last { writer.value(last.index) } else { writer.null() }
         }
-    }
-
-    /// Proposes a command, and throws the error that its outcome holds, if it failed.
-    @discardableResult
-    func commit(_ command: ByteBuffer) async throws -> RaftProposalResult {
-        let result = try await raft().propose(command)
-        if case .failed(let error) = try WriteOutcome(decoding: result.outcome) { throw error }
-        return result
     }
 
     /// The message that JSON has as base64. Throws an error that names "schema" when it can't be read. Which schemas a

@@ -4,6 +4,7 @@ internal import MarbleCluster
 internal import MarbleDB
 package import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQLService
 internal import NIOCore
 
 extension DatabaseFlightService {

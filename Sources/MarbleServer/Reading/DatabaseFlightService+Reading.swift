@@ -3,6 +3,7 @@ internal import MarbleCluster
 internal import MarbleDB
 package import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOConcurrencyHelpers
 internal import NIOCore

@@ -2,6 +2,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQL
+internal import MarbleSQLService
 internal import NIOCore
 
 /// What a ticket, a command or a path asks for.

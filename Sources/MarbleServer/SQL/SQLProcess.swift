@@ -3,6 +3,7 @@ internal import Foundation
 internal import Logging
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 

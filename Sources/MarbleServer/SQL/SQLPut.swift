@@ -1,18 +1,21 @@
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLService
 internal import NIOCore
 
-/// The messages of a `do_put` stream, as they are taken one by one.
-struct FlightPutMessages: AsyncSequence, Sendable {
-    fileprivate let messages: AsyncStream<FlightData>
+/// The messages of a `do_put` stream, as they are taken one by one. Throws if the call ends before its input does.
+private struct FlightPutMessages: AsyncSequence, Sendable {
+    fileprivate let messages: AsyncThrowingStream<FlightData, any Error>
     fileprivate let put: SQLPut
 
     struct AsyncIterator: AsyncIteratorProtocol {
-        fileprivate var iterator: AsyncStream<FlightData>.AsyncIterator
+        fileprivate var iterator: AsyncThrowingStream<FlightData, any Error>.AsyncIterator
         fileprivate let put: SQLPut
 
-        mutating func next() async -> FlightData? {
-            let message = await iterator.next()
+        mutating func next() async throws -> FlightData? {
+            let message = try await iterator.next()
+            // A stream whose task is cancelled ends without an error.
+            try Task.checkCancellation()
             if let message { put.taken(message.byteCount) }
             return message
         }
@@ -31,7 +34,7 @@ final class SQLPut: @unchecked Sendable {
     private static let waitingByteCountMax = 16 << 20
 
     private let stream: FlightStream
-    private let input: AsyncStream<FlightData>.Continuation
+    private let input: AsyncThrowingStream<FlightData, any Error>.Continuation
     private var task: Task<Void, Never>?
     private var waitingByteCount = 0
     private var isPaused = false
@@ -42,7 +45,7 @@ final class SQLPut: @unchecked Sendable {
         service: DatabaseFlightService
     ) {
         self.stream = stream
-        let (messages, input) = AsyncStream.makeStream(of: FlightData.self)
+        let (messages, input) = AsyncThrowingStream.makeStream(of: FlightData.self)
         self.input = input
         task = Task { [self] in
             let result: Result<FlightPutResult, FlightError>
@@ -53,7 +56,7 @@ final class SQLPut: @unchecked Sendable {
             } catch {
                 result = .failure(FlightError(answering: error))
             }
-            stream.eventLoop.execute { self.finish(result) }
+            stream.eventLoop.execute { self.finish(result, context) }
         }
     }
 
@@ -82,13 +85,16 @@ final class SQLPut: @unchecked Sendable {
 
     func closed() {
         isClosed = true
-        input.finish()
+        input.finish(throwing: CancellationError())
         task?.cancel()
     }
 
-    private func finish(_ result: Result<FlightPutResult, FlightError>) {
+    private func finish(
+        _ result: Result<FlightPutResult, FlightError>, _ context: FlightCallContext
+    ) {
         guard !isClosed else { return }
         isClosed = true
+        context.apply(to: stream)
         switch result {
         case .success(let answer):
             stream.send(FlightData(appMetadata: answer.appMetadata))

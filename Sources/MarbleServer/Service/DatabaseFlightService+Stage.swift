@@ -67,6 +67,7 @@ extension DatabaseFlightService {
     /// The node stops: it isn't ready any more, and streams of writes end soon.
     func prepareToStop() {
         stage.withLockedValue { $0 = .stopping }
+        gate.releaseAll()
         database.endSubscriptions("node \(nodeID) is stopping")
         let error = FlightError(
             .unavailable, "node \(nodeID) is stopping and takes no more; write to another node")

@@ -3,6 +3,7 @@ package import MarbleCluster
 package import MarbleDB
 package import MarbleFlight
 package import MarbleMetrics
+internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 package import NIOCore
 
@@ -25,9 +26,12 @@ package final class DatabaseFlightService: FlightService {
     let readRows = NIOLockedValueBox((scannedCount: 0, returnedCount: 0))
     let writeBudget = WriteBudget()
     let largePutTurns = TurnQueue()
+    let gate: WriteGate
     let puts = OpenPuts()
     let stage = NIOLockedValueBox(NodeStage.starting)
     let sql: SQLResources
+    let sqlProcess: SQLProcess
+    private let stagingSweep = NIOLockedValueBox<Task<Void, Never>?>(nil)
     /// Calls this node itself, without credentials; nil again once it has stopped, as the client holds the service.
     let localClient = NIOLockedValueBox<FlightClient?>(nil)
     private let server = NIOLockedValueBox<RaftServer?>(nil)
@@ -44,7 +48,11 @@ package final class DatabaseFlightService: FlightService {
         self.logging = logging
         logger = logging.logger(.node)
         callLog = CallLog(logging)
-        sql = SQLResources(database, configuration, logger: logger)
+        gate = WriteGate(database)
+        sql = SQLResources(database)
+        sqlProcess = SQLProcess(
+            configuration.sql, dataDirectory: configuration.dataDirectory, tables: sql.tables,
+            logger: logger)
         clients = LeaderClients(
             peerConfiguration, group: eventLoopGroup,
             messageByteCountMax: configuration.messageByteCountMax,
@@ -55,16 +63,26 @@ package final class DatabaseFlightService: FlightService {
     /// Gives the service its group. Calls that come before are refused.
     package func attach(_ raft: RaftServer) {
         server.withLockedValue { $0 = raft }
+        let sweep = Task { [weak self] in
+            var tables = AbandonedStagingTables()
+            while (try? await Task.sleep(for: AbandonedStagingTables.idleTimeMax / 12)) != nil {
+                guard await self?.drop(&tables) != nil else { return }
+            }
+        }
+        stagingSweep.withLockedValue { $0 = sweep }
     }
 
     /// Closes the connections to other nodes.
     package func stop() async {
-        await sql.process.stop()
+        stagingSweep.withLockedValue { $0.take() }?.cancel()
+        await sqlProcess.stop()
         await clients.close()
         await localClient.withLockedValue { $0.take() }?.close()
     }
 
-    var flightSQL: FlightSQLService { FlightSQLService(sql: SQLService(service: self)) }
+    var flightSQL: FlightSQLService {
+        FlightSQLService(sql: SQLService(host: NodeSQLHost(service: self), resources: sql))
+    }
 
     var nodeID: UInt64 { (try? raft())?.nodeID ?? configuration.nodeID }
 

@@ -3,6 +3,7 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQLService
 
 /// How errors of the modules below become statuses for clients.
 extension FlightError {
@@ -31,11 +32,7 @@ extension FlightError {
         self.init(code, message, reason: reason, cause: error)
     }
 
-    init(_ error: DatabaseError) {
-        let code = FlightStatusCode(rawValue: Int(error.code.rawValue)) ?? .unknown
-        self.init(
-            error.isConflict ? .aborted : code, error.message, reason: error.reason, cause: error)
-    }
+    init(_ error: DatabaseError) { self = error.status }
 
     init(_ error: ArrowError) {
         let code: FlightStatusCode =

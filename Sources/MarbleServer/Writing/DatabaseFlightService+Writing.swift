@@ -5,6 +5,24 @@ internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 extension DatabaseFlightService {
+    func writes(_ raft: RaftServer) -> LeaderWrites {
+        LeaderWrites(database: database, gate: gate, largePutTurns: largePutTurns, raft: raft)
+    }
+
+    /// Proposes a command, and throws the error that its outcome holds, if it failed.
+    @discardableResult
+    func commit(_ command: ByteBuffer) async throws -> WriteReceipt {
+        try await writes(raft()).propose(command)
+    }
+
+    /// Drops abandoned staging tables, if this node leads.
+    func drop(_ abandoned: inout AbandonedStagingTables) async {
+        let staged = database.tablesIncludingStaged.filter { StagingTable.isName($0.name) }
+        for name in abandoned.update(staged.map { ($0.name, $0.changedIndex) }, now: .now) {
+            _ = try? await commit(database.dropTableCommand(name: name))
+        }
+    }
+
     /// Finds out where a `do_put` stream goes.
     ///
     /// - Parameters:
@@ -24,7 +42,7 @@ extension DatabaseFlightService {
             case .there(let client, let endpoint): return .leader(client, endpoint)
             case .here(let raft):
                 do {
-                    try await catchUp(raft)
+                    try await catchUp(raft, in: raft.status.term)
                     return .here(
                         try await writer(raft, table: table, schema: schema, isValid: isValid),
                         raft)
@@ -40,8 +58,7 @@ extension DatabaseFlightService {
 
     /// A leader that has just been elected may not have applied its predecessors' entries yet: waits
     /// for that once a term, so that the catalog is the one that clients have seen.
-    private func catchUp(_ raft: RaftServer) async throws {
-        let term = try await raft.status.term
+    func catchUp(_ raft: RaftServer, in term: UInt64) async throws {
         guard barrierTerm.withLockedValue({ $0 }) != term else { return }
         _ = try await raft.readIndex()
         barrierTerm.withLockedValue { $0 = max($0, term) }

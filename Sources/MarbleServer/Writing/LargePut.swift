@@ -27,6 +27,7 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
     private let stream: FlightStream
     private let writer: TableWriter
     private let raft: RaftServer
+    private let gate: WriteGate
     private let budget: WriteBudget
     private let streamID: UInt64
     private let sequence: RaftProposalSequence
@@ -49,13 +50,15 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
 
     init(
         _ message: FlightData, of put: LeaderPut, stream: FlightStream, writer: TableWriter,
-        raft: RaftServer, budget: WriteBudget, streamID: UInt64, sequence: RaftProposalSequence
+        raft: RaftServer, gate: WriteGate, budget: WriteBudget, streamID: UInt64,
+        sequence: RaftProposalSequence
     ) {
         self.message = message
         self.put = put
         self.stream = stream
         self.writer = writer
         self.raft = raft
+        self.gate = gate
         self.budget = budget
         self.streamID = streamID
         self.sequence = sequence
@@ -126,13 +129,14 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
         inFlightByteCount += command.readableBytes
         budget.add(command.readableBytes)
         if isLast { lastPart = part }
-        raft.propose([command], owner: self, firstToken: part, in: sequence)
+        gate.submit(.init([command], of: self, firstToken: part, in: sequence, to: raft))
         if isLast { endTaking() }
     }
 
     // MARK: Answers
 
     func proposalsApplied(_ results: [RaftProposalResult]) {
+        gate.settle(results.lazy.map(\.token), of: self)
         stream.eventLoop.execute {
             for result in results { self.applied(result) }
             self.cut()
@@ -140,6 +144,7 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
     }
 
     func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
+        gate.settle(tokens, of: self)
         stream.eventLoop.execute {
             for token in tokens { self.answered(token) }
             self.fail(self.lastPart == nil ? Self.unwritten(error) : FlightError(error))

@@ -22,6 +22,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     private let stream: FlightStream
     private let writer: TableWriter
     private let raft: RaftServer
+    private let gate: WriteGate
     private let budget: WriteBudget
     private let largePutTurns: TurnQueue
 
@@ -49,7 +50,8 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     private var isPaused = false
 
     init(
-        stream: FlightStream, writer: TableWriter, raft: RaftServer, budget: WriteBudget,
+        stream: FlightStream, writer: TableWriter, raft: RaftServer, gate: WriteGate,
+        budget: WriteBudget,
         largePutTurns: TurnQueue
     ) {
         self.budget = budget
@@ -57,6 +59,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
         self.stream = stream
         self.writer = writer
         self.raft = raft
+        self.gate = gate
     }
 
     func received(_ messages: inout [FlightData]) {
@@ -108,7 +111,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
         if !payloads.isEmpty {
             inFlightCount += payloads.count
             budget.add(inFlightByteCount - byteCountBefore)
-            raft.propose(payloads, owner: self, firstToken: firstToken, in: sequence)
+            gate.submit(.init(payloads, of: self, firstToken: firstToken, in: sequence, to: raft))
         }
         if let large, let streamID { write(large, streamID: streamID) }
     }
@@ -144,10 +147,12 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     }
 
     func proposalsApplied(_ results: [RaftProposalResult]) {
+        gate.settle(results.lazy.map(\.token), of: self)
         stream.eventLoop.execute { self.applied(results) }
     }
 
     func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
+        gate.settle(tokens, of: self)
         stream.eventLoop.execute { self.failed(tokens, FlightError(error)) }
     }
 
@@ -258,7 +263,8 @@ extension LeaderPut {
     private func write(_ message: FlightData, streamID: UInt64) {
         isWritingLarge = true
         LargePut(
-            message, of: self, stream: stream, writer: writer, raft: raft, budget: budget,
+            message, of: self, stream: stream, writer: writer, raft: raft, gate: gate,
+            budget: budget,
             streamID: streamID, sequence: sequence
         ).start(when: largePutTurns)
     }

@@ -211,7 +211,8 @@ extension PutStream {
         switch route {
         case .here(let writer, let raft):
             let put = LeaderPut(
-                stream: stream, writer: writer, raft: raft, budget: service.writeBudget,
+                stream: stream, writer: writer, raft: raft, gate: service.gate,
+                budget: service.writeBudget,
                 largePutTurns: service.largePutTurns)
             state = .leading(put)
             // The schema was read already, and with it what came before it.

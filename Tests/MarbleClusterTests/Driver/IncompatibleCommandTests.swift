@@ -18,4 +18,15 @@ struct IncompatibleCommandTests {
         #expect(Set(sent.map(\.kindCode)).isSubset(of: [1, 3]))
         #expect(sent.allSatisfy { $0.isIncompatible == ($0.payload.readableBytes > 10) })
     }
+
+    @Test func `those that the releases with that mark don't know have another one`() {
+        let fixture = DriverFixture {
+            $0.isIncompatible = { $0.readableBytes > 10 }
+            $0.isExtended = { $0.readableBytes > 11 }
+        }
+        fixture.lead()
+        for byteCount in 10...12 { fixture.propose(byteCount: byteCount) }
+        #expect(fixture.ports.writes.flatMap(\.entries).map(\.kindCode) == [0, 1, 3, 4])
+        #expect(RaftEntry(index: 1, term: 1, kindCode: 4, payload: ByteBuffer())?.kindCode == 4)
+    }
 }

@@ -21,11 +21,12 @@ import Testing
     }
 
     private func commit(_ transaction: DatabaseTransaction) throws {
-        try log.commit(
-            log.database.transactionCommand(
-                transaction.writes(),
-                unchangedSince: transaction.readTables.isEmpty ? nil : transaction.state.index,
-                tables: transaction.readTables.sorted()))
+        let commit = try transaction.commit()
+        try log.database.checkApplied(against: commit.reads)
+        guard case .one(let command) = try log.database.commands(for: commit, streamID: 1) else {
+            return #expect(Bool(false))
+        }
+        try log.commit(command)
     }
 
     private func rows(_ state: DatabaseState, _ table: String = "t") throws -> [Int64: Row] {
@@ -48,9 +49,9 @@ import Testing
         try log.create("u")
         try log.write([Row(id: 1, price: 1), Row(id: 2, price: 2)])
         var transaction = try DatabaseTransaction(log.database)
-        #expect(try transaction.write(write([Row(id: 2, price: 20)]), madeOf: ["t"]) == 1)
-        #expect(try transaction.write(write([Row(id: 1)], .delete), madeOf: ["t"]) == 1)
-        #expect(try transaction.write(write([Row(id: 7)], to: "u"), madeOf: []) == 1)
+        #expect(try transaction.write(write([Row(id: 2, price: 20)])) == 1)
+        #expect(try transaction.write(write([Row(id: 1)], .delete)) == 1)
+        #expect(try transaction.write(write([Row(id: 7)], to: "u")) == 1)
         #expect(try rows(transaction.state) == [2: Row(id: 2, price: 20)])
         #expect(try rows(transaction.state, "u") == [7: Row(id: 7)])
         #expect(try contents().count == 2)
@@ -59,17 +60,77 @@ import Testing
         #expect(try contents("u") == [7: Row(id: 7)])
     }
 
-    @Test func `a commit is refused whole if a table has changed that it was made of`() throws {
+    @Test func `a commit is refused whole if a row that it changes has changed`() throws {
         try log.create(primaryKey: ["id"])
         try log.create("u")
         try log.write([Row(id: 1)])
         var transaction = try DatabaseTransaction(log.database)
-        _ = try transaction.write(write([Row(id: 5)], to: "u"), madeOf: [])
-        _ = try transaction.write(write([Row(id: 1, price: 3)]), madeOf: ["t"])
-        try log.write([Row(id: 2)])
+        _ = try transaction.write(write([Row(id: 5)], to: "u"))
+        _ = try transaction.write(write([Row(id: 1, price: 3)]))
+        try log.write([Row(id: 1, price: 4)])
         let error = #expect(throws: DatabaseError.self) { try commit(transaction) }
         #expect(error?.isConflict == true)
         #expect(try contents("u").isEmpty)
+    }
+
+    @Test func `a transaction empties a table without a key and fills it again`() throws {
+        try log.create()
+        try log.write([Row(id: 1), Row(id: 2)])
+        var transaction = try DatabaseTransaction(log.database)
+        _ = try transaction.write(write([Row(id: 3)]))
+        #expect(try transaction.empty("t") == 3)
+        _ = try transaction.write(write([Row(id: 4)]))
+        #expect(try Set(contents().keys) == [1, 2])
+        guard
+            case .one(let command) = try log.database.commands(
+                for: transaction.commit(), streamID: 1)
+        else { return #expect(Bool(false)) }
+        // The release before this one must stop at the entry.
+        #expect(Database.isIncompatible(command) && Database.isExtended(command))
+        try log.commit(command)
+        #expect(try Set(contents().keys) == [4])
+    }
+
+    @Test func `a published table replaces the old one and counts as changed`() throws {
+        let staged = StagingTable.name("00000000-0000-4000-8000-000000000000")
+        try log.create(primaryKey: ["id"])
+        try log.write([Row(id: 1)])
+        try log.create(staged)
+        #expect(log.database.tables.map(\.name) == ["t"])
+        func publish(replacing: Bool) throws {
+            try log.commit(
+                log.database.publishTableCommand(
+                    .init(stagingTable: staged, name: "t", isReplacing: replacing)))
+        }
+        let error = #expect(throws: DatabaseError.self) { try publish(replacing: false) }
+        #expect(error?.code == .alreadyExists)
+        try publish(replacing: true)
+        #expect(log.database.tablesIncludingStaged.map(\.name) == ["t"])
+        #expect(try contents().isEmpty)
+        #expect(try log.database.table(named: "t").changedIndex == log.database.lastApplied)
+    }
+
+    @Test func `a damaged commit is refused or validated, and never traps`() throws {
+        try log.create(primaryKey: ["id"])
+        var transaction = try DatabaseTransaction(log.database)
+        _ = try transaction.write(write([Row(id: 1)]))
+        transaction.reads.add(
+            scanOf: try transaction.state.outline(of: "t"), condition: "id > ?",
+            parameters: [.number("5")])
+        let bytes = try transaction.commit().encoded()
+        try log.write([Row(id: 6)])
+        let error = #expect(throws: DatabaseError.self) {
+            try log.database.checkApplied(against: Commit(decoding: bytes).reads)
+        }
+        #expect(error?.isConflict == true)
+        for position in 0..<bytes.readableBytes {
+            #expect(throws: DatabaseError.self) {
+                try Commit(decoding: bytes.getSlice(at: 0, length: position) ?? bytes)
+            }
+            var damaged = bytes
+            damaged.setInteger(UInt8(0xFF), at: position)
+            try? log.database.checkApplied(against: Commit(decoding: damaged).reads)
+        }
     }
 
     @Test func `inserts alone don't conflict, but with keys that are there`() throws {
@@ -77,14 +138,14 @@ import Testing
         var (first, second) = try (
             DatabaseTransaction(log.database), DatabaseTransaction(log.database)
         )
-        _ = try first.write(write([Row(id: 1)], .insert), madeOf: [])
-        _ = try second.write(write([Row(id: 9)], .insert, to: "u"), madeOf: [])
-        _ = try second.write(write([Row(id: 2)], .insert), madeOf: [])
+        _ = try first.write(write([Row(id: 1)], .insert))
+        _ = try second.write(write([Row(id: 9)], .insert, to: "u"))
+        _ = try second.write(write([Row(id: 2)], .insert))
         try commit(first)
         try commit(second)
         #expect(try Set(contents().keys) == [1, 2])
         var third = first
-        _ = try third.write(write([Row(id: 10)], to: "u"), madeOf: [])
+        _ = try third.write(write([Row(id: 10)], to: "u"))
         let error = #expect(throws: DatabaseError.self) { try commit(third) }
         #expect(error?.code == .alreadyExists)
         #expect(try Set(contents("u").keys) == [9])
@@ -130,18 +191,18 @@ import Testing
                 }
                 switch Int.random(in: 0..<3, using: &random) {
                 case 0:
-                    let count = try transaction.write(write(rows, .delete), madeOf: ["t"])
+                    let count = try transaction.write(write(rows, .delete))
                     #expect(count == Set(rows.map(\.id)).filter { model[$0] != nil }.count)
                     for row in rows { model[row.id] = nil }
                 case 1:
                     let isNew =
                         Set(rows.map(\.id)).count == rows.count
                         && rows.allSatisfy { model[$0.id] == nil }
-                    let count = try? transaction.write(write(rows, .insert), madeOf: ["t"])
+                    let count = try? transaction.write(write(rows, .insert))
                     #expect((count != nil) == isNew)
                     if isNew { for row in rows { model[row.id] = row } }
                 default:
-                    _ = try transaction.write(write(rows), madeOf: ["t"])
+                    _ = try transaction.write(write(rows))
                     for row in rows { model[row.id] = row }
                 }
                 #expect(try self.rows(transaction.state) == model)

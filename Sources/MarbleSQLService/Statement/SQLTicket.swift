@@ -1,10 +1,10 @@
 internal import MarbleArrow
 internal import MarbleFlight
-internal import MarbleJSON
+package import MarbleJSON
 internal import NIOCore
 
 /// A statement in a ticket or a command: `{"sql": "…", "params": […], "transaction": "…"}`.
-struct SQLTicket: Sendable {
+package struct SQLTicket: Sendable {
     var sql: String
     /// One row with the parameters' values; nil without parameters.
     var parameters: ArrowRecordBatch?
@@ -17,7 +17,7 @@ struct SQLTicket: Sendable {
         self.transaction = transaction
     }
 
-    init(_ reader: JSONObjectReader) throws {
+    package init(_ reader: JSONObjectReader) throws {
         var reader = reader
         let sql = try reader.string("sql")
         let values = reader.value("params")

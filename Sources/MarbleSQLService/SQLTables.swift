@@ -1,30 +1,45 @@
 internal import Foundation
 internal import MarbleArrow
 internal import MarbleDB
-internal import MarbleFlight
+package import MarbleFlight
 internal import MarbleSQL
 internal import MarbleStore
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// What a node's SQL process reads: tables, kept as they are at the moment when a statement begins.
-final class SQLTables: FlightService {
+package final class SQLTables: FlightService {
+    /// The tables of one statement.
+    private struct Opened {
+        var tables: DatabaseState
+        /// Records the scans; nil for a query outside a transaction.
+        var scope: StatementScope?
+    }
+
     private struct State {
-        var states: [UInt64: DatabaseState] = [:]
+        var states: [UInt64: Opened] = [:]
         var lastID: UInt64 = 0
+        /// The scopes of the statements that are in the SQL process, by their tokens.
+        var scopes: [String: StatementScope] = [:]
     }
 
     private let database: Database
-    private let transactions: SQLTransactions
     private let state = NIOLockedValueBox(State())
 
-    init(_ database: Database, _ transactions: SQLTransactions) {
-        self.database = database
-        self.transactions = transactions
+    init(_ database: Database) { self.database = database }
+
+    /// Lets the SQL process read through a scope while `body` runs.
+    func exposing<Result>(
+        _ scope: StatementScope?, _ body: () async throws -> Result
+    ) async rethrows -> Result {
+        guard let scope else { return try await body() }
+        state.withLockedValue { $0.scopes[scope.token] = scope }
+        defer { state.withLockedValue { $0.scopes[scope.token] = nil } }
+        return try await body()
     }
 
     /// Lets go of all states: the process that asked for them has ended.
-    func closeAll() {
+    package func closeAll() {
         let states = state.withLockedValue { state in
             defer { state.states = [:] }
             return state.states
@@ -33,7 +48,7 @@ final class SQLTables: FlightService {
         _ = consume states
     }
 
-    func doAction(
+    package func doAction(
         _ action: FlightAction, writer: FlightWriter<FlightResult>, context: FlightCallContext
     ) async throws {
         switch action.type {
@@ -49,19 +64,23 @@ final class SQLTables: FlightService {
     }
 
     private func open(_ request: SQLStateRequest) throws -> SQLState {
+        let scope = request.transaction.flatMap { token in
+            state.withLockedValue { $0.scopes[token] }
+        }
+        guard scope != nil || request.transaction == nil else {
+            throw FlightError(.cancelled, "the statement has ended")
+        }
         let opened: DatabaseState
-        if let transaction = request.transaction {
-            opened = try transactions.with(transaction) { (transaction) throws(DatabaseError) in
-                try transaction.state.only(request.tables)
-            }
-        } else {
-            do { opened = try database.state(of: request.tables) } catch {
-                throw FlightError(error)
-            }
+        do {
+            opened =
+                try scope?.snapshot(of: request.tables).only(request.tables)
+                ?? database.state(of: request.tables)
+        } catch let error as DatabaseError {
+            throw error.status
         }
         let id = state.withLockedValue { state in
             state.lastID += 1
-            state.states[state.lastID] = opened
+            state.states[state.lastID] = Opened(tables: opened, scope: scope)
             return state.lastID
         }
         return SQLState(
@@ -70,11 +89,11 @@ final class SQLTables: FlightService {
                 SQLState.Table(
                     name: table.askedName,
                     schema: Data(ArrowIPC.encodeEncapsulatedSchema(table.schema)),
-                    rowCount: table.rowCount)
+                    rowCount: table.rowCount, isCountedByScan: scope?.recordsReads ?? false)
             })
     }
 
-    func doGet(
+    package func doGet(
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
         let request = try ticket.bytes.decoded(SQLScanRequest.self)
@@ -82,7 +101,10 @@ final class SQLTables: FlightService {
             throw FlightError(.notFound, "the state \(request.state) isn't open")
         }
         do {
-            let scan = try scan(request, of: opened)
+            // A condition that doesn't fit the table's columns counts as none, both here and in the scan.
+            opened.scope?.recordScan(
+                of: try opened.tables.outline(of: request.table), condition: request.condition)
+            let scan = try scan(request, of: opened.tables)
             try await writer.write(FlightData(schema: scan.schema))
             while let (batch, place) = try scan.nextStored() {
                 guard let place, let directory = database.tableDirectory else {
@@ -96,7 +118,7 @@ final class SQLTables: FlightService {
                 try await writer.write(FlightData(appMetadata: try ByteBuffer(json: rows)))
             }
         } catch let error as DatabaseError {
-            throw FlightError(error)
+            throw error.status
         }
     }
 

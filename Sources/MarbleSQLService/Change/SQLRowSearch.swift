@@ -41,15 +41,28 @@ struct SQLRowSearch {
             "ALTER TABLE marble_rows ADD PRIMARY KEY (\(key))",
             "INSERT INTO marble_rows SELECT * FROM \(SQLExistingRows.view) SEMI JOIN \(target) USING (\(key))",
         ]
+        // Of new rows with the same key, DuckDB would silently use only the first.
+        var source = target
+        if insert.isReplacing {
+            source =
+                "(FROM \(target) WHERE rowid IN (SELECT max(rowid) FROM \(target) GROUP BY \(key)))"
+        } else if !insert.isIgnoring {
+            change.steps.append(
+                "SELECT error('ON CONFLICT DO UPDATE can''t change a row twice, and several new rows have the same key; combine them first') FROM \(target) GROUP BY \(key) HAVING count(*) > 1"
+            )
+        }
         change.result = """
-            INSERT \(mode)INTO marble_rows AS \(name) (\(list)) SELECT \(list) FROM \(target) \
+            INSERT \(mode)INTO marble_rows AS \(name) (\(list)) SELECT \(list) FROM \(source) \
             \(insert.conflict ?? "") RETURNING *\(Self.list(insert.returning))
             """
     }
 
-    init(_ rows: SQLRows, of table: DatabaseState.TableOutline) {
+    /// - Parameter rowCountMax: the search ends once it has found one row more; nil for no limit.
+    init(_ rows: SQLRows, of table: DatabaseState.TableOutline, rowCountMax: Int? = nil) {
         let name = rows.alias ?? table.name.sqlName
-        text = "INSERT INTO \(SQLChange.target) \(rows.query)"
+        let query =
+            rowCountMax.map { "SELECT * FROM (\(rows.query)) LIMIT \($0 + 1)" } ?? rows.query
+        text = "INSERT INTO \(SQLChange.target) \(query)"
         change = SQLRowChange(
             preparations: [Self.target(like: table, columns: rows.columns)],
             result:

@@ -56,8 +56,10 @@ extension SQLLiteral {
 extension Sequence<SQLLiteral> {
     /// Whether the statement has as many parameters as were given.
     fileprivate func takes(_ parameters: ArrowRecordBatch?) -> Bool {
-        let count = count { if case .parameter = $0 { true } else { false } }
-        return count == parameters?.columns.count ?? 0
+        let positions = compactMap { literal -> Int? in
+            if case .parameter(let position) = literal { position } else { nil }
+        }
+        return Set(positions) == Set(0..<(parameters?.columns.count ?? 0))
     }
 }
 
@@ -123,26 +125,48 @@ extension SQLPointChange {
         of table: DatabaseState.TableOutline, _ parameters: ArrowRecordBatch?
     ) -> ArrowRecordBatch? {
         guard !table.primaryKey.isEmpty, values.count == table.primaryKey.count,
-            ((assignments ?? []) + values).map(\.value).takes(parameters)
+            ((assignments ?? []).map(\.value) + values.map(\.value)).takes(parameters)
         else { return nil }
         let positions = table.primaryKey.compactMap { table.schema.index(of: $0) }
         let literals = table.primaryKey.compactMap { key in
             values.first { $0.column == key }?.value
         }
-        guard literals.count == values.count else { return nil }
-        return Self.rows(table.schema.select(positions), literals, parameters)
+        guard literals.count == values.count,
+            let keys = Self.rows(table.schema.select(positions), literals, parameters),
+            // In SQL, 0.0 and -0.0 are equal.
+            keys.columns.allSatisfy({ $0.nullCount == 0 && $0.type != .float64 })
+        else { return nil }
+        return keys
     }
 
-    /// The new values, one row for each row of parameters; nil if DuckDB has to find them.
-    func assigned(
-        to table: DatabaseState.TableOutline, _ parameters: ArrowRecordBatch?
+    /// Whether a new value depends on the row's old one.
+    var readsRow: Bool { assignments?.contains { $0.operation != .set } ?? false }
+
+    /// The rows after the update; nil if DuckDB has to compute them, or has to report why it can't.
+    ///
+    /// - Parameter found: for each row, the row of parameters that has its key.
+    func updated(
+        _ rows: ArrowRecordBatch, found: [Int], of table: DatabaseState.TableOutline,
+        _ parameters: ArrowRecordBatch?
     ) -> ArrowRecordBatch? {
         let assignments = assignments ?? []
         let positions = assignments.compactMap { table.schema.index(of: $0.column) }
         guard positions.count == assignments.count, Set(positions).count == positions.count,
-            !assignments.contains(where: { table.primaryKey.contains($0.column) })
+            !assignments.contains(where: { table.primaryKey.contains($0.column) }),
+            let operands = Self.rows(
+                table.schema.select(positions), assignments.map(\.value), parameters),
+            let values = try? operands.take(rows: found)
         else { return nil }
-        return Self.rows(table.schema.select(positions), assignments.map(\.value), parameters)
+        var columns = rows.columns
+        for (source, position) in positions.enumerated() {
+            let (operation, operand) = (assignments[source].operation, values.columns[source])
+            guard
+                let column = operation == .set
+                    ? operand : columns[position].adding(operand, isNegated: operation == .subtract)
+            else { return nil }
+            columns[position] = column
+        }
+        return try? ArrowRecordBatch(schema: rows.schema, columns: columns)
     }
 
     private static func rows(
@@ -157,6 +181,32 @@ extension SQLPointChange {
             }
         }
         return try? rows.makeBatch()
+    }
+}
+
+extension ArrowArray {
+    /// The sums or differences with another column of the same type; nil on an overflow, and for types whose arithmetic is left
+    /// to DuckDB.
+    fileprivate func adding(_ other: ArrowArray, isNegated: Bool) -> ArrowArray? {
+        guard [.int8, .int16, .int32, .int64, .float64].contains(type) else { return nil }
+        var rows = ArrowRecordBatchBuilder(schema: ArrowSchema([ArrowField("", type)]))
+        for row in 0..<length {
+            switch (value(at: row), other.value(at: row)) {
+            case (.int(let left), .int(let right)):
+                let (result, overflow) =
+                    isNegated
+                    ? left.subtractingReportingOverflow(right) : left.addingReportingOverflow(right)
+                guard !overflow else { return nil }
+                rows.columns[0].append(.int(result))
+            case (.double(let left), .double(let right)):
+                let result = isNegated ? left - right : left + right
+                guard result.isFinite else { return nil }
+                rows.columns[0].append(.double(result))
+            default: rows.columns[0].appendNull()
+            }
+        }
+        // Fails if a value doesn't fit the type.
+        return try? rows.makeBatch().columns[0]
     }
 }
 

@@ -54,11 +54,7 @@ extension DatabaseState.TableOutline {
         _ find: (ArrowRecordBatch) throws -> (rows: ArrowRecordBatch, found: [Int])
     ) throws -> ArrowRecordBatch {
         var byteCountMax = Int.max
-        let keyFields = primaryKey.compactMap { schema.index(of: $0) }
-        let keys = try ArrowBatchConversion(
-            from: rows.schema, to: ArrowSchema(keyFields.map { schema.fields[$0] })
-        ).convert(rows, byteCountMax: &byteCountMax)
-        let (stored, found) = try find(keys)
+        let (stored, found) = try find(keys(of: rows))
         guard !found.isEmpty else { return rows }
         var (fields, columns) = (rows.schema.fields, rows.columns)
         for (position, field) in fields.enumerated() {

@@ -1,15 +1,14 @@
-internal import MarbleArrow
-internal import MarbleFlight
-internal import NIOCore
+package import MarbleArrow
+package import NIOCore
 
 /// Arrow values as the messages that a `do_get` sends.
 extension FlightData {
-    init(schema: ArrowSchema) {
+    package init(schema: ArrowSchema) {
         self.init(dataHeader: ByteBuffer(bytes: ArrowIPC.encodeSchema(schema)))
     }
 
     /// The batch's buffers are copied once, behind each other, into the message's body.
-    init(batch: ArrowRecordBatch) {
+    package init(batch: ArrowRecordBatch) {
         let encoded = ArrowIPC.encodeRecordBatch(batch)
         var body = ByteBufferAllocator().buffer(capacity: encoded.bodyByteCount)
         for segment in encoded.segments {
@@ -20,7 +19,7 @@ extension FlightData {
 
     /// A read's last message: what was read, beside a batch without rows. pyarrow's loop over chunks takes
     /// it for a batch like the others, where metadata alone would have none.
-    init(summary: ByteBuffer, schema: ArrowSchema) {
+    package init(summary: ByteBuffer, schema: ArrowSchema) {
         self.init(batch: .empty(schema))
         appMetadata = summary
     }
@@ -28,14 +27,7 @@ extension FlightData {
 
 extension FlightWriter {
     /// - Parameter isFollowed: whether the next message, or the end of the call, comes at once.
-    func write(_ element: Element, isFollowed: Bool) async throws(FlightError) {
+    package func write(_ element: Element, isFollowed: Bool) async throws(FlightError) {
         if isFollowed { try await gather(element) } else { try await write(element) }
-    }
-}
-
-extension ByteBuffer {
-    /// A schema as the encapsulated message that `FlightInfo` and `SchemaResult` hold.
-    init(encapsulating schema: ArrowSchema) {
-        self.init(bytes: ArrowIPC.encodeEncapsulatedSchema(schema))
     }
 }

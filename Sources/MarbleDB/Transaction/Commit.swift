@@ -1,0 +1,200 @@
+import MarbleArrow
+import MarbleArrowNIO
+package import NIOCore
+
+/// What a statement or transaction asks the leader to apply atomically, provided that its reads are still current.
+package struct Commit: Sendable {
+    /// Gives a filled staging table its final name.
+    package struct Publication: Sendable {
+        package var stagingTable: String
+        package var name: String
+        /// Whether a table with that name is replaced. Otherwise the commit fails if one exists.
+        package var isReplacing: Bool
+
+        package init(stagingTable: String, name: String, isReplacing: Bool) {
+            self.stagingTable = stagingTable
+            self.name = name
+            self.isReplacing = isReplacing
+        }
+    }
+
+    /// Includes the definition of every table that is written or emptied.
+    package var reads: ReadSet
+    /// Tables whose rows are all removed before the writes are applied.
+    package var emptiedTables: [String] = []
+    package var writes: [TableWrite]
+    /// A commit with a publication has no other changes.
+    package var publication: Publication?
+
+    package init(reads: ReadSet, writes: [TableWrite] = [], publication: Publication? = nil) {
+        self.reads = reads
+        self.writes = writes
+        self.publication = publication
+    }
+
+    /// Whether it changes nothing.
+    package var isEmpty: Bool { writes.isEmpty && emptiedTables.isEmpty && publication == nil }
+}
+
+/// The bytes in which a node sends a commit to the leader (`docs/formats/commits.md`).
+extension Commit {
+    private static let version: UInt64 = 1
+
+    package func encoded() throws(DatabaseError) -> ByteBuffer {
+        var writer = Writer()
+        writer.number(Self.version)
+        writer.number(reads.index)
+        writer.count(reads.tables.count)
+        for (name, table) in reads.tables {
+            writer.text(name)
+            writer.number(table.id)
+            writer.flag(table.isWhole)
+            writer.count(table.conditions.count)
+            for condition in table.conditions {
+                writer.text(condition.text)
+                writer.count(condition.parameters.count)
+                for parameter in condition.parameters { writer.parameter(parameter) }
+            }
+            writer.flag(!table.keys.isEmpty)
+            if !table.keys.isEmpty { try writer.rows(table.joinedKeys()) }
+        }
+        writer.count(emptiedTables.count)
+        for name in emptiedTables { writer.text(name) }
+        writer.count(writes.count)
+        for write in writes {
+            writer.text(write.table)
+            writer.text(write.operation.rawValue)
+            try writer.rows(write.rows)
+        }
+        writer.flag(publication != nil)
+        if let publication {
+            writer.text(publication.stagingTable)
+            writer.text(publication.name)
+            writer.flag(publication.isReplacing)
+        }
+        return writer.buffer
+    }
+
+    /// Throws `invalidArgument` for bytes that aren't a commit.
+    package init(decoding bytes: ByteBuffer) throws(DatabaseError) {
+        var reader = Reader(buffer: bytes)
+        guard try reader.number() == Self.version else {
+            throw DatabaseError(.unimplemented, "the commit has an unknown format version")
+        }
+        self.init(reads: ReadSet(index: try reader.number()))
+        // Every element takes at least eight bytes, so a false count ends with the input.
+        for _ in 0..<(try reader.number()) {
+            let name = try reader.text()
+            var table = ReadSet.TableReads(id: try reader.number(), isWhole: try reader.flag())
+            for _ in 0..<(try reader.number()) {
+                var condition = ReadSet.Condition(text: try reader.text(), parameters: [])
+                for _ in 0..<(try reader.number()) {
+                    condition.parameters.append(try reader.parameter())
+                }
+                table.add(condition)
+            }
+            if try reader.flag() { table.add(keys: try reader.rows()) }
+            reads.tables[name] = table
+        }
+        for _ in 0..<(try reader.number()) { emptiedTables.append(try reader.text()) }
+        for _ in 0..<(try reader.number()) {
+            let table = try reader.text()
+            guard let operation = RowOperation(rawValue: try reader.text()) else {
+                throw Reader.malformed
+            }
+            writes.append(TableWrite(table: table, operation: operation, rows: try reader.rows()))
+        }
+        if try reader.flag() {
+            guard isEmpty else { throw Reader.malformed }
+            publication = Publication(
+                stagingTable: try reader.text(), name: try reader.text(),
+                isReplacing: try reader.flag())
+        }
+        guard reader.buffer.readableBytes == 0 else { throw Reader.malformed }
+    }
+
+    private struct Writer {
+        var buffer = ByteBuffer()
+
+        mutating func number(_ value: UInt64) { buffer.writeInteger(value, endianness: .little) }
+        mutating func count(_ value: Int) { number(UInt64(value)) }
+        mutating func flag(_ value: Bool) { number(value ? 1 : 0) }
+        mutating func text(_ value: String) { bytes(ByteBuffer(string: value)) }
+
+        mutating func bytes(_ value: ByteBuffer) {
+            count(value.readableBytes)
+            buffer.writeImmutableBuffer(value)
+            buffer.writeRepeatingByte(0, count: CommandFormat.padding(after: value.readableBytes))
+        }
+
+        mutating func rows(_ batch: ArrowRecordBatch) throws(DatabaseError) {
+            do throws(ArrowError) { bytes(try batch.stream()) } catch {
+                throw DatabaseError(error, in: "the rows of a commit")
+            }
+        }
+
+        mutating func parameter(_ parameter: ScanParameter) {
+            switch parameter {
+            case .null: number(0)
+            case .bool(let value): number(value ? 2 : 1)
+            case .number(let digits):
+                number(3)
+                text(digits)
+            case .text(let value):
+                number(4)
+                text(value)
+            }
+        }
+    }
+
+    private struct Reader {
+        static let malformed = DatabaseError(.invalidArgument, "the commit is malformed")
+
+        var buffer: ByteBuffer
+
+        mutating func number() throws(DatabaseError) -> UInt64 {
+            guard let value = buffer.readInteger(endianness: .little, as: UInt64.self) else {
+                throw Self.malformed
+            }
+            return value
+        }
+
+        mutating func flag() throws(DatabaseError) -> Bool {
+            let value = try number()
+            guard value <= 1 else { throw Self.malformed }
+            return value == 1
+        }
+
+        mutating func bytes() throws(DatabaseError) -> ByteBuffer {
+            guard let length = Int(exactly: try number()),
+                let value = buffer.readSlice(length: length),
+                buffer.readSlice(length: CommandFormat.padding(after: length)) != nil
+            else { throw Self.malformed }
+            return value
+        }
+
+        mutating func text() throws(DatabaseError) -> String {
+            guard let value = String(validating: try bytes().readableBytesView, as: UTF8.self)
+            else { throw Self.malformed }
+            return value
+        }
+
+        mutating func rows() throws(DatabaseError) -> ArrowRecordBatch {
+            let stream = try bytes()
+            do throws(ArrowError) { return try ArrowRecordBatch(stream: stream) } catch {
+                throw DatabaseError(error, in: "the rows of a commit")
+            }
+        }
+
+        mutating func parameter() throws(DatabaseError) -> ScanParameter {
+            switch try number() {
+            case 0: return .null
+            case 1: return .bool(false)
+            case 2: return .bool(true)
+            case 3: return .number(try text())
+            case 4: return .text(try text())
+            default: throw Self.malformed
+            }
+        }
+    }
+}

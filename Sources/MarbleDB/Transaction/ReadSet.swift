@@ -1,0 +1,149 @@
+package import MarbleArrow
+import MarbleQuery
+package import MarbleRaft
+import MarbleStore
+
+/// What a statement or transaction depends on: per table, the keys that it looked up and the conditions that it scanned by.
+///
+/// Its writes may be committed if no write after `index` overlaps the read set (precision locking: Jordan, Banerjee and Batman,
+/// 1981; Neumann, Mühlbauer and Kemper, 2015).
+package struct ReadSet: Sendable {
+    /// A condition in the syntax of a ticket's `where`.
+    struct Condition: Sendable {
+        var text: String
+        var parameters: [ScanParameter]
+
+        /// Nil if the condition names a column that the schema lacks.
+        func bound(to schema: ArrowSchema) -> RowCondition? {
+            try? RowCondition(text, parameters: parameters.map(\.value), schema: schema)
+        }
+    }
+
+    /// The reads of one table. Without keys and conditions, only the table's definition matters.
+    struct TableReads: Sendable {
+        /// The table's write ID in the snapshot.
+        var id: UInt64
+        /// Whether every row matters.
+        var isWhole = false
+        var conditions: [Condition] = []
+        /// Batches with the key columns, in key order.
+        var keys: [ArrowRecordBatch] = []
+        var keyByteCount = 0
+
+        var hasRows: Bool { isWhole || !conditions.isEmpty || !keys.isEmpty }
+
+        mutating func widen() { self = TableReads(id: id, isWhole: true) }
+
+        mutating func add(keys batch: ArrowRecordBatch) {
+            guard !isWhole, batch.rowCount > 0 else { return }
+            keys.append(batch)
+            keyByteCount += batch.byteCount
+            if keyByteCount > ReadSet.keyByteCountMax { widen() }
+        }
+
+        mutating func add(_ condition: Condition) {
+            guard !isWhole else { return }
+            conditions.append(condition)
+            if conditions.count > ReadSet.conditionCountMax { widen() }
+        }
+    }
+
+    /// Past either limit, the whole table counts as read. This bounds the size of a commit and the cost of validating it.
+    static let keyByteCountMax = 32 << 20
+    static let conditionCountMax = 256
+
+    /// The log index of the snapshot that was read.
+    package var index: RaftIndex
+    /// By table name.
+    var tables: [String: TableReads] = [:]
+
+    /// An empty read set.
+    package init(index: RaftIndex) { self.index = index }
+
+    /// The names of the tables whose rows matter, sorted.
+    package var tablesWithRows: [String] { tables.filter(\.value.hasRows).keys.sorted() }
+
+    /// The same tables, with every row read.
+    package var widened: ReadSet {
+        var widened = self
+        for name in tablesWithRows { widened.tables[name]?.widen() }
+        return widened
+    }
+
+    /// The reads of one table alone.
+    package func only(_ table: String) -> ReadSet {
+        var reads = self
+        reads.tables = tables.filter { $0.key == table }
+        return reads
+    }
+
+    /// Records that a table must keep its definition.
+    package mutating func add(definitionOf table: DatabaseState.TableOutline) {
+        modify(table) { _ in }
+    }
+
+    /// Records a scan, or with a nil condition a read of all rows.
+    package mutating func add(
+        scanOf table: DatabaseState.TableOutline, condition: String?,
+        parameters: [ScanParameter] = []
+    ) {
+        modify(table) { reads in
+            guard let condition else { return reads.widen() }
+            reads.add(Condition(text: condition, parameters: parameters))
+        }
+    }
+
+    /// Records a lookup of keys, whether rows have them or not.
+    ///
+    /// - Parameter keys: the key columns in key order, with the table's types and no nulls.
+    package mutating func add(keys: ArrowRecordBatch, of table: DatabaseState.TableOutline) {
+        modify(table) { $0.add(keys: keys) }
+    }
+
+    /// Adds the reads of another set of the same snapshot.
+    package mutating func formUnion(_ other: ReadSet) {
+        for (name, added) in other.tables {
+            var reads = tables.removeValue(forKey: name) ?? TableReads(id: added.id)
+            if added.isWhole { reads.widen() }
+            for condition in added.conditions { reads.add(condition) }
+            for keys in added.keys { reads.add(keys: keys) }
+            tables[name] = reads
+        }
+    }
+
+    private mutating func modify(
+        _ table: DatabaseState.TableOutline, _ body: (inout TableReads) -> Void
+    ) {
+        body(&tables[table.name, default: TableReads(id: table.id)])
+    }
+
+    /// The read set with the keys of the rows that met its conditions in the snapshot.
+    ///
+    /// The leader sees only the new values of written rows. These keys let it detect a row that was deleted, or changed so that
+    /// it no longer meets a condition. A condition on key columns alone needs none, because a row's key never changes.
+    package func completed(from snapshot: DatabaseState) throws(DatabaseError) -> ReadSet {
+        var completed = self
+        for (name, reads) in tables where !reads.conditions.isEmpty {
+            guard let (table, capture) = snapshot.tables[name], table.isKeyed else { continue }
+            var reads = reads
+            for condition in reads.conditions where condition.bound(to: table.keySchema) == nil {
+                guard !reads.isWhole, let test = condition.bound(to: table.schema) else {
+                    reads.widen()
+                    break
+                }
+                do throws(StoreError) {
+                    var scan = try StoreScan(
+                        capture, schema: table.schema, columns: table.keyPositions, order: .stored,
+                        offset: 0, rowCountMax: nil,
+                        limit: ScanBatchLimit(rowCount: 65536, byteCount: 4 << 20),
+                        keyColumns: table.keyPositions, condition: test)
+                    while !reads.isWhole, let keys = try scan.next() { reads.add(keys: keys) }
+                } catch {
+                    throw DatabaseError(error, table: name)
+                }
+            }
+            completed.tables[name] = reads
+        }
+        return completed
+    }
+}

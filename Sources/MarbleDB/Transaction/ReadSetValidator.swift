@@ -1,0 +1,151 @@
+import MarbleArrow
+import MarbleQuery
+import MarbleRaft
+import MarbleStore
+import Synchronization
+
+/// A read set, bound to this node's tables so that writes can be tested against it.
+struct ReadSetValidator: Sendable {
+    /// The reads of one table.
+    private struct TableTest: Sendable {
+        let table: Table
+        var isWhole: Bool
+        var keys: KeySet?
+        /// Conditions on the key columns, which also apply to deleted keys.
+        var keyConditions: [RowCondition] = []
+        var rowConditions: [RowCondition] = []
+
+        var hasRows: Bool {
+            isWhole || keys != nil || !keyConditions.isEmpty || !rowConditions.isEmpty
+        }
+
+        init(_ reads: ReadSet.TableReads, of table: Table) throws(DatabaseError) {
+            self.table = table
+            isWhole = reads.isWhole || reads.id != table.writeID
+            guard !isWhole else { return }
+            for condition in reads.conditions {
+                if table.isKeyed, let test = condition.bound(to: table.keySchema) {
+                    keyConditions.append(test)
+                } else if let test = condition.bound(to: table.schema) {
+                    rowConditions.append(test)
+                } else {
+                    isWhole = true
+                }
+            }
+            guard !reads.keys.isEmpty else { return }
+            let batch = try reads.joinedKeys()
+            let fields = table.keySchema.fields
+            guard table.isKeyed, batch.columns.count == fields.count,
+                zip(batch.columns, fields).allSatisfy({
+                    $0.nullCount == 0 && $0.type.hasSameBytes(as: $1.type)
+                })
+            else {
+                throw DatabaseError(
+                    .invalidArgument,
+                    "the keys of a read set don't match the primary key of table \"\(table.name)\"")
+            }
+            if batch.rowCount > 0 { keys = KeySet(batch) }
+        }
+
+        /// - Parameter batch: rows with the table's columns; for a delete, with at least the key columns.
+        func overlaps(_ batch: ArrowRecordBatch, isDelete: Bool) -> Bool {
+            guard batch.rowCount > 0 else { return false }
+            if isWhole { return true }
+            if keys != nil || !keyConditions.isEmpty {
+                let written = batch.select(
+                    isDelete
+                        ? table.primaryKey.compactMap { batch.schema.index(of: $0) }
+                        : table.keyPositions)
+                if keys?.intersects(written) == true { return true }
+                if keyConditions.contains(where: { $0.select(in: written).count > 0 }) {
+                    return true
+                }
+            }
+            return !isDelete && rowConditions.contains { $0.select(in: batch).count > 0 }
+        }
+    }
+
+    private let database: Database
+    private let reads: ReadSet
+    private var tests: [TableTest] = []
+
+    /// Tables that no longer exist are skipped here, and reported by `checkApplied`.
+    init(_ reads: ReadSet, _ database: Database) throws(DatabaseError) {
+        self.database = database
+        self.reads = reads
+        for (name, tableReads) in reads.tables.sorted(by: { $0.key < $1.key }) {
+            guard let table = database.catalog.withLock({ $0.byName[name] }) else { continue }
+            tests.append(try TableTest(tableReads, of: table))
+        }
+    }
+
+    /// Whether both read sets involve the same table.
+    func sharesTable(with other: ReadSetValidator) -> Bool {
+        reads.tables.keys.contains { other.reads.tables[$0] != nil }
+    }
+
+    /// Whether a write that isn't applied yet may overlap the read set.
+    func overlaps(_ footprint: WriteFootprint) -> Bool {
+        tests.contains { test in
+            footprint.effects.contains { effect in
+                switch effect {
+                case .name(let name): name == test.table.name
+                case .definition(let id): id == test.table.id
+                case .unknownRows(let id): id == test.table.id && test.hasRows
+                case .rows(let rows):
+                    rows.table.id == test.table.id && test.hasRows
+                        && (rows.table.writeID != test.table.writeID
+                            || rows.batch.map { test.overlaps($0, isDelete: rows.isDelete) } ?? true)
+                }
+            }
+        }
+    }
+
+    /// Throws a conflict if a write that was applied after `index` overlaps the read set.
+    func checkApplied(after index: RaftIndex) throws(DatabaseError) {
+        for (name, tableReads) in reads.tables.sorted(by: { $0.key < $1.key }) {
+            guard database.catalog.withLock({ $0.byName[name]?.writeID }) == tableReads.id,
+                let test = tests.first(where: { $0.table.writeID == tableReads.id })
+            else { throw conflict(name, "it was dropped, replaced, truncated or altered") }
+            guard test.hasRows else { continue }
+            guard let changes = database.changeFeed.changes(of: tableReads.id, after: index) else {
+                guard test.table.store.capture().version > index else { continue }
+                throw conflict(
+                    name,
+                    "more was written to it than the change history retains (changes_memory_bytes), so row conflicts can't be ruled out"
+                )
+            }
+            for change in changes {
+                let isDelete = change.operation == .delete
+                guard change.batches.contains(where: { test.overlaps($0, isDelete: isDelete) })
+                else { continue }
+                throw conflict(
+                    name, "the write at index \(change.index) changed rows that this one depends on"
+                )
+            }
+        }
+    }
+
+    private func conflict(_ table: String, _ cause: String) -> DatabaseError {
+        .conflict(
+            "\"\(table)\" has changed since index \(reads.index): \(cause). Retry the transaction")
+    }
+}
+
+extension ReadSet.TableReads {
+    /// All keys as one batch. There must be at least one batch.
+    func joinedKeys() throws(DatabaseError) -> ArrowRecordBatch {
+        guard keys.count > 1 else { return keys[0] }
+        do throws(ArrowError) { return try .concatenate(keys) } catch {
+            throw DatabaseError(error, in: "the keys of a read set")
+        }
+    }
+}
+
+extension Database {
+    /// Throws a conflict if a write that this node has applied overlaps a read set. Only the leader's check at commit is
+    /// conclusive; this one reports a conflict early.
+    package func checkApplied(against reads: ReadSet) throws(DatabaseError) {
+        try ReadSetValidator(reads, self).checkApplied(after: reads.index)
+    }
+}

@@ -1,0 +1,74 @@
+import MarbleArrow
+import NIOCore
+import Synchronization
+
+/// What proposed commands will change once they are applied.
+struct WriteFootprint: Sendable {
+    /// The rows of a write. They are decoded only if a read set involves their table.
+    final class Rows: Sendable {
+        let table: Table
+        private let command: WriteCommand
+        private let decoded = Mutex<ArrowRecordBatch?>(nil)
+
+        init(_ command: WriteCommand, of table: Table) {
+            self.command = command
+            self.table = table
+        }
+
+        var isDelete: Bool { command.operation == .delete }
+
+        /// Nil if the rows can't be decoded.
+        var batch: ArrowRecordBatch? {
+            decoded.withLock { decoded in
+                if decoded == nil { decoded = try? table.batch(command) }
+                return decoded
+            }
+        }
+    }
+
+    /// Tables are identified by `Table.id`, which a rename doesn't change.
+    enum Effect: Sendable {
+        case rows(Rows)
+        /// The last part of a large batch, which also publishes the rows of earlier entries.
+        case unknownRows(tableID: UInt64)
+        /// The table is altered, renamed or truncated.
+        case definition(tableID: UInt64)
+        /// The table with this name is dropped or replaced.
+        case name(String)
+    }
+
+    private(set) var effects: [Effect] = []
+
+    /// A command that can't be decoded, or whose table is gone, will be refused and has no effect.
+    init(_ payloads: [ByteBuffer], in catalog: Catalog) {
+        for payload in payloads {
+            switch try? CommandDecoder.decode(payload) {
+            case .write(let write): add(write, catalog)
+            case .transaction(let transaction):
+                for truncation in transaction.truncations {
+                    add(definitionOf: truncation.tableID, catalog)
+                }
+                for write in transaction.writes { add(write, catalog) }
+            case .dropTable(let name): effects.append(.name(name))
+            case .publishTable(let command): effects.append(.name(command.name))
+            case .alterTable(let command): add(definitionOf: command.tableID, catalog)
+            case .redefineTable(let command): add(definitionOf: command.tableID, catalog)
+            case .truncateTable(let id): add(definitionOf: id, catalog)
+            case .createTable, .pin, .unpin, .compactTable, .compactUnkeyedTable, nil: break
+            }
+        }
+    }
+
+    private mutating func add(_ write: WriteCommand, _ catalog: Catalog) {
+        guard let table = catalog.byID[write.tableID] else { return }
+        switch write.part?.role {
+        case nil: effects.append(.rows(Rows(write, of: table)))
+        case .last: effects.append(.unknownRows(tableID: table.id))
+        case .goesOn: break
+        }
+    }
+
+    private mutating func add(definitionOf writeID: UInt64, _ catalog: Catalog) {
+        if let table = catalog.byID[writeID] { effects.append(.definition(tableID: table.id)) }
+    }
+}

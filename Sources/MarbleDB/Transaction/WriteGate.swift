@@ -1,0 +1,250 @@
+import MarbleRaft
+package import NIOCore
+import Synchronization
+
+/// Orders the leader's proposals, so that a commit can be validated against every write that precedes it in the log.
+///
+/// Every command that changes a table passes through the gate. The gate remembers a proposal until it is settled (applied or
+/// failed); after that its rows are in the change history. A commit is validated against both and proposed in one step, so a
+/// commit that conflicts never reaches the log.
+///
+/// A reservation holds back new writes that overlap a read set, which lets a statement that has conflicted succeed on its next
+/// attempt. Reservations only provide progress: safety never depends on one.
+///
+/// The gate has no clock and does no I/O. Its caller must ensure that all entries of earlier terms are applied before it
+/// validates, and that a validated commit is accepted only in that term.
+package final class WriteGate: Sendable {
+    /// Consecutive commands of one proposer.
+    package struct Proposal: Sendable {
+        var payloads: [ByteBuffer]
+        var owner: ObjectIdentifier
+        var lastToken: UInt64
+        var stream: ObjectIdentifier
+        var propose: @Sendable () -> Void
+
+        /// - Parameters:
+        ///   - owner: calls `settle` for the tokens `firstToken` and following, one for each payload.
+        ///   - stream: proposals of the same stream keep their order when one of them is held back.
+        ///   - propose: appends the commands to the log, after those of all earlier calls. The gate calls it with its lock held,
+        ///     so it must not block or call the gate.
+        package init(
+            _ payloads: [ByteBuffer], owner: ObjectIdentifier, firstToken: UInt64,
+            stream: ObjectIdentifier, propose: @escaping @Sendable () -> Void
+        ) {
+            precondition(!payloads.isEmpty, "a proposal needs at least one command")
+            self.payloads = payloads
+            self.owner = owner
+            lastToken = firstToken + UInt64(payloads.count - 1)
+            self.stream = stream
+            self.propose = propose
+        }
+    }
+
+    package typealias ReservationID = UInt64
+
+    /// A proposal inside the gate.
+    private final class Entry: Sendable {
+        let proposal: Proposal
+        private let decoded = Mutex<WriteFootprint?>(nil)
+
+        init(_ proposal: Proposal) { self.proposal = proposal }
+
+        /// Decoded on first use, so that writes cost almost nothing while no commit is validated.
+        func footprint(in database: Database) -> WriteFootprint {
+            decoded.withLock { decoded in
+                let footprint =
+                    decoded
+                    ?? WriteFootprint(proposal.payloads, in: database.catalog.withLock { $0 })
+                decoded = footprint
+                return footprint
+            }
+        }
+    }
+
+    private struct Unsettled {
+        /// Increases in log order.
+        var number: UInt64
+        var entry: Entry
+    }
+
+    private struct Reservation {
+        var id: ReservationID
+        var reads: ReadSetValidator
+        /// Whether it holds back writes. It becomes active when no earlier reservation shares a table with it.
+        var isActive = false
+        /// The numbers of the overlapping proposals that were unsettled when it became active, and still are.
+        var awaited: Set<UInt64> = []
+        /// Nil once it was called.
+        var granted: (@Sendable () -> Void)?
+    }
+
+    private struct State {
+        /// By owner, in the order of their tokens.
+        var unsettled: [ObjectIdentifier: CircularBuffer<Unsettled>] = [:]
+        var lastNumber: UInt64 = 0
+        /// In the order of their requests.
+        var reservations: [Reservation] = []
+        /// Proposals that a reservation holds back, in the order of their arrival.
+        var held: [Entry] = []
+
+        func unsettled(after number: UInt64) -> [Unsettled] {
+            unsettled.values.flatMap { $0.reversed().prefix { $0.number > number } }
+        }
+
+        mutating func propose(_ entry: Entry) {
+            lastNumber += 1
+            unsettled[entry.proposal.owner, default: CircularBuffer()]
+                .append(Unsettled(number: lastNumber, entry: entry))
+            entry.proposal.propose()
+        }
+
+        /// The callbacks of the reservations that no longer wait for anything.
+        mutating func takeGrants() -> [@Sendable () -> Void] {
+            reservations.indices.compactMap { position in
+                guard reservations[position].isActive, reservations[position].awaited.isEmpty
+                else { return nil }
+                return reservations[position].granted.take()
+            }
+        }
+    }
+
+    private let database: Database
+    private let state = Mutex(State())
+
+    package init(_ database: Database) { self.database = database }
+
+    // MARK: Writes
+
+    /// Proposes commands that depend on no read: immediately, or once no reservation holds them back.
+    package func submit(_ proposal: Proposal) {
+        let entry = Entry(proposal)
+        state.withLock { submit(entry, &$0) }
+    }
+
+    private func submit(_ entry: Entry, _ state: inout State) {
+        if state.held.contains(where: { $0.proposal.stream == entry.proposal.stream })
+            || isReserved(entry, except: nil, state)
+        {
+            state.held.append(entry)
+        } else {
+            state.propose(entry)
+        }
+    }
+
+    private func isReserved(_ entry: Entry, except own: ReservationID?, _ state: State) -> Bool {
+        state.reservations.contains {
+            $0.isActive && $0.id != own && $0.reads.overlaps(entry.footprint(in: database))
+        }
+    }
+
+    /// Forgets proposals that were applied or have failed. The owner calls it before it acts on their outcomes.
+    package func settle(_ tokens: ClosedRange<UInt64>, of owner: ObjectIdentifier) {
+        let grants = state.withLock { state -> [@Sendable () -> Void] in
+            guard var queue = state.unsettled.removeValue(forKey: owner) else { return [] }
+            // Proposals are applied in order, but a later one may fail while earlier ones are still in the log.
+            var earlier: [Unsettled] = []
+            while let first = queue.first, first.entry.proposal.lastToken <= tokens.upperBound {
+                queue.removeFirst()
+                guard tokens.contains(first.entry.proposal.lastToken) else {
+                    earlier.append(first)
+                    continue
+                }
+                for position in state.reservations.indices {
+                    state.reservations[position].awaited.remove(first.number)
+                }
+            }
+            for kept in earlier.reversed() { queue.prepend(kept) }
+            if !queue.isEmpty { state.unsettled[owner] = queue }
+            return state.takeGrants()
+        }
+        for grant in grants { grant() }
+    }
+
+    // MARK: Commits
+
+    /// Proposes a commit if no write since its snapshot overlaps its read set.
+    ///
+    /// - Parameter reservation: the caller's own reservation, which doesn't hold the commit back.
+    /// - Returns: false if nothing was proposed, because an unsettled proposal overlaps the read set or a reservation overlaps
+    ///   the commit. Reserve the read set, and call again once the reservation is granted.
+    /// - Throws: a conflict if an applied write overlaps the read set.
+    package func commit(
+        _ proposal: Proposal, reads: ReadSet, reservation: ReservationID?
+    ) throws(DatabaseError) -> Bool {
+        let validator = try ReadSetValidator(reads, database)
+        let entry = Entry(proposal)
+        // Most of the work is done without the lock.
+        let (known, knownNumber) = state.withLock { ($0.unsettled(after: 0), $0.lastNumber) }
+        let checkedIndex = max(reads.index, database.lastApplied)
+        try validator.checkApplied(after: reads.index)
+        guard !overlaps(known, validator) else { return false }
+        return try state.withLock { (state) throws(DatabaseError) in
+            // Nothing settles while the lock is held. So a proposal that has arrived meanwhile is either still unsettled, or
+            // was applied after `checkedIndex`.
+            try validator.checkApplied(after: checkedIndex)
+            guard !overlaps(state.unsettled(after: knownNumber), validator),
+                !isReserved(entry, except: reservation, state)
+            else { return false }
+            state.propose(entry)
+            return true
+        }
+    }
+
+    private func overlaps(_ proposals: [Unsettled], _ validator: ReadSetValidator) -> Bool {
+        proposals.contains { validator.overlaps($0.entry.footprint(in: database)) }
+    }
+
+    // MARK: Reservations
+
+    /// Requests a reservation, which lasts until `release`. Reservations that share a table are granted one at a time, in order.
+    ///
+    /// - Parameters:
+    ///   - reads: includes the tables that the caller will write, so two holders never hold back each other's commit.
+    ///   - granted: called when new overlapping writes are held back and earlier ones are settled, or on an earlier release.
+    package func reserve(
+        _ reads: ReadSet, as id: ReservationID, granted: @escaping @Sendable () -> Void
+    ) throws(DatabaseError) {
+        let validator = try ReadSetValidator(reads, database)
+        let grants = state.withLock { state in
+            state.reservations.append(Reservation(id: id, reads: validator, granted: granted))
+            activateReservations(&state)
+            return state.takeGrants()
+        }
+        for grant in grants { grant() }
+    }
+
+    /// Ends a reservation, if it exists.
+    package func release(_ id: ReservationID) { release { $0 == id } }
+
+    /// Ends all reservations.
+    package func releaseAll() { release { _ in true } }
+
+    private func release(where isReleased: (ReservationID) -> Bool) {
+        let grants = state.withLock { state -> [@Sendable () -> Void] in
+            let released = state.reservations.filter { isReleased($0.id) }
+            guard !released.isEmpty else { return [] }
+            state.reservations.removeAll { isReleased($0.id) }
+            // Held writes precede the next reservation, so that a series of reservations can't starve them.
+            let held = state.held
+            state.held = []
+            for entry in held { submit(entry, &state) }
+            activateReservations(&state)
+            return released.compactMap(\.granted) + state.takeGrants()
+        }
+        for grant in grants { grant() }
+    }
+
+    private func activateReservations(_ state: inout State) {
+        for position in state.reservations.indices where !state.reservations[position].isActive {
+            let reads = state.reservations[position].reads
+            guard
+                !state.reservations[..<position].contains(where: {
+                    $0.reads.sharesTable(with: reads)
+                })
+            else { continue }
+            let awaited = state.unsettled(after: 0).filter { overlaps([$0], reads) }
+            state.reservations[position].isActive = true
+            state.reservations[position].awaited = Set(awaited.map(\.number))
+        }
+    }
+}

@@ -1,0 +1,161 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+
+/// What a statement has changed.
+struct SQLChangeResult: Sendable {
+    /// Nil until the commit has determined it.
+    var rowCount: Int64? = 0
+    /// What `RETURNING` asked for; nil without it.
+    var rows: ArrowRecordBatch?
+}
+
+/// One attempt of an `INSERT`, `UPDATE`, `DELETE` or `TRUNCATE`: finds the rows, and adds them to the scope's write set.
+struct RowChangeRun: Sendable {
+    let sql: SQLService
+    let statement: ParsedStatement
+    let parameters: ArrowRecordBatch?
+    let scope: StatementScope
+    let context: FlightCallContext
+
+    func perform() async throws -> SQLChangeResult {
+        switch statement.change {
+        case .insert(let insert): try await perform(insert)
+        case .update(let rows): try await perform(rows, .upsert)
+        case .delete(let rows): try await perform(rows, .delete)
+        case .truncate(let name, _): try await truncate(scope.table(name))
+        default: throw FlightError(.internal, "the statement changes no rows")
+        }
+    }
+
+    private var hasSeveralRuns: Bool { parameters?.rowCount ?? 1 > 1 }
+
+    private func perform(_ insert: SQLInsert) async throws -> SQLChangeResult {
+        let table = try scope.table(insert.table)
+        let search = try SQLRowSearch(insert, of: table)
+        let operation: RowOperation = insert.isReplacing || search.isDependent ? .upsert : .insert
+        if !search.isDependent, let rows = insert.rows(for: table, parameters) {
+            return try write(rows, operation, to: table)
+        }
+        if search.isDependent, hasSeveralRuns { return try await performEach() }
+        let found = try await sql.findRows(search.text, search.change, parameters, in: scope)
+        // Each run must see the rows of the runs before it.
+        if hasSeveralRuns, scope.hasScanned(table) { return try await performEach() }
+        let (rows, returned) = Self.split(found, at: table, returns: insert.returning != nil)
+        let stored = try storedForm(of: rows, in: table, keepsStoredValues: search.isDependent)
+        return try write(stored, operation, to: table, returning: returned)
+    }
+
+    private func perform(_ rows: SQLRows, _ operation: RowOperation) async throws -> SQLChangeResult
+    {
+        let table = try scope.table(rows.table)
+        if let point = statement.pointChange, let result = try perform(point, table) {
+            return result
+        }
+        if hasSeveralRuns { return try await performEach() }
+        // DuckDB stops at the first row that certainly exceeds the limit, instead of finding all rows first.
+        let rowCountMax = sql.host.statementByteCountMax / table.byteCountMin(of: rows.columns)
+        let search = SQLRowSearch(
+            rows, of: table, rowCountMax: table.rowCount > rowCountMax ? rowCountMax : nil)
+        let found = try await sql.findRows(search.text, search.change, parameters, in: scope)
+        guard found.rowCount <= rowCountMax else { throw sql.statementTooLarge }
+        var (written, returned) = Self.split(found, at: table, returns: rows.returning != nil)
+        if operation == .delete, returned != nil {
+            written = written.select(table.primaryKey.compactMap { table.schema.index(of: $0) })
+        }
+        let stored = try storedForm(of: written, in: table, keepsStoredValues: operation == .upsert)
+        return try write(stored, operation, to: table, returning: returned)
+    }
+
+    /// Changes rows by their keys, without DuckDB; nil if it has to find them.
+    private func perform(
+        _ point: SQLPointChange, _ table: DatabaseState.TableOutline
+    ) throws -> SQLChangeResult? {
+        guard let keys = point.keys(of: table, parameters) else { return nil }
+        guard point.assignments != nil else { return try write(keys, .delete, to: table) }
+        // Two runs may have the same key, and the second must then see the first.
+        guard !(point.readsRow && hasSeveralRuns) else { return nil }
+        let (rows, found) = try scope.rows(withKeys: keys, of: table)
+        guard let updated = point.updated(rows, found: found, of: table, parameters) else {
+            return nil
+        }
+        return try write(updated, .upsert, to: table)
+    }
+
+    /// Runs the statement once for each row of parameters. Each run sees the writes of those before it.
+    private func performEach() async throws -> SQLChangeResult {
+        scope.bufferWrites()
+        var rowCount: Int64 = 0
+        var returned: [ArrowRecordBatch] = []
+        for row in 0..<(parameters?.rowCount ?? 0) {
+            try Task.checkCancellation()
+            let part = try await RowChangeRun(
+                sql: sql, statement: statement,
+                parameters: parameters?.slice(offset: row, length: 1),
+                scope: scope, context: context
+            ).perform()
+            rowCount += part.rowCount ?? 0
+            if let rows = part.rows { returned.append(rows) }
+        }
+        return SQLChangeResult(
+            rowCount: rowCount, rows: returned.isEmpty ? nil : try .concatenate(returned))
+    }
+
+    private func truncate(_ table: DatabaseState.TableOutline) async throws -> SQLChangeResult {
+        guard scope.isInTransaction else {
+            return SQLChangeResult(
+                rowCount: try await sql.host.apply(.truncate(table: table.name), context))
+        }
+        guard !table.primaryKey.isEmpty else {
+            return SQLChangeResult(rowCount: Int64(try scope.empty(table)))
+        }
+        let keys = table.primaryKey.map(\.sqlName).joined(separator: ", ")
+        let query = "SELECT \(keys) FROM \(table.name.sqlName)"
+        return try await perform(
+            SQLRows(table: table.name, columns: table.primaryKey, query: query), .delete)
+    }
+
+    /// The table's own columns, and those that `RETURNING` wants, which follow them.
+    private static func split(
+        _ rows: ArrowRecordBatch, at table: DatabaseState.TableOutline, returns: Bool
+    ) -> (rows: ArrowRecordBatch, returned: ArrowRecordBatch?) {
+        guard returns else { return (rows, nil) }
+        let columnCount = table.schema.fields.count
+        return (
+            rows.select(Array(0..<columnCount)),
+            rows.select(Array(columnCount..<rows.columns.count))
+        )
+    }
+
+    private func write(
+        _ rows: ArrowRecordBatch, _ operation: RowOperation, to table: DatabaseState.TableOutline,
+        returning returned: ArrowRecordBatch? = nil
+    ) throws -> SQLChangeResult {
+        SQLChangeResult(
+            rowCount: try scope.write(rows, operation, to: table).map { Int64($0) }, rows: returned)
+    }
+
+    /// DuckDB's rows, with the values that it can't represent as the table has them.
+    ///
+    /// - Parameter keepsStoredValues: whether the rows were made of the table's rows with the same keys.
+    private func storedForm(
+        of rows: ArrowRecordBatch, in table: DatabaseState.TableOutline, keepsStoredValues: Bool
+    ) throws -> ArrowRecordBatch {
+        guard rows.rowCount > 0 else { return rows }
+        func find(_ keys: ArrowRecordBatch) throws -> (rows: ArrowRecordBatch, found: [Int]) {
+            try scope.rows(withKeys: keys, of: table)
+        }
+        let canKeep = keepsStoredValues && !table.primaryKey.isEmpty
+        let rows = try table.withValuesOfTexts(table.withDurations(rows), canKeep ? find : nil)
+        return canKeep && table.hasNanoseconds ? try table.withNanoseconds(rows, find) : rows
+    }
+}
+
+extension DatabaseState.TableOutline {
+    /// How many bytes a row with these columns takes at least; nil for all columns.
+    fileprivate func byteCountMin(of columns: [String]?) -> Int {
+        let fields = schema.fields.filter { columns?.contains($0.name) ?? true }
+        return max(fields.reduce(0) { $0 + ($1.type.byteWidth ?? 0) }, 1)
+    }
+}

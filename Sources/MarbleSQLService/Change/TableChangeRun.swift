@@ -1,0 +1,226 @@
+internal import MarbleArrow
+internal import MarbleArrowNIO
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+internal import NIOCore
+
+/// Runs a `CREATE`, `DROP` or `ALTER TABLE`.
+///
+/// DDL isn't transactional. Just before it changes the catalog, it commits what the client's transaction has changed so far. DDL
+/// that has nothing to do, or is refused before that point, leaves the transaction as it is.
+struct TableChangeRun: Sendable {
+    let sql: SQLService
+    let parameters: ArrowRecordBatch?
+    let transaction: SQLTransaction?
+    let context: FlightCallContext
+
+    private var host: any SQLHost { sql.host }
+
+    /// - Returns: how many rows a `CREATE TABLE … AS` has written.
+    func perform(_ change: SQLChange) async throws -> Int64 {
+        try await host.linearize()
+        switch change {
+        case .create(let creation): return try await perform(creation)
+        case .drop(let name, let ifExists):
+            try await ifThere(ifExists) { try await apply(.drop(table: sql.table(name).name)) }
+        case .rename(let name, let other, let ifExists):
+            try await ifThere(ifExists) {
+                try await apply(.rename(table: sql.table(name).name, to: other))
+            }
+        case .alter(let alteration):
+            try await ifThere(alteration.ifExists) { try await perform(alteration) }
+        default: throw FlightError(.internal, "the statement changes no table")
+        }
+        return 0
+    }
+
+    private func ifThere(_ isOptional: Bool, _ body: () async throws -> Void) async throws {
+        do { try await body() } catch let error as FlightError
+            where isOptional && error.code == .notFound && error.reason != .transactionNotFound
+        {}
+    }
+
+    private func apply(_ change: CatalogChange) async throws {
+        try await sql.commitImplicitly(transaction, context)
+        try await host.apply(change, context)
+    }
+
+    // MARK: CREATE TABLE
+
+    private func perform(_ creation: SQLCreation) async throws -> Int64 {
+        let old = try? sql.table(creation.table)
+        if creation.ifNotExists, old != nil { return 0 }
+        if let old, !creation.isReplacing {
+            throw FlightError(
+                .alreadyExists,
+                "table \"\(old.name)\" exists already"
+                    + (old.name == creation.table
+                        ? "; drop it first, or choose another name"
+                        : ", and SQL finds names in any case"),
+                reason: .tableExists)
+        }
+        let publication = TablePublication(
+            host: host, name: old?.name ?? creation.table, isReplacing: creation.isReplacing,
+            context: context)
+        do {
+            let rowCount =
+                creation.reads == nil
+                ? try await createEmpty(creation, publication, replaces: old != nil)
+                : try await createFromQuery(creation, publication)
+            if publication.name != creation.table {
+                try await host.apply(.rename(table: publication.name, to: creation.table), context)
+            }
+            return rowCount
+        } catch let error as FlightError where creation.ifNotExists && error.reason == .tableExists
+        {
+            // Another client has just created it.
+            return 0
+        }
+    }
+
+    private func search(_ creation: SQLCreation, result: String) -> SQLRowChange {
+        SQLRowChange(
+            preparations: [], steps: [SQLTableDefinition.typeCheck], result: result,
+            reads: creation.reads, tables: [])
+    }
+
+    private func createEmpty(
+        _ creation: SQLCreation, _ publication: TablePublication, replaces: Bool
+    ) async throws -> Int64 {
+        func find(_ result: String) async throws -> ArrowRecordBatch {
+            try await sql.findRows(
+                creation.text, search(creation, result: result), parameters, in: nil)
+        }
+        let columns = FlightSQLColumn.removed(
+            from: try await find("SELECT * FROM \(SQLChange.target)").schema)
+        let definition = try SQLTableDefinition(try await find(SQLTableDefinition.query))
+        func create(_ name: String) async throws {
+            try await host.apply(
+                .create(
+                    table: name, schema: definition.schema(columns),
+                    primaryKey: definition.primaryKey), context)
+        }
+        try await sql.commitImplicitly(transaction, context)
+        guard replaces else {
+            try await create(creation.table)
+            return 0
+        }
+        return try await publication.run { stagingTable, _ in
+            try await create(stagingTable)
+            return 0
+        }
+    }
+
+    /// The rows stream into a staging table, so their number isn't limited by memory.
+    private func createFromQuery(
+        _ creation: SQLCreation, _ publication: TablePublication
+    ) async throws -> Int64 {
+        try await sql.commitImplicitly(transaction, context)
+        let search = search(creation, result: "SELECT * FROM \(SQLChange.target)")
+        return try await publication.run { stagingTable, scope in
+            try await host.load(into: stagingTable) { send in
+                var decoder = FlightBatchDecoder(validation: .structure)
+                let request = try SQLRequest(
+                    sql: creation.text, change: search, parameters: parameters)
+                try await sql.read(request, in: scope) { data in
+                    if decoder.schema == nil {
+                        _ = try decoder.decode(data)
+                        guard let found = decoder.schema else { return }
+                        let schema = FlightSQLColumn.removed(from: found).withoutNullType
+                        try await host.apply(
+                            .create(table: stagingTable, schema: schema, primaryKey: []), context)
+                    }
+                    // The last message has only the result's summary.
+                    if data.appMetadata.readableBytes == 0 { try await send(data) }
+                }
+            }
+        }
+    }
+
+    // MARK: ALTER TABLE
+
+    /// DuckDB alters a table with the same columns and one row of nulls: what has changed, the table's columns follow.
+    private func perform(_ alteration: SQLAlteration) async throws {
+        // The commit stays outside of the retries: a conflict there is the transaction's, and ends it.
+        if let transaction {
+            guard try await change(of: sql.table(alteration.table), by: alteration) != nil else {
+                return
+            }
+            try await sql.commitImplicitly(transaction, context)
+        }
+        _ = try await Autocommit(host: host, context: context).run { scope in
+            if let change = try await change(of: scope.table(alteration.table), by: alteration) {
+                try await host.apply(change, context)
+            }
+            return ((), nil)
+        }
+    }
+
+    /// Nil if the columns stay as they are.
+    private func change(
+        of table: DatabaseState.TableOutline, by alteration: SQLAlteration
+    ) async throws -> CatalogChange? {
+        let target = SQLChange.target
+        func rows(_ steps: [String]) async throws -> ArrowRecordBatch {
+            try await sql.findRows(
+                "INSERT INTO \(target) DEFAULT VALUES",
+                SQLRowChange(
+                    preparations: [SQLRowSearch.target(like: table, columns: nil)], steps: steps,
+                    result: "SELECT * FROM \(target)", reads: nil, tables: [table.name]),
+                parameters, in: nil)
+        }
+        let before = try await rows([])
+        let after = try await rows([alteration.text])
+        guard try sql.table(table.name).id == table.id else {
+            throw StatementScope.altered(table.name)
+        }
+        let columns = SQLColumnChanges(table.schema, from: before.schema, to: after.schema)
+        guard columns.schema != table.schema else { return nil }
+        let added = after.schema.fields.indices.filter { columns.isNew[$0] }
+        let defaults =
+            after.rowCount > 0 && added.contains { !after.columns[$0].isNull(0) }
+            ? after.select(added) : nil
+        return .alter(
+            table: table.name, schema: columns.schema, renamed: columns.renamed, defaults: defaults)
+    }
+}
+
+/// Which columns a table gets, by what DuckDB has made of its own.
+struct SQLColumnChanges {
+    private(set) var schema: ArrowSchema
+    /// The former names of columns, by their new ones.
+    private(set) var renamed: [String: String] = [:]
+    /// By the columns' positions.
+    private(set) var isNew: [Bool] = []
+
+    /// - Parameter table: what the table has, whose types may be others than DuckDB's.
+    init(_ table: ArrowSchema, from before: ArrowSchema, to after: ArrowSchema) {
+        var fields: [ArrowField] = []
+        let keepsCount = before.fields.count == after.fields.count
+        for (position, field) in after.fields.enumerated() {
+            let old = keepsCount ? position : before.index(of: field.name)
+            isNew.append(old == nil)
+            guard let old else {
+                fields += FlightSQLColumn.removed(from: ArrowSchema([field])).fields
+                continue
+            }
+            var kept = table.fields[old]
+            if before.fields[old].name != field.name {
+                renamed[field.name] = kept.name
+                kept.name = field.name
+            }
+            if before.fields[old].type != field.type { kept.type = field.type }
+            fields.append(kept)
+        }
+        schema = ArrowSchema(fields, metadata: table.metadata)
+    }
+}
+
+extension ArrowSchema {
+    /// Columns of which nothing but nulls is known are whole numbers, as in DuckDB's own tables.
+    fileprivate var withoutNullType: ArrowSchema {
+        ArrowSchema(
+            fields.map { $0.type == .null ? ArrowField($0.name, .int32) : $0 }, metadata: metadata)
+    }
+}

@@ -1,0 +1,47 @@
+internal import Foundation
+internal import MarbleDB
+internal import MarbleFlight
+
+/// Creates or replaces a table atomically: fills a hidden staging table, and then has one log entry give it its name. Readers
+/// see the old rows or the new ones, and a failure leaves the old table.
+struct TablePublication: Sendable {
+    let host: any SQLHost
+    let name: String
+    let isReplacing: Bool
+    let context: FlightCallContext
+
+    /// - Parameter fill: creates and fills the staging table, and returns how many rows it wrote. If it reads the table that is
+    ///   replaced, and those rows change meanwhile, it is called again.
+    func run(
+        _ fill: (_ stagingTable: String, StatementScope) async throws -> Int64
+    ) async throws -> Int64 {
+        var stagingTable: String?
+        do {
+            return try await Autocommit(host: host, context: context).run { scope in
+                if let earlier = stagingTable { await discard(earlier) }
+                let staged = StagingTable.name(UUID().uuidString)
+                stagingTable = staged
+                let rowCount = try await fill(staged, scope)
+                try Task.checkCancellation()
+                // Other tables may change: the new table is a copy of their snapshot, and no write to them is lost.
+                let reads = try scope.reads()?.only(name) ?? ReadSet(index: 0)
+                let publication = Commit.Publication(
+                    stagingTable: staged, name: name, isReplacing: isReplacing)
+                return (rowCount, Commit(reads: reads, publication: publication))
+            }.result
+        } catch {
+            guard let stagingTable else { throw error }
+            await discard(stagingTable)
+            guard var named = error as? FlightError else { throw error }
+            named.message.replace(stagingTable, with: name)
+            throw named
+        }
+    }
+
+    /// Drops a staging table, even if the call was cancelled. If that fails, the leader drops it later.
+    private func discard(_ stagingTable: String) async {
+        await Task { [host, context] in
+            _ = try? await host.apply(.drop(table: stagingTable), context)
+        }.value
+    }
+}

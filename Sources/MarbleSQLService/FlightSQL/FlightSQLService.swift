@@ -1,0 +1,270 @@
+internal import MarbleArrow
+internal import MarbleArrowNIO
+internal import MarbleDB
+package import MarbleFlight
+package import MarbleSQL
+internal import NIOCore
+
+/// Arrow Flight SQL: what drivers such as ADBC's and JDBC's call.
+package struct FlightSQLService: Sendable {
+    private typealias Caller = SQLSessions.Caller
+
+    package let sql: SQLService
+
+    package init(sql: SQLService) { self.sql = sql }
+
+    private var prepared: PreparedStatements { sql.resources.prepared }
+    private var sessions: SQLSessions { sql.resources.sessions }
+
+    /// Runs a call of a session, and updates the session's cookie in the response.
+    private func inSession<Result>(
+        _ context: FlightCallContext, _ body: (Caller) async throws -> Result
+    ) async rethrows -> Result {
+        let caller = Caller(context)
+        defer { sessions.setCookie(of: caller, in: context) }
+        return try await body(caller)
+    }
+
+    // MARK: Queries
+
+    package func info(
+        _ command: FlightSQLCommand, _ descriptor: FlightDescriptor, runsChanges: Bool,
+        _ context: FlightCallContext
+    ) async throws -> FlightInfo {
+        try await inSession(context) { caller in
+            if case .metadata(let metadata) = command, case .command(let message) = descriptor {
+                return Self.info(
+                    schema: ByteBuffer(encapsulating: metadata.schema), descriptor,
+                    FlightTicket(message))
+            }
+            guard let ticket = try query(command, caller) else {
+                throw FlightError(
+                    .invalidArgument, "this message of Flight SQL isn't for get_flight_info")
+            }
+            // A query is run when it is read. A statement that changes rows is run now, as some drivers send each one as a
+            // query, and don't read its result.
+            let statement = try await sql.statement(ticket.sql)
+            guard statement.change == .query || statement.change.returning != nil else {
+                let result = runsChanges ? try await update(ticket, caller, context) : -1
+                return FlightInfo(
+                    schema: ByteBuffer(encapsulating: ArrowSchema([])), descriptor: descriptor,
+                    endpoints: [], totalRecords: result)
+            }
+            // The ticket has all of the statement, so that any node can read it.
+            let request = try SQLRequest(
+                sql: ticket.sql, parameters: ticket.parameters, transaction: ticket.transaction)
+            return Self.info(
+                schema: ByteBuffer(encapsulating: try await sql.describe(statement, ticket).schema),
+                descriptor, FlightSQLCommand.ticket(handle: try ByteBuffer(json: request)))
+        }
+    }
+
+    /// A statement as JSON: its ticket is the same.
+    package func info(_ ticket: SQLTicket, _ descriptor: FlightDescriptor) async throws
+        -> FlightInfo
+    {
+        guard case .command(let json) = descriptor else {
+            throw FlightError(.internal, "a statement comes as a command")
+        }
+        let statement = try await sql.statement(ticket.sql)
+        let change = statement.change
+        let schema =
+            change == .query || change.returning != nil
+            ? try await sql.describe(statement, ticket).schema : SQLService.schema(of: change)
+        return Self.info(
+            schema: ByteBuffer(encapsulating: schema), descriptor, FlightTicket(json))
+    }
+
+    private static func info(
+        schema: ByteBuffer, _ descriptor: FlightDescriptor, _ ticket: FlightTicket
+    ) -> FlightInfo {
+        FlightInfo(
+            schema: schema, descriptor: descriptor, endpoints: [FlightEndpoint(ticket: ticket)],
+            isOrdered: true)
+    }
+
+    package func read(
+        _ command: FlightSQLCommand, to writer: FlightWriter<FlightData>,
+        context: FlightCallContext
+    ) async throws {
+        switch command {
+        case .metadata(let metadata):
+            // Drivers ask for the rest when they connect, which works without a leader.
+            if metadata.isAboutTables { try await sql.host.linearize() }
+            let batch = try metadata.answer(
+                sql.host.database.tables.map {
+                    FlightSQLTable(name: $0.name, schema: $0.schema, primaryKey: $0.primaryKey)
+                }, version: sql.host.version)
+            try await writer.write(contentsOf: [
+                FlightData(schema: batch.schema), FlightData(batch: batch),
+            ])
+        case .statementTicket(let handle):
+            let request = try handle.decoded(SQLRequest.self)
+            guard request.change == nil else {
+                throw FlightError(.invalidArgument, "the ticket isn't one of get_flight_info's")
+            }
+            try await sql.run(
+                SQLTicket(
+                    sql: request.sql, parameters: request.parameterRows(),
+                    transaction: request.transaction), to: writer, context: context)
+        default:
+            let caller = Caller(context)
+            guard let ticket = try query(command, caller) else {
+                throw FlightError(.invalidArgument, "this message of Flight SQL is no ticket")
+            }
+            guard try await sql.statement(ticket.sql).change.controlsTransaction else {
+                return try await sql.run(ticket, to: writer, context: context)
+            }
+            _ = try await inSession(context) { try await update(ticket, $0, context) }
+            try await writer.write(FlightData(schema: ArrowSchema([])))
+        }
+    }
+
+    /// The statement of a query command; nil for another command.
+    private func query(_ command: FlightSQLCommand, _ caller: Caller) throws -> SQLTicket? {
+        switch command {
+        case .statementQuery(let text, let transaction): ticket(text, transaction, caller)
+        case .preparedStatementQuery(let handle): try statement(handle, caller)
+        default: nil
+        }
+    }
+
+    /// A statement belongs to the transaction that its session has begun with `BEGIN`, if the driver names none.
+    private func ticket(_ text: String, _ transaction: String?, _ caller: Caller) -> SQLTicket {
+        SQLTicket(sql: text, transaction: transaction ?? sessions.transaction(of: caller))
+    }
+
+    private func statement(_ handle: ByteBuffer, _ caller: Caller) throws(FlightError) -> SQLTicket
+    {
+        var ticket = try prepared.find(handle)
+        if let name = ticket.transaction {
+            ticket.transaction = try sessions.transaction(ofStatementPreparedIn: name, by: caller)
+        } else {
+            ticket.transaction = sessions.transaction(of: caller)
+        }
+        return ticket
+    }
+
+    // MARK: Actions
+
+    /// - Returns: nil for an action that isn't Flight SQL's.
+    package func perform(
+        _ action: FlightAction, _ context: FlightCallContext
+    ) async throws -> [FlightResult]? {
+        guard let action = try FlightSQLAction(action) else { return nil }
+        return try await inSession(context) { try await perform(action, $0, context) }
+    }
+
+    private func perform(
+        _ action: FlightSQLAction, _ caller: Caller, _ context: FlightCallContext
+    ) async throws -> [FlightResult] {
+        switch action {
+        case .createPreparedStatement(let text, let transaction):
+            let statement = try await sql.statement(text)
+            let change = statement.change
+            // ROLLBACK must work when the transaction is no longer open.
+            let description =
+                change.controlsTransaction
+                ? (schema: ArrowSchema([]), parameterSchema: ArrowSchema([]))
+                : try await sql.describe(statement, ticket(text, transaction, caller))
+            return [
+                FlightSQLResult.preparedStatement(
+                    handle: prepared.add(SQLTicket(sql: text, transaction: transaction)),
+                    schema: ByteBuffer(encapsulating: description.schema),
+                    parameterSchema: ByteBuffer(encapsulating: description.parameterSchema),
+                    isUpdate: change != .query && change.returning == nil)
+            ]
+        case .closePreparedStatement(let handle):
+            prepared.remove(handle)
+            return []
+        case .beginTransaction:
+            let name = try sql.resources.transactions.begin(
+                SQLTransactionMode(), owners: caller.owners)
+            return [FlightSQLResult.transaction(name)]
+        case .endTransaction(let transaction, let commits):
+            _ = try await sql.end(transaction, commits: commits, context)
+            return []
+        case .setSessionOptions(let names): return [FlightSQLResult.unknownSessionOptions(names)]
+        case .getSessionOptions: return [FlightResult(body: ByteBuffer())]
+        case .closeSession:
+            sessions.close(caller)
+            return [FlightSQLResult.sessionClosed]
+        case .other(let type): throw FlightError(.unimplemented, "\(type) isn't supported")
+        }
+    }
+
+    // MARK: Writes
+
+    /// Runs a statement that changes something, and returns how many rows it did.
+    private func update(
+        _ ticket: SQLTicket, _ caller: Caller, _ context: FlightCallContext
+    ) async throws -> Int64 {
+        let change = try await sql.statement(ticket.sql).change
+        guard change != .query else {
+            throw FlightError(
+                .invalidArgument,
+                "the statement was sent as an update, but it is a query or isn't supported; execute it as a query"
+            )
+        }
+        guard change.controlsTransaction else {
+            return try await sql.write(change, ticket, context).rowCount ?? 0
+        }
+        let session = sessions.transaction(of: caller)
+        guard ticket.transaction == session else {
+            throw FlightError(
+                .failedPrecondition,
+                "the driver has begun a transaction by itself; commit or roll back by its methods")
+        }
+        guard change != .begin else {
+            try sessions.begin(SQLTransactionMode(begin: ticket.sql), by: caller)
+            return 0
+        }
+        guard let session else {
+            throw FlightError(.failedPrecondition, "the connection has no transaction")
+        }
+        sessions.forget(session, of: caller)
+        return try await sql.end(session, commits: change == .commit, context)
+    }
+
+    /// Takes a `do_put`, and returns what it is answered with.
+    ///
+    /// - Parameter messages: throws if the client cancels the call, so that a part of a stream is never taken for all of it.
+    package func take(
+        _ command: FlightSQLCommand, _ messages: some AsyncSequence<FlightData, any Error>,
+        _ context: FlightCallContext
+    ) async throws -> FlightPutResult {
+        try await inSession(context) { caller in
+            switch command {
+            case .statementUpdate(let text, let transaction):
+                return FlightSQLResult.updated(
+                    rowCount: try await update(ticket(text, transaction, caller), caller, context))
+            case .preparedStatementUpdate(let handle):
+                var ticket = try statement(handle, caller)
+                ticket.parameters = try await parameters(messages) ?? ticket.parameters
+                return FlightSQLResult.updated(rowCount: try await update(ticket, caller, context))
+            case .preparedStatementQuery(let handle):
+                try prepared.bind(try await parameters(messages), to: handle)
+                return FlightSQLResult.bound(handle: handle)
+            case .statementIngest(var ingest):
+                ingest.transaction = ingest.transaction ?? sessions.transaction(of: caller)
+                let run = IngestRun(sql: sql, ingest: ingest, context: context)
+                return FlightSQLResult.updated(rowCount: try await run.perform(messages))
+            default:
+                throw FlightError(.invalidArgument, "this message of Flight SQL isn't for do_put")
+            }
+        }
+    }
+
+    /// The rows of a stream, as one batch; nil for a stream without any.
+    private func parameters(
+        _ messages: some AsyncSequence<FlightData, any Error>
+    ) async throws -> ArrowRecordBatch? {
+        var decoder = FlightBatchDecoder()
+        var batches: [ArrowRecordBatch] = []
+        for try await data in messages {
+            if let batch = try decoder.decode(data), batch.rowCount > 0 { batches.append(batch) }
+        }
+        guard batches.first?.columns.isEmpty == false else { return nil }
+        return try ArrowRecordBatch.concatenate(batches)
+    }
+}

@@ -1,0 +1,179 @@
+internal import Foundation
+internal import MarbleFlight
+internal import MarbleSQL
+internal import NIOConcurrencyHelpers
+internal import NIOCore
+
+/// Associates the calls of a Flight SQL client with the transaction that it has begun.
+///
+/// A session is identified by a cookie, as Flight SQL specifies. While a transaction begun by `BEGIN` is open, the cookie also
+/// names the transaction. A node that doesn't have it, because it has restarted or is another node, then refuses the session's
+/// statements instead of committing them one by one. A client without cookies is identified by its connection.
+final class SQLSessions: Sendable {
+    /// Who makes a call.
+    struct Caller: Sendable {
+        /// The session's ID: from the cookie, or new.
+        let id: String
+        /// Whether the request had the cookie.
+        let hasCookie: Bool
+        /// The transaction that the cookie names.
+        let cookieTransaction: String?
+        /// Nil unless the connection is this client's alone.
+        let connection: FlightServerConnection?
+
+        init(_ context: FlightCallContext) {
+            let parts = Self.cookie(in: context.metadata) ?? []
+            hasCookie = !parts.isEmpty
+            id = parts.first ?? UUID().uuidString
+            cookieTransaction = parts.dropFirst().first
+            let isProxied = ["forwarded", "x-forwarded-for", "via"].contains {
+                context.metadata.first($0) != nil
+            }
+            connection = isProxied ? nil : context.connection
+        }
+
+        /// The session's ID, followed by its transaction's name if it has one.
+        private static func cookie(in metadata: FlightMetadata) -> [String]? {
+            let prefix = SQLSessions.cookieName + "="
+            for pair in metadata.values("cookie").flatMap({ $0.split(separator: ";") }) {
+                let pair = pair.drop { $0 == " " }
+                guard pair.hasPrefix(prefix) else { continue }
+                let parts = pair.dropFirst(prefix.count).split(separator: ".").map(String.init)
+                if (1...2).contains(parts.count), parts.allSatisfy({ UUID(uuidString: $0) != nil })
+                {
+                    return parts
+                }
+            }
+            return nil
+        }
+
+        /// Nil if the client can't be told from others.
+        var client: SQLClient? { hasCookie ? .cookie(id) : connection.map { .connection($0) } }
+
+        /// How later calls may identify the client. One that has sent no cookie yet may return the one that it receives now.
+        var owners: [SQLClient] {
+            hasCookie ? [.cookie(id)] : [.cookie(id)] + (client.map { [$0] } ?? [])
+        }
+    }
+
+    private struct State {
+        /// The connections of clients without cookies that have sent `BEGIN`, with the transaction until the client ends it. A
+        /// transaction that has expired stays here, so that its statements are refused.
+        var connections: [FlightServerConnection: String?] = [:]
+        /// Transactions that their clients have ended recently. A client may have missed the response that updates its cookie.
+        var ended: Set<String> = []
+        var endedInOrder = CircularBuffer<String>()
+    }
+
+    private static let cookieName = "arrow_flight_session_id"
+    private static let endedCountMax = 10_000
+    private static let cookieRemedy =
+        "enable cookies in the driver (ADBC: adbc.flight.sql.rpc.with_cookie_middleware=true)"
+
+    private let transactions: SQLTransactions
+    private let state = NIOLockedValueBox(State())
+
+    init(_ transactions: SQLTransactions) { self.transactions = transactions }
+
+    /// The transaction that the caller has begun with `BEGIN` and hasn't ended. It may no longer be open.
+    func transaction(of caller: Caller) -> String? {
+        guard caller.hasCookie else {
+            guard let connection = caller.connection else { return nil }
+            return state.withLockedValue { $0.connections[connection] ?? nil }
+        }
+        if let open = transactions.newest(.session, of: .cookie(caller.id)) {
+            // The client keeps cookies, so the transaction doesn't depend on its connection.
+            unbind(open, from: caller.connection)
+            return open
+        }
+        return caller.cookieTransaction.flatMap { name in
+            state.withLockedValue { $0.ended.contains(name) } ? nil : name
+        }
+    }
+
+    /// Sets the cookie if the caller's isn't current.
+    func setCookie(of caller: Caller, in context: FlightCallContext) {
+        let current = transaction(of: caller)
+        guard !caller.hasCookie || current != caller.cookieTransaction else { return }
+        // Several clients may share a connection. Only the one that has begun the transaction gets its name.
+        let own = caller.hasCookie ? current : transactions.newest(.session, of: .cookie(caller.id))
+        let value = caller.id + (own.map { ".\($0)" } ?? "")
+        context.addResponseHeader("set-cookie", "\(Self.cookieName)=\(value)")
+    }
+
+    /// `BEGIN`.
+    func begin(_ mode: SQLTransactionMode, by caller: Caller) throws(FlightError) {
+        guard caller.client != nil else {
+            throw FlightError(
+                .failedPrecondition,
+                "BEGIN needs a session, and behind a proxy the connection doesn't identify the client; \(Self.cookieRemedy)"
+            )
+        }
+        if let current = transaction(of: caller) {
+            guard !transactions.isOpen(current) else {
+                throw FlightError(.failedPrecondition, "the connection has a transaction already")
+            }
+            forget(current, of: caller)
+        }
+        let name = try transactions.begin(mode, owners: caller.owners, .session)
+        guard !caller.hasCookie, let connection = caller.connection else { return }
+        let isKnown = state.withLockedValue {
+            $0.connections.updateValue(name, forKey: connection) != nil
+        }
+        connection.setKeptOpen(true)
+        guard !isKnown else { return }
+        connection.whenClosed { [self] in
+            _ = state.withLockedValue { $0.connections.removeValue(forKey: connection) }
+        }
+    }
+
+    /// Notes that the caller has ended its transaction: its next statements are outside of one.
+    func forget(_ name: String, of caller: Caller) {
+        unbind(name, from: caller.connection)
+        state.withLockedValue { state in
+            guard state.ended.insert(name).inserted else { return }
+            state.endedInOrder.append(name)
+            if state.endedInOrder.count > Self.endedCountMax {
+                state.ended.remove(state.endedInOrder.removeFirst())
+            }
+        }
+    }
+
+    private func unbind(_ name: String, from connection: FlightServerConnection?) {
+        guard let connection else { return }
+        let wasBound = state.withLockedValue { state in
+            guard state.connections[connection] == name else { return false }
+            state.connections.updateValue(nil, forKey: connection)
+            return true
+        }
+        if wasBound { connection.setKeptOpen(false) }
+    }
+
+    /// The transaction of a statement that was prepared in the driver's transaction `name`. Drivers reuse such a statement in
+    /// their later transactions without naming them. It never runs outside of one.
+    func transaction(ofStatementPreparedIn name: String, by caller: Caller) throws(FlightError)
+        -> String
+    {
+        if transactions.isOpen(name) { return name }
+        guard let client = caller.client else {
+            throw FlightError(
+                .notFound,
+                "the transaction in which the statement was prepared isn't open, and behind a proxy the connection doesn't identify the client's next one; prepare the statement again, or \(Self.cookieRemedy)",
+                reason: .transactionNotFound)
+        }
+        guard let successor = transactions.newest(.named, of: client) ?? transaction(of: caller)
+        else {
+            throw FlightError(
+                .notFound,
+                "the transaction in which the statement was prepared isn't open, and the client has begun no other; roll back, or prepare the statement again to run it outside a transaction",
+                reason: .transactionNotFound)
+        }
+        return successor
+    }
+
+    /// `CloseSession`: rolls back all of the caller's transactions.
+    func close(_ caller: Caller) {
+        if let name = transaction(of: caller) { forget(name, of: caller) }
+        if let client = caller.client { transactions.endAll(of: client) }
+    }
+}

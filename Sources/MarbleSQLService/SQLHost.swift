@@ -1,0 +1,68 @@
+package import MarbleArrow
+package import MarbleDB
+package import MarbleFlight
+
+/// What the SQL service needs from its node. The node finds the leader; the service never sees where a write is applied.
+package protocol SQLHost: Sendable {
+    /// This node's replica.
+    var database: Database { get }
+    /// The release, as drivers show it.
+    var version: String { get }
+    /// How many bytes of rows one statement may change.
+    var statementByteCountMax: Int { get }
+
+    /// Waits until the replica has every write that was acknowledged before the call.
+    func linearize() async throws(FlightError)
+
+    /// Runs `body` with a client of the SQL process.
+    func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result
+
+    /// Has the leader validate and apply a commit, and returns how many rows it changed. It ends the reservation.
+    ///
+    /// - Throws: an error with the reason `conflict` if the commit's reads are no longer current; nothing was written then.
+    func commit(
+        _ commit: Commit, reservation: WriteGate.ReservationID?, _ context: FlightCallContext
+    ) async throws -> Int64
+
+    /// Has the leader hold back writes that overlap a read set, for at most `duration`. Nil if the leader can't.
+    func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate.ReservationID?
+
+    /// Ends a reservation without a commit. Doesn't wait.
+    func release(_ reservation: WriteGate.ReservationID)
+
+    /// Applies a change of the catalog, and returns how many rows a truncation removed.
+    @discardableResult
+    func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64
+
+    /// Upserts the batches of an Arrow stream one by one, creating the table if necessary, and returns how many rows they had.
+    ///
+    /// - Parameter produce: sends the stream's messages, beginning with its schema.
+    func load(
+        into table: String,
+        _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
+    ) async throws -> Int64
+}
+
+/// A change of one table as a whole.
+package enum CatalogChange: Sendable {
+    case create(table: String, schema: ArrowSchema, primaryKey: [String])
+    case drop(table: String)
+    case truncate(table: String)
+    case rename(table: String, to: String)
+    /// `renamed` has the former names of columns by their new names; `defaults` has one row with the values of new columns.
+    case alter(
+        table: String, schema: ArrowSchema, renamed: [String: String], defaults: ArrowRecordBatch?)
+}
+
+extension DatabaseError {
+    /// The error as clients receive it.
+    package var status: FlightError {
+        let status = FlightStatusCode(rawValue: Int(code.rawValue)) ?? .unknown
+        return FlightError(isConflict ? .aborted : status, message, reason: reason, cause: self)
+    }
+}
+
+/// Runs `body`, and throws a database error as clients receive it.
+func withStatus<Result>(_ body: () throws(DatabaseError) -> Result) throws(FlightError) -> Result {
+    do throws(DatabaseError) { return try body() } catch { throw error.status }
+}

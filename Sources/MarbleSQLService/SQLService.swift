@@ -1,0 +1,531 @@
+internal import Foundation
+internal import MarbleArrow
+internal import MarbleArrowNIO
+package import MarbleDB
+package import MarbleFlight
+internal import MarbleJSON
+internal import MarbleSQL
+package import NIOCore
+
+/// What a node keeps for its clients' SQL.
+package final class SQLResources: Sendable {
+    /// The service from which the SQL process reads.
+    package let tables: SQLTables
+    let transactions: SQLTransactions
+    let sessions: SQLSessions
+    let prepared = PreparedStatements()
+    let statements = StatementCache<ParsedStatement>()
+    let descriptions = StatementCache<SQLService.Description>()
+
+    package init(_ database: Database) {
+        tables = SQLTables(database)
+        transactions = SQLTransactions(database)
+        sessions = SQLSessions(transactions)
+    }
+}
+
+/// Runs the statements of a node's clients, however they come.
+package struct SQLService: Sendable {
+    /// The columns of a statement's result, and its parameters.
+    typealias Description = (schema: ArrowSchema, parameterSchema: ArrowSchema)
+
+    let host: any SQLHost
+    let resources: SQLResources
+
+    package init(host: any SQLHost, resources: SQLResources) {
+        self.host = host
+        self.resources = resources
+    }
+
+    private var database: Database { host.database }
+    private var transactions: SQLTransactions { resources.transactions }
+
+    private func change(_ sql: String, isDescribed: Bool) throws(FlightError) -> SQLChange {
+        try SQLChange(sql, isDescribed: isDescribed) { name throws(FlightError) in
+            try table(name).primaryKey
+        }
+    }
+
+    /// What a statement does with the tables that this node knows. Throws `notFound` if it changes rows of another one.
+    private func parse(_ sql: String) throws(FlightError) -> ParsedStatement {
+        let version = database.catalogVersion
+        if let known = resources.statements.find(sql, catalogVersion: version) { return known }
+        let statement = ParsedStatement(sql, change: try change(sql, isDescribed: false))
+        resources.statements.remember(statement, of: sql, catalogVersion: version)
+        return statement
+    }
+
+    /// What a statement does. This node may not have applied the newest change of its table yet, so a refusal is checked again.
+    func statement(_ sql: String) async throws -> ParsedStatement {
+        do throws(FlightError) { return try parse(sql) } catch {
+            guard error.code == .notFound || error.code == .failedPrecondition else { throw error }
+            try await host.linearize()
+            return try parse(sql)
+        }
+    }
+
+    /// The table that a statement means by a name.
+    func table(_ name: String) throws(FlightError) -> DatabaseState.TableOutline {
+        try withStatus { () throws(DatabaseError) in try database.outline(of: name) }
+    }
+
+    /// The scope of a statement in a transaction. Only the statement that takes the snapshot needs the leader.
+    private func scope(in name: String) async throws -> StatementScope {
+        let transaction = try transactions.find(name)
+        if !transaction.hasSnapshot { try await host.linearize() }
+        return try StatementScope(database, in: transaction)
+    }
+
+    // MARK: Changes
+
+    /// What a statement gives that is no query: the rows that it asks for, or how many it has changed.
+    private func perform(
+        _ change: SQLChange, _ ticket: SQLTicket, _ context: FlightCallContext
+    ) async throws -> ArrowRecordBatch {
+        switch change {
+        case .begin:
+            guard ticket.transaction == nil else {
+                throw FlightError(.failedPrecondition, "the statement belongs to a transaction")
+            }
+            let name = try transactions.begin(SQLTransactionMode(begin: ticket.sql))
+            return try Self.row(Self.beginSchema, .text(name))
+        case .commit, .rollback:
+            guard let transaction = ticket.transaction else {
+                throw FlightError(
+                    .failedPrecondition,
+                    "there is no transaction; \"begin\" gives one, and the ticket's \"transaction\" names it"
+                )
+            }
+            let rowCount = try await end(transaction, commits: change == .commit, context)
+            return try Self.row(Self.changeSchema, .int(rowCount))
+        default:
+            let result = try await write(change, ticket, context)
+            return try result.rows ?? Self.row(Self.changeSchema, .int(result.rowCount ?? 0))
+        }
+    }
+
+    /// Runs a statement that changes rows or tables.
+    func write(
+        _ change: SQLChange, _ ticket: SQLTicket, _ context: FlightCallContext
+    ) async throws -> SQLChangeResult {
+        try context.require(change.requiredRole, for: "this statement")
+        let transaction = try ticket.transaction.map { try transactions.find($0) }
+        try transaction?.checkWritable()
+        do {
+            switch change {
+            case .create, .drop, .alter, .rename:
+                let run = TableChangeRun(
+                    sql: self, parameters: ticket.parameters, transaction: transaction,
+                    context: context)
+                return SQLChangeResult(rowCount: try await run.perform(change))
+            default:
+                return try await write(in: ticket.transaction, context) { scope in
+                    try await RowChangeRun(
+                        sql: self, statement: parse(ticket.sql), parameters: ticket.parameters,
+                        scope: scope, context: context
+                    ).perform()
+                }
+            }
+        } catch let error as FlightError {
+            throw error.about(change)
+        }
+    }
+
+    /// Runs an attempt to change rows until its writes are committed, or are part of the transaction.
+    func write(
+        in transaction: String?, _ context: FlightCallContext,
+        _ attempt: (StatementScope) async throws -> SQLChangeResult
+    ) async throws -> SQLChangeResult {
+        guard let transaction else {
+            let (result, rowCount) = try await Autocommit(host: host, context: context).run {
+                scope in
+                let result = try await attempt(scope)
+                return (result, try scope.commit())
+            }
+            return SQLChangeResult(rowCount: result.rowCount ?? rowCount, rows: result.rows)
+        }
+        while true {
+            let scope = try await scope(in: transaction)
+            let result = try await attempt(scope)
+            if scope.install() { return result }
+        }
+    }
+
+    /// Has DuckDB find the rows of a write, and returns them as one batch.
+    func findRows(
+        _ text: String, _ change: SQLRowChange, _ parameters: ArrowRecordBatch?,
+        in scope: StatementScope?
+    ) async throws -> ArrowRecordBatch {
+        let byteCountMax = host.statementByteCountMax
+        var decoder = FlightBatchDecoder(validation: .structure)
+        var batches: [ArrowRecordBatch] = []
+        var byteCount = 0
+        let request = try SQLRequest(sql: text, change: change, parameters: parameters)
+        try await read(request, in: scope) { data in
+            guard let batch = try decoder.decode(data), batch.rowCount > 0 else { return }
+            byteCount += batch.byteCount
+            guard byteCount <= byteCountMax else { throw statementTooLarge }
+            batches.append(batch)
+        }
+        guard let schema = decoder.schema else {
+            throw FlightError(.internal, "the SQL process gave no rows for the write")
+        }
+        return batches.isEmpty ? .empty(schema) : try .concatenate(batches)
+    }
+
+    var statementTooLarge: FlightError {
+        FlightError(
+            .resourceExhausted,
+            "the statement changes more than \(host.statementByteCountMax) bytes of rows, the limit for one statement; nothing was changed. Run it for one range of the primary key at a time, or write the rows to a new table with CREATE TABLE … AS, which has no limit"
+        )
+    }
+
+    // MARK: Queries
+
+    /// Runs a statement, and sends its result: rows, or how many were changed.
+    package func run(
+        _ ticket: SQLTicket, to writer: FlightWriter<FlightData>, context: FlightCallContext
+    ) async throws {
+        let statement = try await statement(ticket.sql)
+        guard statement.change == .query else {
+            let batch = try await perform(statement.change, ticket, context)
+            return try await writer.write(contentsOf: [
+                FlightData(schema: batch.schema), FlightData(batch: batch),
+            ])
+        }
+        try await read(statement, ticket) { try await writer.write($0, isFollowed: $1) }
+    }
+
+    /// A table as a query sees it; nil if there is none, which DuckDB then reports.
+    private func captured(
+        _ name: String, in scope: StatementScope?
+    ) throws -> (table: DatabaseState.TableOutline, state: DatabaseState)? {
+        let state = try scope?.snapshot(of: [name]) ?? database.state(of: [name]).byOwnNames
+        return (try? state.outline(of: name)).map { ($0, state) }
+    }
+
+    /// The scan that finds the row which a query asks for by its key; nil for any other query.
+    private func pointRead(
+        _ statement: ParsedStatement, _ parameters: ArrowRecordBatch?, in scope: StatementScope?
+    ) throws -> TableScan? {
+        guard let query = statement.pointQuery,
+            let (table, state) = try captured(query.table, in: scope),
+            let request = query.request(for: table, parameters)
+        else { return nil }
+        scope?.recordScan(of: table, condition: request.condition, parameters: request.parameters)
+        return try database.scan(request, of: state)
+    }
+
+    /// How many rows a table has, which needn't be counted; nil for any other query.
+    private func count(
+        _ statement: ParsedStatement, _ parameters: ArrowRecordBatch?, in scope: StatementScope?
+    ) throws -> ArrowRecordBatch? {
+        guard parameters == nil, let count = statement.countedTable,
+            let (table, _) = try captured(count.table, in: scope)
+        else { return nil }
+        scope?.recordScan(of: table, condition: nil)
+        let schema = ArrowSchema([ArrowField(count.column, .int64)])
+        return try Self.row(schema, .int(Int64(table.rowCount)))
+    }
+
+    /// The action `sql`: `{"sql", "params", "transaction", "limit"}` → `{"columns": [{"name", "type"}], "rows": [{column: value}]}`,
+    /// with a limit also `"is_complete"`.
+    package func runAction(_ body: ByteBuffer, context: FlightCallContext) async throws
+        -> FlightResult
+    {
+        var reader = try JSONObjectReader(text: body, subject: "the body of sql")
+        let rowCountMax = try reader.count("limit").map { Int($0) }
+        let ticket = try SQLTicket(reader)
+        var (schema, rows, byteCount, isCut) = (Self.changeSchema, [ByteBuffer](), 0, false)
+        func add(_ batch: ArrowRecordBatch) throws(FlightError) {
+            for line in ArrowJSONFormatter(schema: schema).lines(of: batch).split(separator: "\n") {
+                let isFull =
+                    rows.count >= rowCountMax ?? .max
+                    || rowCountMax != nil && byteCount + line.utf8.count >= Self.actionByteCountMax
+                guard !isFull else {
+                    isCut = true
+                    return
+                }
+                byteCount += line.utf8.count + 1
+                rows.append(ByteBuffer(substring: line))
+            }
+            guard byteCount <= Self.actionByteCountMax else {
+                throw FlightError(
+                    .resourceExhausted,
+                    "the result has more than \(Self.actionByteCountMax) bytes as JSON; ask for fewer rows, or read it with do_get"
+                )
+            }
+        }
+        let statement = try await statement(ticket.sql)
+        if statement.change == .query {
+            var decoder = FlightBatchDecoder(validation: .structure)
+            do {
+                try await read(statement, ticket) { data, _ in
+                    let batch = try decoder.decode(data)
+                    schema = decoder.schema ?? schema
+                    if let batch { try add(batch) }
+                    // Ends the statement, too.
+                    if isCut { throw CancellationError() }
+                }
+            } catch is CancellationError where isCut {}
+        } else {
+            let batch = try await perform(statement.change, ticket, context)
+            schema = batch.schema
+            try add(batch)
+        }
+        return FlightResult(
+            body: JSONWriter.object { writer in
+                writer.key("columns")
+                writer.array(schema.fields) { writer, field in
+                    writer.object { writer in
+                        writer.member("name", field.name)
+                        writer.member("type", "\(field.type)")
+                    }
+                }
+                writer.key("rows")
+                writer.array(rows) { $0.json($1) }
+                if rowCountMax != nil { writer.member("is_complete", !isCut) }
+            })
+    }
+
+    /// What plain HTTP gives for an action at most.
+    private static let actionByteCountMax = 7 << 20
+
+    private static func row(
+        _ schema: ArrowSchema, _ value: ArrowValue
+    ) throws -> ArrowRecordBatch {
+        var rows = ArrowRecordBatchBuilder(schema: schema)
+        rows.columns[0].append(value)
+        return try rows.makeBatch()
+    }
+
+    /// The result of a statement that changes rows, where one is asked for.
+    private static let changeSchema = ArrowSchema([ArrowField("rows", .int64, nullable: false)])
+    private static let beginSchema = ArrowSchema([
+        ArrowField("transaction", .utf8, nullable: false)
+    ])
+
+    /// What a ticket with a change gives that asks for no rows.
+    static func schema(of change: SQLChange) -> ArrowSchema {
+        change == .begin ? beginSchema : changeSchema
+    }
+
+    /// Runs a query, and takes the messages of its result.
+    ///
+    /// - Parameter take: is also told whether the next message, or the end, comes at once.
+    private func read(
+        _ statement: ParsedStatement, _ ticket: SQLTicket,
+        _ take: (FlightData, _ isFollowed: Bool) async throws -> Void
+    ) async throws {
+        var scope: StatementScope?
+        if let transaction = ticket.transaction {
+            scope = try await self.scope(in: transaction)
+        } else {
+            try await host.linearize()
+        }
+        if let scan = try pointRead(statement, ticket.parameters, in: scope) {
+            try await take(FlightData(schema: scan.schema.withoutGuarantees), true)
+            while let batch = try scan.next() { try await take(FlightData(batch: batch), true) }
+            return
+        }
+        if let count = try count(statement, ticket.parameters, in: scope) {
+            try await take(FlightData(schema: count.schema), true)
+            return try await take(FlightData(batch: count), true)
+        }
+        let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
+        guard let table = statement.describedTable.flatMap({ try? table($0) }) else {
+            return try await read(request, in: scope) { try await take($0, false) }
+        }
+        var decoder = FlightBatchDecoder(validation: .structure)
+        try await read(request, in: scope) { data in
+            guard let batch = try decoder.decode(data), batch.rowCount > 0 else {
+                return try await take(data, false)
+            }
+            try await take(FlightData(batch: batch.describing(table)), false)
+        }
+    }
+
+    /// Has the SQL process run a statement, and takes the messages of its result.
+    ///
+    /// - Parameter scope: nil to read the tables as they are now, without recording the reads.
+    func read(
+        _ request: SQLRequest, in scope: StatementScope?, _ take: (FlightData) async throws -> Void
+    ) async throws {
+        try await callEngine(request, in: scope) { client, request in
+            for try await data in try await client.doGet(FlightTicket(request)) {
+                try await take(data)
+            }
+        }
+    }
+
+    private func callEngine<Result>(
+        _ request: SQLRequest, in scope: StatementScope?,
+        _ body: (FlightClient, _ request: ByteBuffer) async throws -> Result
+    ) async throws -> Result {
+        var request = request
+        request.transaction = scope?.token
+        let bytes = try ByteBuffer(json: request)
+        return try await resources.tables.exposing(scope) {
+            try await host.callEngine { try await body($0, bytes) }
+        }
+    }
+
+    // MARK: Descriptions
+
+    /// What a statement's result looks like, and its parameters. No columns for a change without `RETURNING`.
+    func describe(_ statement: ParsedStatement, _ ticket: SQLTicket) async throws -> Description {
+        let transaction = try ticket.transaction.map { try transactions.find($0) }
+        func known(_ version: Int) -> Description? {
+            resources.descriptions.find(ticket.sql, catalogVersion: version)
+        }
+        // Only the columns of a result must be current; the types of parameters are hints.
+        let hasResult = statement.change == .query || statement.change.returning != nil
+        let isCurrent = transaction.map { $0.hasSnapshot && !$0.hasOlderCatalog } ?? false
+        if !hasResult || isCurrent, let known = known(database.catalogVersion) {
+            return known
+        }
+        try await host.linearize()
+        if let transaction, transaction.hasOlderCatalog {
+            return try await describe(ticket, in: StatementScope(database, in: transaction))
+        }
+        let version = database.catalogVersion
+        if let known = known(version) { return known }
+        let found = try await describe(ticket, in: nil)
+        // Without columns, a result depends on the parameters' values.
+        if !hasResult || ticket.parameters == nil && !found.schema.fields.isEmpty {
+            resources.descriptions.remember(found, of: ticket.sql, catalogVersion: version)
+        }
+        return found
+    }
+
+    private func describe(_ ticket: SQLTicket, in scope: StatementScope?) async throws
+        -> Description
+    {
+        let change = try change(ticket.sql, isDescribed: true)
+        guard change != .query else {
+            return try await describe(
+                SQLRequest(sql: ticket.sql, parameters: ticket.parameters), in: scope)
+        }
+        let parameterSchema = try await parameters(of: change, in: scope) ?? ArrowSchema([])
+        guard let returning = change.returning else { return (ArrowSchema([]), parameterSchema) }
+        // The table's own columns, as they would be written.
+        let table = try table(returning.table)
+        let name = returning.alias ?? table.name.sqlName
+        let request = try SQLRequest(
+            sql: "SELECT \(returning.list) FROM \(table.name.sqlName) AS \(name)")
+        return (try await describe(request, in: scope).schema, parameterSchema)
+    }
+
+    private func describe(_ request: SQLRequest, in scope: StatementScope?) async throws
+        -> Description
+    {
+        let results = try await callEngine(request, in: scope) { client, body in
+            try await client.doAction(FlightAction(type: SQLRequest.describeAction, body: body))
+        }
+        let description = try (results.first?.body ?? ByteBuffer()).decoded(SQLDescription.self)
+        return (
+            schema: try ArrowIPC.decodeEncapsulatedSchema(
+                ArrowBuffer(ByteBuffer(bytes: description.schema))),
+            parameterSchema: try ArrowIPC.decodeEncapsulatedSchema(
+                ArrowBuffer(ByteBuffer(bytes: description.parameterSchema)))
+        )
+    }
+
+    /// What the parameters of a change are, as far as DuckDB knows; nil if it can't have any.
+    private func parameters(of change: SQLChange, in scope: StatementScope?) async throws
+        -> ArrowSchema?
+    {
+        let search: SQLRowSearch
+        switch change {
+        case .insert(let insert):
+            search = try SQLRowSearch(insert, of: scope?.table(insert.table) ?? table(insert.table))
+        case .update(let rows), .delete(let rows):
+            search = try SQLRowSearch(rows, of: scope?.table(rows.table) ?? table(rows.table))
+        default: return nil
+        }
+        do {
+            return try await describe(
+                SQLRequest(sql: search.text, change: search.change), in: scope
+            )
+            .parameterSchema
+        } catch let error as FlightError {
+            throw error.about(change)
+        }
+    }
+
+    // MARK: Transactions
+
+    /// Ends a transaction, and returns how many rows it has written. It has ended also if it can't be committed.
+    func end(_ name: String, commits: Bool, _ context: FlightCallContext) async throws -> Int64 {
+        let transaction = transactions.end(name)
+        // A transaction that isn't open has been rolled back, which is what the client wants.
+        guard commits else { return 0 }
+        guard let transaction else { throw SQLTransactions.notOpen }
+        return try await commit(transaction, context)
+    }
+
+    /// Commits what a transaction has changed so far, as DDL does. If that fails, the transaction has ended, so that its later
+    /// statements aren't committed without the earlier ones.
+    func commitImplicitly(_ transaction: SQLTransaction?, _ context: FlightCallContext) async throws
+    {
+        guard let transaction else { return }
+        do { _ = try await commit(transaction, context) } catch {
+            transactions.end(transaction.name)
+            throw error
+        }
+    }
+
+    private func commit(_ transaction: SQLTransaction, _ context: FlightCallContext) async throws
+        -> Int64
+    {
+        guard let commit = try transaction.takeCommit() else { return 0 }
+        try context.require(.writer, for: "writing rows")
+        return try await host.commit(commit, reservation: nil, context)
+    }
+}
+
+extension FlightError {
+    /// What DuckDB says of the statement that finds a change's rows, without that statement's text.
+    fileprivate func about(_ change: SQLChange) -> FlightError {
+        var error = self
+        if let text = message.range(of: "\n\nLINE ") {
+            error.message = String(message[..<text.lowerBound])
+        }
+        for name in [SQLChange.target, "marble_rows"] {
+            error.message.replace(name, with: change.table ?? "")
+        }
+        return error
+    }
+}
+
+extension ArrowSchema {
+    /// The schema as DuckDB gives it: all columns may hold nulls.
+    fileprivate var withoutGuarantees: ArrowSchema {
+        ArrowSchema(fields.map { ArrowField($0.name, $0.type) })
+    }
+}
+
+extension ArrowRecordBatch {
+    /// What DuckDB says of a table's columns, with what it can't know of them: whether they are part of the key, and may
+    /// hold nulls.
+    fileprivate func describing(_ table: DatabaseState.TableOutline) throws -> ArrowRecordBatch {
+        guard let names = schema.index(of: "column_name"), let nulls = schema.index(of: "null"),
+            let keys = schema.index(of: "key")
+        else { return self }
+        var rows = ArrowRecordBatchBuilder(schema: schema)
+        for row in 0..<rowCount {
+            for (position, column) in columns.enumerated() {
+                var value = column.value(at: row)
+                if case .text(let name) = columns[names].value(at: row),
+                    let field = table.schema.index(of: name).map({ table.schema.fields[$0] })
+                {
+                    let isKey = table.primaryKey.contains(name)
+                    if position == nulls { value = .text(isKey || !field.nullable ? "NO" : "YES") }
+                    if position == keys, isKey { value = .text("PRI") }
+                }
+                rows.columns[position].append(value)
+            }
+        }
+        return try rows.makeBatch()
+    }
+}

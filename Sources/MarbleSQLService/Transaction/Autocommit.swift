@@ -1,0 +1,70 @@
+internal import MarbleDB
+internal import MarbleFlight
+
+/// Runs a statement outside a transaction until it commits.
+///
+/// The first attempt is optimistic. After a conflict, the statement reserves what it read at the leader, so that overlapping
+/// writes wait for its next attempt. If that isn't enough, because the rows that it reads have changed or the change history is
+/// too short, it reserves the whole tables.
+struct Autocommit: Sendable {
+    let host: any SQLHost
+    let context: FlightCallContext
+
+    /// Only a leader without reservations, or a table that is altered continuously, gets a statement near this limit.
+    private static let attemptCountMax = 100
+    /// A node that fails while it holds a reservation delays overlapping writes for at most this long.
+    private static let reservationDurationMax = Duration.seconds(300)
+
+    /// - Parameter attempt: runs the statement in a scope, and returns its result and what has to be committed.
+    /// - Returns: the result, and how many rows the commit changed.
+    func run<Result>(
+        _ attempt: (StatementScope) async throws -> (result: Result, commit: Commit?)
+    ) async throws -> (result: Result, rowCount: Int64) {
+        var reservation: WriteGate.ReservationID?
+        defer { if let reservation { host.release(reservation) } }
+        var failureCount = 0
+        while true {
+            try await host.linearize()
+            let start = ContinuousClock.now
+            let scope = StatementScope(host.database)
+            var reads: ReadSet?
+            do {
+                let (result, commit) = try await attempt(scope)
+                guard let commit else { return (result, 0) }
+                reads = commit.reads
+                let rowCount = try await host.commit(commit, reservation: reservation, context)
+                reservation = nil
+                return (result, rowCount)
+            } catch {
+                failureCount += 1
+                guard failureCount < Self.attemptCountMax, await isTransient(error, scope) else {
+                    throw error
+                }
+            }
+            try Task.checkCancellation()
+            if let ended = reservation.take() { host.release(ended) }
+            if let reads = try reads ?? scope.reads() {
+                let duration = (.seconds(1) + (ContinuousClock.now - start) * 4) * failureCount
+                reservation = try await host.reserve(
+                    failureCount == 1 ? reads : reads.widened,
+                    for: min(duration, Self.reservationDurationMax))
+            }
+            if reservation == nil {
+                try await Task.sleep(for: .milliseconds(Int.random(in: 0...min(failureCount, 20))))
+            }
+        }
+    }
+
+    /// Whether an attempt had no effect, and failed only because of a concurrent change.
+    private func isTransient(_ error: any Error, _ scope: StatementScope) async -> Bool {
+        guard let error = error as? FlightError ?? (error as? DatabaseError)?.status else {
+            return false
+        }
+        if error.reason == .conflict || error.reason == .tableAltered { return true }
+        // A statement that was planned for other columns can fail in many ways.
+        guard [.notFound, .failedPrecondition, .invalidArgument].contains(error.code),
+            (try? await host.linearize()) != nil
+        else { return false }
+        return scope.hasStalePlan
+    }
+}

@@ -1,0 +1,99 @@
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+internal import NIOConcurrencyHelpers
+
+/// A transaction that a client has begun. Its snapshot is taken by its first statement.
+///
+/// A statement works on a copy, and installs the copy when it has succeeded. A statement that fails therefore changes nothing.
+final class SQLTransaction: Sendable {
+    /// A statement's private copy of the transaction.
+    struct Copy: Sendable {
+        var transaction: DatabaseTransaction
+        fileprivate var version: Int
+    }
+
+    private struct State {
+        var transaction: DatabaseTransaction?
+        /// The catalog's version just before the snapshot was taken.
+        var catalogVersion = 0
+        /// Counts the changes of `transaction`.
+        var version = 0
+        /// What statements have read. Only `SERIALIZABLE` records it.
+        var reads: ReadSet?
+    }
+
+    let name: String
+    let mode: SQLTransactionMode
+    private let database: Database
+    private let state = NIOLockedValueBox(State())
+
+    init(name: String, mode: SQLTransactionMode, _ database: Database) {
+        self.name = name
+        self.mode = mode
+        self.database = database
+    }
+
+    /// Whether the commit validates reads. A read-only transaction is serializable at its snapshot without that.
+    var validatesReads: Bool { mode.isolation == .serializable && !mode.isReadOnly }
+
+    var hasSnapshot: Bool { state.withLockedValue { $0.transaction != nil } }
+
+    /// Whether the snapshot may have other tables or columns than the catalog has now.
+    var hasOlderCatalog: Bool {
+        state.withLockedValue {
+            $0.transaction != nil && $0.catalogVersion != database.catalogVersion
+        }
+    }
+
+    /// Throws unless the transaction may write.
+    func checkWritable() throws(FlightError) {
+        guard mode.isReadOnly else { return }
+        throw FlightError(
+            .failedPrecondition,
+            "the transaction is READ ONLY, and the statement writes; end the transaction first",
+            reason: .readOnlyTransaction)
+    }
+
+    /// A copy for a statement. Takes the snapshot if there is none yet.
+    func copy() throws -> Copy {
+        try state.withLockedValue { state in
+            if let transaction = state.transaction {
+                return Copy(transaction: transaction, version: state.version)
+            }
+            state.catalogVersion = database.catalogVersion
+            let transaction = try DatabaseTransaction(database)
+            state.transaction = transaction
+            return Copy(transaction: transaction, version: state.version)
+        }
+    }
+
+    /// Makes a statement's changes the transaction's. False if a concurrent statement has changed the transaction since the copy
+    /// was made; the statement must then run again.
+    func install(_ copy: Copy) -> Bool {
+        state.withLockedValue { state in
+            guard state.version == copy.version else { return false }
+            state.transaction = copy.transaction
+            state.version += 1
+            return true
+        }
+    }
+
+    func record(_ reads: ReadSet) {
+        state.withLockedValue { state in
+            if state.reads == nil { state.reads = reads } else { state.reads?.formUnion(reads) }
+        }
+    }
+
+    /// Takes what the transaction has changed; nil if that is nothing. It then continues as if it had just begun.
+    func takeCommit() throws -> Commit? {
+        let (taken, reads) = state.withLockedValue { state in
+            state.version += 1
+            return (state.transaction.take(), state.reads.take())
+        }
+        guard var transaction = taken, !transaction.isEmpty else { return nil }
+        if let reads { transaction.reads.formUnion(reads) }
+        let commit = try transaction.commit()
+        return commit.isEmpty ? nil : commit
+    }
+}

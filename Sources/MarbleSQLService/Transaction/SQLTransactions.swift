@@ -1,0 +1,108 @@
+internal import Foundation
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+internal import NIOConcurrencyHelpers
+
+/// How a Flight SQL client is recognized from call to call.
+enum SQLClient: Hashable, Sendable {
+    case cookie(String)
+    case connection(FlightServerConnection)
+}
+
+/// The open transactions of this node.
+final class SQLTransactions: Sendable {
+    /// How a transaction is associated with a client.
+    enum Ownership: Equatable, Sendable {
+        /// Statements name it.
+        case named
+        /// It was begun by the statement `BEGIN`, and all statements of the client belong to it.
+        case session
+    }
+
+    private struct Entry {
+        let transaction: SQLTransaction
+        let owners: [SQLClient]
+        let ownership: Ownership
+        let begin: ContinuousClock.Instant
+        var lastUse: ContinuousClock.Instant
+    }
+
+    private static let countMax = 1000
+    /// One that has been unused for so long is rolled back, as it keeps what others have overwritten.
+    private static let idleTimeMax = Duration.seconds(3600)
+    /// The same, where there are as many as there may be: their clients may have gone.
+    private static let idleTimeMin = Duration.seconds(60)
+
+    private let database: Database
+    private let entries = NIOLockedValueBox<[String: Entry]>([:])
+
+    init(_ database: Database) { self.database = database }
+
+    /// Begins a transaction, and returns the name that it is known by.
+    func begin(
+        _ mode: SQLTransactionMode, owners: [SQLClient] = [], _ ownership: Ownership = .named
+    ) throws(FlightError) -> String {
+        let now = ContinuousClock.now
+        let name = UUID().uuidString
+        let (ended, isBegun) = entries.withLockedValue { entries in
+            let limit = entries.count < Self.countMax ? Self.idleTimeMax : Self.idleTimeMin
+            let ended = entries.filter { now - $0.value.lastUse > limit }
+            for name in ended.keys { entries[name] = nil }
+            guard entries.count < Self.countMax else { return (ended, false) }
+            entries[name] = Entry(
+                transaction: SQLTransaction(name: name, mode: mode, database), owners: owners,
+                ownership: ownership, begin: now, lastUse: now)
+            return (ended, true)
+        }
+        // What they held is freed outside of the lock.
+        _ = consume ended
+        guard isBegun else {
+            throw FlightError(
+                .resourceExhausted,
+                "\(Self.countMax) transactions are open on this node, and all were used within the last minute; commit some, or roll them back"
+            )
+        }
+        return name
+    }
+
+    func isOpen(_ name: String) -> Bool { entries.withLockedValue { $0[name] != nil } }
+
+    /// The name of a client's newest open transaction of a kind.
+    func newest(_ ownership: Ownership, of client: SQLClient) -> String? {
+        entries.withLockedValue { entries in
+            entries.values.lazy.filter { $0.ownership == ownership && $0.owners.contains(client) }
+                .max { $0.begin < $1.begin }?.transaction.name
+        }
+    }
+
+    func find(_ name: String) throws(FlightError) -> SQLTransaction {
+        let found = entries.withLockedValue { entries in
+            entries[name]?.lastUse = .now
+            return entries[name]?.transaction
+        }
+        guard let found else { throw Self.notOpen }
+        return found
+    }
+
+    static let notOpen = FlightError(
+        .notFound,
+        "the transaction isn't open: it has ended, was unused for an hour, or was begun on another node or before this node restarted. Roll back, and begin another one",
+        reason: .transactionNotFound)
+
+    /// Rolls back what a client has left open.
+    func endAll(of client: SQLClient) {
+        let ended = entries.withLockedValue { entries in
+            let ended = entries.filter { $0.value.owners.contains(client) }
+            for name in ended.keys { entries[name] = nil }
+            return ended
+        }
+        _ = consume ended
+    }
+
+    /// Removes a transaction, and returns it; nil if it isn't open.
+    @discardableResult
+    func end(_ name: String) -> SQLTransaction? {
+        entries.withLockedValue { $0.removeValue(forKey: name) }?.transaction
+    }
+}

@@ -1,0 +1,180 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import NIOConcurrencyHelpers
+
+/// One attempt of a statement: the snapshot that it reads, and its read set and write set.
+///
+/// Every read of a statement goes through its scope, including the scans of the SQL process. No statement form can therefore
+/// write without its reads being validated.
+final class StatementScope: Sendable {
+    private struct State {
+        /// Nil until a statement outside a transaction reads its first table.
+        var transaction: DatabaseTransaction?
+        /// The tables that the statement was planned for, by name.
+        var plannedIDs: [String: UInt64] = [:]
+        var scannedTables: Set<String> = []
+        /// Whether writes are collected in `transaction`, where later reads see them.
+        var buffersWrites: Bool
+        /// The only write of a statement that doesn't buffer.
+        var write: (rows: TableWrite, table: DatabaseState.TableOutline)?
+    }
+
+    /// The name by which the SQL process refers to the scope.
+    var token: String { "\(number)" }
+    private let number = UInt64.random(in: .min ... .max)
+    private let database: Database
+    private let parent: (transaction: SQLTransaction, copy: SQLTransaction.Copy)?
+    private let state: NIOLockedValueBox<State>
+
+    /// The scope of a statement outside a transaction.
+    init(_ database: Database) {
+        self.database = database
+        parent = nil
+        state = NIOLockedValueBox(State(buffersWrites: false))
+    }
+
+    /// The scope of a statement in a transaction.
+    init(_ database: Database, in transaction: SQLTransaction) throws {
+        let copy = try transaction.copy()
+        self.database = database
+        parent = (transaction, copy)
+        state = NIOLockedValueBox(State(transaction: copy.transaction, buffersWrites: true))
+    }
+
+    var isInTransaction: Bool { parent != nil }
+
+    /// Whether reads are validated.
+    var recordsReads: Bool { parent?.transaction.validatesReads ?? true }
+
+    // MARK: Reading
+
+    /// The table that a name stands for: in the snapshot if there is one, else in the catalog.
+    func table(_ name: String) throws -> DatabaseState.TableOutline {
+        try state.withLockedValue { state in
+            let snapshot = state.transaction?.state
+            let table = try withStatus { () throws(DatabaseError) in
+                if let snapshot {
+                    try snapshot.outline(of: name)
+                } else {
+                    try database.outline(of: name)
+                }
+            }
+            if state.plannedIDs[table.name] == nil { state.plannedIDs[table.name] = table.id }
+            return table
+        }
+    }
+
+    /// Whether a table that the statement was planned for has since been altered, replaced or dropped.
+    var hasStalePlan: Bool {
+        state.withLockedValue { $0.plannedIDs }.contains { name, id in
+            (try? database.outline(of: name))?.id != id
+        }
+    }
+
+    /// The tables as the statement sees them. Outside a transaction, the first call takes the snapshot, of these tables only.
+    ///
+    /// - Parameter tables: nil for all.
+    func snapshot(of tables: [String]?) throws -> DatabaseState {
+        try state.withLockedValue { state in
+            if let transaction = state.transaction { return transaction.state }
+            let transaction = try DatabaseTransaction(database, tables: tables)
+            state.transaction = transaction
+            for table in transaction.state.outlines
+            where state.plannedIDs[table.name, default: table.id] != table.id {
+                throw Self.altered(table.name)
+            }
+            return transaction.state
+        }
+    }
+
+    /// The rows with some keys, and the positions of those among the keys that exist.
+    func rows(
+        withKeys keys: ArrowRecordBatch, of table: DatabaseState.TableOutline
+    ) throws -> (rows: ArrowRecordBatch, found: [Int]) {
+        let snapshot = try snapshot(of: [table.name])
+        record { $0.add(keys: keys, of: table) }
+        return try database.rows(withKeys: keys, of: table.name, in: snapshot)
+    }
+
+    /// Records a scan of the snapshot, before it begins.
+    func recordScan(
+        of table: DatabaseState.TableOutline, condition: String?, parameters: [ScanParameter] = []
+    ) {
+        _ = state.withLockedValue { $0.scannedTables.insert(table.name) }
+        record { $0.add(scanOf: table, condition: condition, parameters: parameters) }
+    }
+
+    func hasScanned(_ table: DatabaseState.TableOutline) -> Bool {
+        state.withLockedValue { $0.scannedTables.contains(table.name) }
+    }
+
+    private func record(_ body: (inout ReadSet) -> Void) {
+        guard recordsReads else { return }
+        // A transaction depends on a read even if the statement then fails.
+        var reads = ReadSet(index: parent?.copy.transaction.state.index ?? 0)
+        body(&reads)
+        if let parent { return parent.transaction.record(reads) }
+        state.withLockedValue { $0.transaction?.reads.formUnion(reads) }
+    }
+
+    /// What a statement outside a transaction has read so far; nil before its first read.
+    func reads() throws -> ReadSet? {
+        try state.withLockedValue { $0.transaction }?.completedReads()
+    }
+
+    // MARK: Writing
+
+    /// Lets the statement write several times, and read its own writes. It may then change only as much as a transaction.
+    func bufferWrites() { state.withLockedValue { $0.buffersWrites = true } }
+
+    /// Adds rows to the write set.
+    ///
+    /// - Returns: how many rows were changed; nil if only the commit determines that.
+    func write(
+        _ rows: ArrowRecordBatch, _ operation: RowOperation, to table: DatabaseState.TableOutline
+    ) throws -> Int? {
+        guard rows.rowCount > 0 else { return 0 }
+        let write = TableWrite(table: table.name, operation: operation, rows: rows)
+        guard state.withLockedValue({ $0.buffersWrites }) else {
+            state.withLockedValue { $0.write = (write, table) }
+            return nil
+        }
+        _ = try snapshot(of: [table.name])
+        return try state.withLockedValue { try $0.transaction?.write(write) }
+    }
+
+    /// Removes all rows of a table without a primary key, in a transaction, and returns how many there were.
+    func empty(_ table: DatabaseState.TableOutline) throws -> Int {
+        try state.withLockedValue { try $0.transaction?.empty(table.name) } ?? 0
+    }
+
+    /// Hands the statement's writes to its transaction. False if the statement must run again.
+    func install() -> Bool {
+        guard let parent, let transaction = state.withLockedValue({ $0.transaction }) else {
+            return false
+        }
+        var copy = parent.copy
+        copy.transaction = transaction
+        return parent.transaction.install(copy)
+    }
+
+    /// What a statement outside a transaction has to commit; nil if it changed nothing.
+    func commit() throws -> Commit? {
+        let state = state.withLockedValue { $0 }
+        if let (write, table) = state.write {
+            var reads = try reads() ?? ReadSet(index: database.lastApplied)
+            reads.add(definitionOf: table)
+            return Commit(reads: reads, writes: [write])
+        }
+        guard let transaction = state.transaction, !transaction.isEmpty else { return nil }
+        let commit = try transaction.commit()
+        return commit.isEmpty ? nil : commit
+    }
+
+    static func altered(_ table: String) -> FlightError {
+        FlightError(
+            .notFound, "table \"\(table)\" was altered while the statement ran; run it again",
+            reason: .tableAltered)
+    }
+}

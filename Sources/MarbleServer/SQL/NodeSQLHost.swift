@@ -1,0 +1,153 @@
+internal import Foundation
+internal import MarbleArrow
+internal import MarbleCluster
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleJSON
+internal import MarbleSQLService
+internal import NIOConcurrencyHelpers
+internal import NIOCore
+
+/// A node, as its SQL service uses it.
+struct NodeSQLHost: SQLHost {
+    let service: DatabaseFlightService
+
+    var database: Database { service.database }
+    var version: String { MarbleVersion.current }
+
+    /// A statement's rows are in memory several times on their way to the log, so they get a quarter of the budget for rows.
+    var statementByteCountMax: Int {
+        var limits = DatabaseConfiguration()
+        limits.memoryByteCountMax = service.runningConfiguration.withLockedValue {
+            $0.memoryByteCountMax
+        }
+        return min(service.configuration.messageByteCountMax, limits.memoryByteCount / 4)
+    }
+
+    private var router: CommitRouter { CommitRouter(service: service) }
+
+    func linearize() async throws(FlightError) { try await service.linearize() }
+
+    func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
+        try await service.sqlProcess.call(body)
+    }
+
+    func commit(
+        _ commit: Commit, reservation: WriteGate.ReservationID?, _ context: FlightCallContext
+    ) async throws -> Int64 {
+        try await service.answering {
+            guard let publication = commit.publication else {
+                return try await router.commit(commit, reservation: reservation, context)
+            }
+            guard database.membersHave(.tableReplacement) else {
+                if let reservation { await router.release(reservation) }
+                return try await publishInSteps(publication, context)
+            }
+            let request = JSONWriter.object { writer in
+                writer.member("table", publication.name)
+                writer.member("replace", publication.isReplacing)
+            }
+            return try await service.callLog.auditing(.createTable, request, context) {
+                try await router.commit(commit, reservation: reservation, context)
+            }
+        }
+    }
+
+    /// While a member runs a release that can't replace a table in one step, the table is missing between two log entries.
+    private func publishInSteps(
+        _ publication: Commit.Publication, _ context: FlightCallContext
+    ) async throws -> Int64 {
+        if publication.isReplacing {
+            do { try await apply(.drop(table: publication.name), context) } catch let error
+                as FlightError
+                where error.code == .notFound
+            {}
+        }
+        return try await apply(
+            .rename(table: publication.stagingTable, to: publication.name), context)
+    }
+
+    func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate.ReservationID?
+    {
+        do { return try await router.reserve(reads, for: duration) } catch {
+            let error = FlightError(answering: error)
+            // The statement has had no effect, and its next attempt finds out whether there is a leader.
+            guard error.code == .unavailable else { throw error }
+            return nil
+        }
+    }
+
+    func release(_ reservation: WriteGate.ReservationID) {
+        Task { await router.release(reservation) }
+    }
+
+    @discardableResult
+    func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64 {
+        try await service.answering {
+            let (kind, body) = try Self.action(for: change)
+            let action = FlightAction(type: kind.rawValue, body: body)
+            return try await service.performOnLeader(kind, action, context).first?.body
+                .writtenRowCount() ?? 0
+        }
+    }
+
+    /// The leader of every release understands the public actions, and the audit log records them.
+    private static func action(for change: CatalogChange) throws -> (ServerAction, ByteBuffer) {
+        func body(_ table: String, _ members: (inout JSONWriter) -> Void = { _ in }) -> ByteBuffer {
+            JSONWriter.object { writer in
+                writer.member("table", table)
+                members(&writer)
+            }
+        }
+        func base64(_ schema: ArrowSchema) -> String {
+            Data(ArrowIPC.encodeEncapsulatedSchema(schema)).base64EncodedString()
+        }
+        switch change {
+        case .drop(let table): return (.dropTable, body(table))
+        case .truncate(let table): return (.truncateTable, body(table))
+        case .rename(let table, let name):
+            return (.alterTable, body(table) { $0.member("rename_to", name) })
+        case .create(let table, let schema, let primaryKey):
+            let request = body(table) { writer in
+                writer.member("schema", base64(schema))
+                writer.key("primary_key")
+                writer.array(primaryKey) { $0.value($1) }
+            }
+            return (.createTable, request)
+        case .alter(let table, let schema, let renamed, let defaults):
+            let defaults = try defaults?.base64Stream()
+            let request = body(table) { writer in
+                writer.member("schema", base64(schema))
+                writer.key("renamed")
+                writer.object { for (new, old) in renamed { $0.member(new, old) } }
+                if let defaults { writer.member("defaults", defaults) }
+            }
+            return (.alterTable, request)
+        }
+    }
+
+    /// A bulk load is an ordinary `do_put` stream, with its pipelining, backpressure and type conversions.
+    func load(
+        into table: String,
+        _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
+    ) async throws -> Int64 {
+        let call = try service.leaderClient().doPut()
+        async let answers = call.remainingResponses()
+        var isFirst = true
+        do {
+            try await produce { data in
+                // What a client sends beside its rows is for Flight SQL.
+                try await call.writer.write(
+                    FlightData(
+                        descriptor: isFirst ? .path([table]) : nil, dataHeader: data.dataHeader,
+                        dataBody: data.dataBody))
+                isFirst = false
+            }
+            call.finishWriting()
+            return try await answers.reduce(0) { try $0 + $1.appMetadata.writtenRowCount() }
+        } catch {
+            call.cancel()
+            throw (error as? FlightError)?.ofLeader ?? error
+        }
+    }
+}

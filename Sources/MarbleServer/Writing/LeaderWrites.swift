@@ -1,0 +1,198 @@
+internal import MarbleArrow
+internal import MarbleArrowNIO
+internal import MarbleCluster
+internal import MarbleDB
+internal import MarbleFlight
+internal import NIOCore
+internal import NIOPosix
+
+/// Proposes commands and commits on the leader. All of them pass through the write gate.
+struct LeaderWrites: Sendable {
+    let database: Database
+    let gate: WriteGate
+    let largePutTurns: TurnQueue
+    let raft: RaftServer
+
+    /// How long the leader reserves a read set for a commit that it has already received.
+    private static let commitReservationDuration = Duration.seconds(60)
+
+    /// Proposes a command that depends on no read, and waits for its outcome. Throws the error of a refused command.
+    @discardableResult
+    func propose(
+        _ command: ByteBuffer, in sequence: RaftProposalSequence = RaftProposalSequence()
+    ) async throws -> WriteReceipt {
+        let proposal = GatedProposal(command, gate: gate, raft: raft, sequence: sequence)
+        gate.submit(proposal.entry)
+        return try await proposal.receipt
+    }
+
+    /// Validates a commit's reads, and applies its writes.
+    ///
+    /// - Parameters:
+    ///   - reservation: the caller's reservation, which ends with the call.
+    ///   - term: a term in which this node leads and has applied all entries of earlier terms. The commit is refused in any other.
+    /// - Throws: a conflict, if a write since the commit's snapshot overlaps its reads. The commit is then not in the log.
+    func commit(
+        _ commit: Commit, reservation: WriteGate.ReservationID?, term: UInt64
+    ) async throws -> WriteReceipt {
+        var reservation = reservation
+        defer { if let reservation { gate.release(reservation) } }
+        let sequence = RaftProposalSequence(term: term)
+        switch try await commands(for: commit) {
+        case .one(let command):
+            return try await propose(command, reading: commit.reads, &reservation, in: sequence)
+        case .parts(var parts):
+            await withCheckedContinuation { (turn: CheckedContinuation<Void, Never>) in
+                largePutTurns.take { turn.resume() }
+            }
+            defer { largePutTurns.end() }
+            // The earlier parts reach the log before the last one is validated, so nothing may overtake them.
+            if reservation == nil, !commit.reads.tablesWithRows.isEmpty {
+                reservation = try await reserve(commit.reads, for: Self.commitReservationDuration)
+            }
+            try database.checkApplied(against: commit.reads)
+            while true {
+                let part = try parts.next()
+                if parts.isComplete {
+                    return try await propose(
+                        part, reading: commit.reads, &reservation, in: sequence)
+                }
+                try await propose(part, in: sequence)
+            }
+        }
+    }
+
+    private func commands(for commit: Commit) async throws -> CommitCommands {
+        var spareIndexes: [UInt64] = []
+        for _ in commit.emptiedTables.dropFirst() {
+            try database.checkApplied(against: commit.reads)
+            // There is no pin at index 0, so this entry changes nothing.
+            spareIndexes.append(try await propose(database.unpinCommand(index: 0)).index)
+        }
+        do {
+            return try database.commands(
+                for: commit, streamID: .random(in: .min ... .max), spareIndexes: spareIndexes)
+        } catch {
+            // Rows that were made for a table's former columns are a conflict, not the client's mistake.
+            try database.checkApplied(against: commit.reads)
+            guard commit.writes.count == 1, let write = commit.writes.first,
+                let command = typingCommand(for: write)
+            else { throw error }
+            try await propose(command)
+            throw FlightError(
+                .notFound,
+                "table \"\(write.table)\" has got types for its null columns; write again",
+                reason: .tableAltered)
+        }
+    }
+
+    /// The command that gives a table's columns of the type null the types of a write's; nil if it needs none.
+    private func typingCommand(for write: TableWrite) -> ByteBuffer? {
+        let writer = try? database.openWriter(
+            table: write.table, schemaMessage: ByteBuffer(encapsulating: write.rows.schema),
+            canAlter: raft.memberFeatures.contains(.commands2))
+        guard let preparation = writer?.preparation, !preparation.createsTable else { return nil }
+        return preparation.command
+    }
+
+    private func propose(
+        _ command: ByteBuffer, reading reads: ReadSet,
+        _ reservation: inout WriteGate.ReservationID?,
+        in sequence: RaftProposalSequence
+    ) async throws -> WriteReceipt {
+        guard !reads.tablesWithRows.isEmpty else {
+            try database.checkApplied(against: reads)
+            // It must not wait for its own reservation.
+            if let ended = reservation.take() { gate.release(ended) }
+            return try await propose(command, in: sequence)
+        }
+        let proposal = GatedProposal(command, gate: gate, raft: raft, sequence: sequence)
+        while try !gate.commit(proposal.entry, reads: reads, reservation: reservation) {
+            // Once this is granted, the writes in the way are settled, and no new ones get in the way.
+            if let ended = reservation.take() { gate.release(ended) }
+            try Task.checkCancellation()
+            reservation = try await reserve(reads, for: Self.commitReservationDuration)
+        }
+        return try await proposal.receipt
+    }
+
+    /// Waits until a read set is reserved. The reservation ends by itself `duration` later.
+    func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate.ReservationID {
+        let id = WriteGate.ReservationID.random(in: 1 ... .max)
+        let granted = MultiThreadedEventLoopGroup.singleton.any().makePromise(of: Void.self)
+        do { try gate.reserve(reads, as: id) { granted.succeed() } } catch { granted.fail(error) }
+        try await granted.futureResult.get()
+        guard !Task.isCancelled else {
+            gate.release(id)
+            throw CancellationError()
+        }
+        granted.futureResult.eventLoop.scheduleTask(in: TimeAmount(duration)) { [weak gate] in
+            gate?.release(id)
+        }
+        return id
+    }
+}
+
+/// One command on its way through the gate and the log.
+private final class GatedProposal: RaftProposalOwner {
+    private let command: ByteBuffer
+    private let gate: WriteGate
+    private let raft: RaftServer
+    private let sequence: RaftProposalSequence
+    private let outcomes = AsyncStream.makeStream(of: Result<RaftProposalResult, RaftError>.self)
+
+    init(_ command: ByteBuffer, gate: WriteGate, raft: RaftServer, sequence: RaftProposalSequence) {
+        self.command = command
+        self.gate = gate
+        self.raft = raft
+        self.sequence = sequence
+    }
+
+    var entry: WriteGate.Proposal {
+        WriteGate.Proposal([command], of: self, firstToken: 0, in: sequence, to: raft)
+    }
+
+    /// Waits for the outcome.
+    var receipt: WriteReceipt {
+        get async throws {
+            guard let outcome = await outcomes.stream.first(where: { _ in true }) else {
+                throw CancellationError()
+            }
+            switch try WriteOutcome(decoding: outcome.get().outcome) {
+            case .done(let receipt): return receipt
+            case .failed(let error): throw error
+            }
+        }
+    }
+
+    func proposalsApplied(_ results: [RaftProposalResult]) {
+        gate.settle(results.lazy.map(\.token), of: self)
+        for result in results { outcomes.continuation.yield(.success(result)) }
+    }
+
+    func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
+        gate.settle(tokens, of: self)
+        outcomes.continuation.yield(.failure(error))
+    }
+}
+
+extension WriteGate.Proposal {
+    /// Commands that the gate hands to Raft. Their owner must call `settle` with every token that Raft answers.
+    init(
+        _ payloads: [ByteBuffer], of owner: some RaftProposalOwner, firstToken: UInt64,
+        in sequence: RaftProposalSequence, to raft: RaftServer
+    ) {
+        self.init(
+            payloads, owner: ObjectIdentifier(owner), firstToken: firstToken,
+            stream: ObjectIdentifier(sequence)
+        ) { raft.propose(payloads, owner: owner, firstToken: firstToken, in: sequence) }
+    }
+}
+
+extension WriteGate {
+    /// - Parameter tokens: those of one answer of Raft's, which are consecutive.
+    func settle(_ tokens: some BidirectionalCollection<UInt64>, of owner: some RaftProposalOwner) {
+        guard let first = tokens.first, let last = tokens.last else { return }
+        settle(min(first, last)...max(first, last), of: ObjectIdentifier(owner))
+    }
+}
