@@ -17,14 +17,16 @@ from pyarrow import flight
 from rig.client import connected, create_table
 from rig.processes import ROOT, wait_until
 
-from .clients import KEYS, SCHEMA, TABLE, Client, read_rows, seen
+from .clients import KEYS, SCHEMA, TABLE, TIMEOUT, Client, read_rows, seen
 from .faults import KINDS, Faults, Planned, schedule
 from .history import READ, WRITE, Operation, report, save, violation
 from .network import run
 from .nodes import IsolatedCluster, IsolatedNode
 from .swift import SwiftClient
+from .transactions import SETUP, FinalState, Outcome, TransactionClient, anomalies, execute
 
 CLIENTS = [Client] * 5 + [SwiftClient] * 2
+TRANSACTION_CLIENTS = 3
 #: Seconds that the cluster has to recover once everything is mended.
 RECOVERY = 120
 
@@ -77,6 +79,10 @@ class Run:
             for number, kind in enumerate(CLIENTS)
         ]
         self.history: list[Operation] = []
+        self.sql_clients = [
+            TransactionClient(number, lambda: list(self.cluster.nodes), options.seed, TIMEOUT)
+            for number in range(TRANSACTION_CLIENTS)
+        ]
 
     @property
     def now(self) -> float:
@@ -89,17 +95,21 @@ class Run:
         try:
             self.cluster.start()
             create_table(self.cluster.nodes[0], TABLE, SCHEMA, ["key"])
+            with connected(self.cluster.nodes[0]) as connection:
+                for statement in SETUP:
+                    execute(connection, statement)
             self.began = time.monotonic()
-            for client in self.clients:
+            for client in (*self.clients, *self.sql_clients):
                 client.start()
             self._make_trouble()
             self._recover()
+            self._check_transactions()
             self._compare()
             problem = None
         except (Failure, TimeoutError, flight.FlightError, pa.ArrowException) as error:
             problem = str(error)
         finally:
-            for client in self.clients:
+            for client in (*self.clients, *self.sql_clients):
                 client.stopping.set()
             self.cluster.stop()
             for client in self.clients:
@@ -178,6 +188,22 @@ class Run:
         except (flight.FlightError, pa.ArrowException):
             return False
 
+    def _check_transactions(self) -> None:
+        for client in self.sql_clients:
+            client.stopping.set()
+        for client in self.sql_clients:
+            client.join(RECOVERY)
+            if not client.has_finished:
+                raise Failure(f"SQL client {client.number} has not finished")
+        with connected(self.cluster.nodes[0]) as connection:
+            final = FinalState.read(connection)
+        history = [each for client in self.sql_clients for each in client.history]
+        outcomes = Counter(each.outcome for each in history)
+        self.say(f"transactions: {', '.join(f'{outcomes[o]} {o.value}' for o in Outcome)}")
+        found = anomalies(history, final)
+        if found or not any(final.lists.values()):
+            raise Failure("\n".join(found[:10]) or "no transaction has committed")
+
     def _compare(self) -> None:
         """All nodes must have the same rows; what they say belongs to the history."""
         self.cluster.wait_applied(RECOVERY)
@@ -209,7 +235,7 @@ class Run:
         problems += sorted({text for client in self.clients for text in client.surprises})[:10]
         self._summarise(history)
         if not problems:
-            print("verdict      good: linearizable, and all nodes have the same rows")
+            print("verdict      good: linearizable, isolated, and all nodes have the same rows")
             return 0
         print(f"verdict      FAILED with --seed {self.options.seed}")
         print("\n".join(problems))

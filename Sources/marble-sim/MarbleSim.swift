@@ -46,6 +46,9 @@ struct MarbleSim: AsyncParsableCommand {
     @Flag(help: "Answer reads from whatever a node has applied: must fail.")
     var stale = false
 
+    @Flag(help: "Simulate the validation of concurrent transactions instead of a cluster.")
+    var commits = false
+
     @Option(help: "Runs at the same time.")
     var jobs: Int = 2
 
@@ -62,10 +65,14 @@ struct MarbleSim: AsyncParsableCommand {
         guard duration ?? 1 >= 1 else {
             throw ValidationError("--duration is \(duration ?? 0); give 1 or more")
         }
+        guard !commits || plant == nil && !outcomesOnly && !database && !stale && !verbose else {
+            throw ValidationError("--commits accepts only --seed, --seeds, --steps and --duration")
+        }
         guard jobs >= 1 else { throw ValidationError("--jobs is \(jobs); give 1 or more") }
     }
 
     func run() async throws {
+        guard !commits else { return try runCommits() }
         var batch = SimulationBatch(
             firstSeed: seed, seedCount: seeds, stepCount: steps, nodeCount: nodes,
             plantedBug: plant, checksOutcomesOnly: outcomesOnly, jobCount: verbose ? 1 : jobs)
@@ -91,6 +98,27 @@ struct MarbleSim: AsyncParsableCommand {
             throw ExitCode(1)
         }
         if !result.failures.isEmpty { throw ExitCode(1) }
+    }
+
+    private func runCommits() throws {
+        let deadline = duration.map { ContinuousClock.now + .seconds($0) }
+        var (runCount, commitCount, conflictCount) = (0, 0, 0)
+        while deadline.map({ .now < $0 }) ?? (runCount < seeds) {
+            let seed = seed &+ UInt64(runCount)
+            do {
+                let counts = try CommitSimulation(seed: seed).run(stepCount: steps)
+                commitCount += counts.commits
+                conflictCount += counts.conflicts
+            } catch {
+                print("seed \(seed): \(error)")
+                print("run again: marble-sim --commits --seed \(seed) --steps \(steps)")
+                throw ExitCode(1)
+            }
+            runCount += 1
+        }
+        print(
+            "\(runCount) runs from seed \(seed): \(commitCount) commits, \(conflictCount) conflicts"
+        )
     }
 
     private static func text(of report: SimulationReport) -> String {
