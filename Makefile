@@ -35,6 +35,7 @@ package: ## build a Debian package and an archive for other Linux in .build/pack
 simulate: ## run clusters in virtual time under faults for DURATION=600 seconds, from SEED=1 on
 	@Scripts/setup.sh build
 	swift build -c release --product marble-sim
+	@.build/release/marble-sim --commits --seeds 200 --seed $(or $(SEED),1) --steps 5000
 	@.build/release/marble-sim --duration $(or $(DURATION),600) --seed $(or $(SEED),1) --steps 5000
 
 mutants: ## plant bugs in a copy of the sources, one at a time, and show what catches each (NAME=votes-for-shorter-log: only that)
@@ -60,7 +61,7 @@ chaos: ## kill, freeze, cut off and replace real nodes for DURATION=60 seconds, 
 	swift build -c release --product marble-bench
 	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) $(if $(SEED),--seed $(SEED))
 
-bench: ## measure against C++ Arrow Flight, plain TCP and etcd (NAME=arrow, flight, tls, tcp, memory, store, tables, sql, import, commit, latency or failover: only that)
+bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, sql, import, transactions, commit, latency or failover: only that)
 	@Scripts/setup.sh bench
 	swift build -c release
 	@.venv/bin/python Benchmarks/run.py $(NAME)

@@ -9,7 +9,7 @@
 #   Scripts/setup.sh eslint   ESLint
 #   Scripts/setup.sh package  as for the demo, and what makes and checks Debian packages
 #   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2, nftables
-#   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, g++
+#   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, PostgreSQL, g++
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -131,6 +131,7 @@ peers() {
     [ "$(uname)" = Linux ] || fail "the peers come from Debian's packages: run this on Debian"
     need openssl command -v openssl
     need etcd-server command -v etcd
+    need postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb'
     need rocksdb-tools command -v db_bench
     need golang-go command -v go
     need golang-etcd-server-dev test -d /usr/share/gocode/src/go.etcd.io/etcd/clientv3
@@ -186,11 +187,12 @@ package)
 chaos)
     build_tools
     python_environment demo test
+    Scripts/duckdb.sh
     chaos_tools
     ;;
 bench)
     build_tools
-    python_environment demo test
+    python_environment demo test bench
     Scripts/duckdb.sh
     peers
     ;;

@@ -1,0 +1,202 @@
+"""Transfers between accounts: three MarbleDB nodes against PostgreSQL with a synchronous standby.
+
+Both sides acknowledge a commit once it is on two disks, use snapshot isolation (REPEATABLE READ),
+and are driven by the same program through ADBC's DB-API, with one process for each client.
+"""
+
+import contextlib
+import importlib
+import multiprocessing
+import os
+import random
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pyarrow as pa
+from rig.cluster import Cluster
+from rig.processes import ROOT, free_ports
+
+ACCOUNTS = 10_000
+#: The stream appends unrelated rows to the same table.
+STREAM_BATCHES_PER_S, STREAM_BATCH_ROWS = 100, 100
+#: Name, clients, and whether a stream runs beside them.
+ROWS = [("1 client", 1, False), ("16 clients", 16, False), ("16 clients beside a stream", 16, True)]
+RATIO_GOAL, ABORT_SHARE_GOAL = 0.5, 0.02
+WARM_UP_S = 1.0
+
+
+@dataclass(frozen=True)
+class Server:
+    """How clients reach one side."""
+
+    driver: str
+    uri: str
+    #: The phrase by which the side reports a serialization conflict.
+    conflict: str
+
+    def connect(self, autocommit: bool = False) -> Any:
+        module = importlib.import_module(f"{self.driver}.dbapi")
+        return module.connect(self.uri, autocommit=autocommit)
+
+    def execute(self, sql: str) -> list[tuple[Any, ...]]:
+        with self.connect(autocommit=True) as connection, connection.cursor() as cursor:
+            cursor.execute(sql)
+            return list(cursor.fetchall()) if sql.startswith("select") else []
+
+
+@contextlib.contextmanager
+def marbledb(directory: Path) -> Iterator[Server]:
+    with Cluster(directory) as cluster:
+        yield Server("adbc_driver_flightsql", cluster.leader().location, "has changed since")
+
+
+@contextlib.contextmanager
+def postgresql(directory: Path) -> Iterator[Server]:
+    versions = sorted(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda p: int(p.parent.name))
+    if not versions:
+        raise FileNotFoundError("PostgreSQL is missing: run `Scripts/setup.sh bench`")
+    # PostgreSQL refuses to run as root. Its user may be unable to reach the directory by its full
+    # path, so the paths are relative.
+    user = "postgres" if os.geteuid() == 0 else None
+    if user is not None:
+        shutil.chown(directory, user)
+
+    def run(program: str, *arguments: object) -> None:
+        command = [str(each) for each in (versions[-1] / program, *arguments)]
+        subprocess.run(command, cwd=directory, user=user, check=True, stdout=subprocess.DEVNULL)
+
+    def start(name: str, port: int, stack: contextlib.ExitStack, *settings: str) -> None:
+        common = (f"port={port}", "listen_addresses=127.0.0.1", "unix_socket_directories=")
+        options = " ".join(f"-c {each}" for each in (*common, *settings))
+        run("pg_ctl", "start", "--wait", "-D", name, "-l", f"{name}.log", "-o", options)
+        stack.callback(run, "pg_ctl", "stop", "--wait", "-m", "immediate", "-D", name)
+
+    primary, standby = free_ports(2)
+    with contextlib.ExitStack() as stack:
+        run("initdb", "-D", "primary", "-U", "postgres", "--auth=trust")
+        with open(directory / "primary/postgresql.conf", "a") as configuration:
+            configuration.write("default_transaction_isolation = 'repeatable read'\n")
+            configuration.write("synchronous_standby_names = '*'\n")
+        start("primary", primary, stack)
+        source = ("-h", "127.0.0.1", "-p", primary, "-U", "postgres")
+        run("pg_basebackup", *source, "-D", "standby", "--write-recovery-conf", "--checkpoint=fast")
+        start("standby", standby, stack)
+        uri = f"postgresql://postgres@127.0.0.1:{primary}/postgres"
+        yield Server("adbc_driver_postgresql", uri, "could not serialize")
+
+
+SIDES: dict[str, Callable[[Path], AbstractContextManager[Server]]] = {
+    "MarbleDB": marbledb,
+    "PostgreSQL": postgresql,
+}
+
+
+def transfer(server: Server, seed: int, begin: float, end: float) -> tuple[int, int]:
+    """Transfers until `end`, and returns the commits and aborts from `begin` on."""
+    choices = random.Random(seed)
+    commits = aborts = 0
+    while time.monotonic() < end:
+        with server.connect() as connection, connection.cursor() as cursor:
+            while time.monotonic() < end:
+                amount = choices.randint(-50, 50)
+                # In the order of their keys, so that PostgreSQL's row locks don't deadlock.
+                first, second = sorted(choices.sample(range(ACCOUNTS), 2))
+                is_committing = False
+                try:
+                    for change in ((-amount, first), (amount, second)):
+                        cursor.execute("update accounts set balance = balance + $1 where id = $2", change)
+                    is_committing = True
+                    connection.commit()
+                    commits += begin <= time.monotonic() < end
+                except connection.Error as error:
+                    if server.conflict not in str(error):
+                        raise
+                    aborts += begin <= time.monotonic() < end
+                    if is_committing:
+                        # After a refused commit, the Flight SQL driver needs a new connection.
+                        break
+                    connection.rollback()
+    return commits, aborts
+
+
+def stream(server: Server, begin: float, end: float) -> int:
+    """Appends batches at a fixed rate, and returns how many were written from `begin` on."""
+    batches, key = 0, ACCOUNTS
+    with server.connect(autocommit=True) as connection, connection.cursor() as cursor:
+        due = time.monotonic()
+        while (now := time.monotonic()) < end:
+            time.sleep(max(due - now, 0))
+            due += 1 / STREAM_BATCHES_PER_S
+            keys = range(key, key + STREAM_BATCH_ROWS)
+            key += STREAM_BATCH_ROWS
+            rows = pa.table({"id": keys, "balance": [0] * len(keys)})
+            cursor.adbc_ingest("accounts", rows, mode="append")
+            batches += begin <= time.monotonic() < end
+    return batches
+
+
+def load_driver(server: Server) -> None:
+    server.connect().close()
+    # Long enough that every process of the pool gets one of these calls.
+    time.sleep(1)
+
+
+def measure(server: Server, clients: int, has_stream: bool, seconds: float) -> dict[str, float]:
+    server.execute("drop table if exists accounts")
+    server.execute("create table accounts (id bigint primary key, balance bigint)")
+    server.execute(f"insert into accounts select i, 0 from generate_series(0, {ACCOUNTS - 1}) t(i)")
+    with ProcessPoolExecutor(clients + 1, multiprocessing.get_context("spawn")) as pool:
+        list(pool.map(load_driver, [server] * (clients + 1)))
+        begin = time.monotonic() + WARM_UP_S
+        end = begin + seconds
+        streaming = pool.submit(stream, server, begin, end) if has_stream else None
+        workers = [pool.submit(transfer, server, seed, begin, end) for seed in range(clients)]
+        commits, aborts = (sum(each) for each in zip(*(w.result() for w in workers), strict=True))
+        batches = streaming.result() if streaming else 0
+    [(total,)] = server.execute("select cast(sum(balance) as bigint) from accounts")
+    if total != 0:
+        raise AssertionError(f"the balances add up to {total}, not 0")
+    return {
+        "commits_per_s": commits / seconds,
+        "abort_share": aborts / max(commits + aborts, 1),
+        "stream_batches_per_s": batches / seconds,
+    }
+
+
+def run(rounds: int, seconds: float = 10) -> list[dict[str, Any]]:
+    """Prints a table, and returns its rows with all measurements."""
+    runs: dict[tuple[str, str], list[dict[str, float]]] = {}
+    results = ROOT / "bench-results"
+    results.mkdir(exist_ok=True)
+    for number in range(rounds):
+        for side in list(SIDES)[:: 1 if number % 2 == 0 else -1]:
+            with tempfile.TemporaryDirectory(dir=results) as path, SIDES[side](Path(path)) as server:
+                for name, clients, has_stream in ROWS:
+                    measured = measure(server, clients, has_stream, seconds)
+                    runs.setdefault((name, side), []).append(measured)
+                    print(f"  round {number + 1}: {side}: {name}: {measured}", file=sys.stderr)
+    print("| transfers | MarbleDB, commits/s | aborts | PostgreSQL, commits/s | aborts | ratio | goal |")
+    print("|---|---|---|---|---|---|---|")
+    return [report(name, runs[name, "MarbleDB"], runs[name, "PostgreSQL"]) for name, _, _ in ROWS]
+
+
+def report(name: str, ours: list[dict[str, float]], peer: list[dict[str, float]]) -> dict[str, Any]:
+    def median(runs: list[dict[str, float]], key: str) -> float:
+        return statistics.median(each[key] for each in runs)
+
+    pairs = zip(ours, peer, strict=True)
+    ratio = statistics.median(a["commits_per_s"] / b["commits_per_s"] for a, b in pairs)
+    reached = ratio >= RATIO_GOAL and median(ours, "abort_share") <= ABORT_SHARE_GOAL
+    cells = [f"{median(runs, 'commits_per_s'):,.0f} | {median(runs, 'abort_share'):.1%}" for runs in (ours, peer)]
+    print(f"| {name} | {' | '.join(cells)} | {ratio:.2f} | {'reached' if reached else 'missed'} |")
+    return {"name": name, "ratio": ratio, "reached": reached, "MarbleDB": ours, "PostgreSQL": peer}
