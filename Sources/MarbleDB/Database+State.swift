@@ -73,6 +73,9 @@ package struct DatabaseState: Sendable {
             guard let found = tables[name] != nil ? name : alike(name, in: tables.keys),
                 let table = tables[found]
             else { continue }
+            // A name that only looks like the table's, with an accent encoded differently, is another name.
+            let own = tables.index(forKey: found).map { tables[$0].key } ?? found
+            guard own.lowercased().exact == name.lowercased().exact else { continue }
             guard let other = known.updateValue(found, forKey: name.lowercased()) else {
                 selected[name] = table
                 continue

@@ -4,20 +4,22 @@ internal import MarbleArrowNIO
 package import MarbleDB
 package import MarbleFlight
 internal import MarbleJSON
-internal import MarbleSQL
+package import MarbleSQL
 package import NIOCore
 
 /// What a node keeps for its clients' SQL.
 package final class SQLResources: Sendable {
     /// The service from which the SQL process reads.
     package let tables: SQLTables
+    package let running: RunningStatements
     let transactions: SQLTransactions
     let sessions: SQLSessions
     let prepared = PreparedStatements()
     let statements = StatementCache<ParsedStatement>()
     let descriptions = StatementCache<SQLService.Description>()
 
-    package init(_ database: Database) {
+    package init(_ database: Database, running: RunningStatements) {
+        self.running = running
         tables = SQLTables(database)
         transactions = SQLTransactions(database)
         sessions = SQLSessions(transactions)
@@ -41,9 +43,12 @@ package struct SQLService: Sendable {
     private var transactions: SQLTransactions { resources.transactions }
 
     private func change(_ sql: String, isDescribed: Bool) throws(FlightError) -> SQLChange {
-        try SQLChange(sql, isDescribed: isDescribed) { name throws(FlightError) in
-            try table(name).primaryKey
-        }
+        try SQLChange(
+            sql, isDescribed: isDescribed,
+            defaults: { name, column in
+                (try? table(name))?.schema.fields.first { $0.name.sqlKey == column.sqlKey }?
+                    .sqlDefault
+            }, keys: { name throws(FlightError) in try table(name).primaryKey })
     }
 
     /// What a statement does with the tables that this node knows. Throws `notFound` if it changes rows of another one.
@@ -186,6 +191,14 @@ package struct SQLService: Sendable {
     package func run(
         _ ticket: SQLTicket, to writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
+        try await resources.running.track(ticket.sql, context) {
+            try await send(ticket, to: writer, context: context)
+        }
+    }
+
+    private func send(
+        _ ticket: SQLTicket, to writer: FlightWriter<FlightData>, context: FlightCallContext
+    ) async throws {
         let statement = try await statement(ticket.sql)
         guard statement.change == .query else {
             let batch = try await perform(statement.change, ticket, context)
@@ -236,6 +249,14 @@ package struct SQLService: Sendable {
         var reader = try JSONObjectReader(text: body, subject: "the body of sql")
         let rowCountMax = try reader.count("limit").map { Int($0) }
         let ticket = try SQLTicket(reader)
+        return try await resources.running.track(ticket.sql, context) {
+            try await answer(ticket, rowCountMax: rowCountMax, context: context)
+        }
+    }
+
+    private func answer(
+        _ ticket: SQLTicket, rowCountMax: Int?, context: FlightCallContext
+    ) async throws -> FlightResult {
         var (schema, rows, byteCount, isCut) = (Self.changeSchema, [ByteBuffer](), 0, false)
         func add(_ batch: ArrowRecordBatch) throws(FlightError) {
             for line in ArrowJSONFormatter(schema: schema).lines(of: batch).split(separator: "\n") {
@@ -522,6 +543,9 @@ extension ArrowRecordBatch {
                     let isKey = table.primaryKey.contains(name)
                     if position == nulls { value = .text(isKey || !field.nullable ? "NO" : "YES") }
                     if position == keys, isKey { value = .text("PRI") }
+                    if position == schema.index(of: "default"), let text = field.sqlDefault {
+                        value = .text(text)
+                    }
                 }
                 rows.columns[position].append(value)
             }

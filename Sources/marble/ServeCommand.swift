@@ -47,6 +47,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.sqlMemoryByteCountMax) var sqlMemoryByteCountMax: Int?
     @Option(.sqlSpillByteCountMax) var sqlSpillByteCountMax: Int?
     @Option(.sqlStatementCountMax) var sqlStatementCountMax: Int?
+    @Option(.sqlStatementTimeout) var sqlStatementTimeoutMilliseconds: Int?
 
     @OptionGroup(title: "TLS and access") var security: SecurityOptions
 
@@ -85,6 +86,7 @@ struct ServeCommand: AsyncParsableCommand {
         settings.sqlMemoryByteCountMax = sqlMemoryByteCountMax
         settings.sqlSpillByteCountMax = sqlSpillByteCountMax
         settings.sqlStatementCountMax = sqlStatementCountMax
+        settings.sqlStatementTimeoutMilliseconds = sqlStatementTimeoutMilliseconds
         security.apply(to: &settings)
         return settings
     }

@@ -1,12 +1,14 @@
 """What a SQL statement may contain: each part takes effect or is refused, and strings are bytes."""
 
 import json
+import subprocess
 
 import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig.client import TIMEOUT, connected, create_table, read, write
 from rig.cluster import Cluster
+from rig.processes import binary
 
 COMPOSED, DECOMPOSED = "caf\u00e9", "cafe\u0301"
 
@@ -152,6 +154,16 @@ def test_a_quote_before_a_combining_mark_is_still_a_quote(node, table, value):
     assert rows(node, f"select id from {table} where {column} = ?", value) == [(1,)]
 
 
+def marble_sql(node, text, *flags):
+    command = [binary("marble"), "sql", "--endpoint", node.endpoint, *flags, text]
+    return subprocess.run(command, check=True, capture_output=True, timeout=60).stdout.decode()
+
+
+def test_csv_output_doubles_a_quote_before_a_combining_mark(node):
+    lines = marble_sql(node, "select '\"\u0301' as a", "--format", "csv").splitlines()
+    assert lines == ["a", '"""\u0301"']
+
+
 def test_columns_that_differ_in_the_case_of_a_letter_outside_ascii_are_two(node, table):
     write(node, table, pa.record_batch([[1], [2]], names=["É", "é"]))
     assert query(node, f'select * from {table} where "é" = 2').to_pylist() == [{"É": 1, "é": 2}]
@@ -184,6 +196,7 @@ REFUSED_CLAUSES = {
     "alter table {0} alter n type varchar collate nocase": "COLLATE",
     "alter table {0} add column a uuid default uuid()": "uuid()",
     "alter table {0} add column a int default (1 + random())": "random()",
+    "alter table {0} add column a int default (select 1)": "DEFAULT",
     "delete from {0} where n > 0 order by id limit 1": "ORDER",
     "delete from {0} where false union select 1": "UNION",
     "delete from {0} a, {0} b where a.id = 1": "USING or WHERE",
@@ -234,3 +247,30 @@ def test_other_forms_of_changes_take_effect(node, numbers):
         query(node, text.format(numbers))
     assert query(node, f"from {numbers}_copy").to_pylist() == [{"key": None, "value": None}]
     assert rows(node, f"from {numbers} order by id") == [(1, 11), (2, 21), (4, 40)]
+
+
+def test_the_default_of_an_added_column_applies_to_later_rows(node, numbers):
+    for text in (
+        "alter table {0} add column state varchar default 'ne' || 'w'",
+        "alter table {0} rename state to phase",
+        "insert into {0} (id) values (4)",
+        "insert into {0} values (5, 0, default), (6, 0, null), (7, 0, 'old')",
+        "insert into {0} (id, n) values (8, 0) on conflict do update set n = 1",
+        "update {0} set phase = default where id = 7",
+    ):
+        query(node, text.format(numbers))
+    assert rows(node, f"select id from {numbers} where phase is distinct from 'new'") == [(6,)]
+    assert rows(node, f"select count(*) from {numbers}") == [(8,)]
+
+
+def test_a_table_is_not_found_by_a_name_that_only_looks_the_same(node):
+    query(node, f"create table {COMPOSED} as select 1 as a")
+    assert refusal(node, f"drop table {DECOMPOSED}")
+    assert rows(node, f"from {COMPOSED.upper()}") == [(1,)]
+
+
+def test_a_constraint_may_name_its_columns_in_another_case(node, table):
+    query(node, f"create table {table} (a int, b int, primary key (A))")
+    query(node, f"insert or replace into {table} (A, B) values (1, 1)")
+    query(node, f"insert into {table} (B, A) values (2, 1) on conflict do update set b = excluded.b")
+    assert rows(node, f"from {table}") == [(1, 2)]

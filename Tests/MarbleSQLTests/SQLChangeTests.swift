@@ -142,8 +142,8 @@ import Testing
 
     @Test func `a table's columns are altered on the temporary one`() throws {
         let alteration = SQLAlteration(
-            table: "a b", ifExists: true, text: "ALTER TABLE marble_target add c int default 1",
-            defaultValue: "1")
+            table: "a b", ifExists: true, text: "ALTER TABLE marble_target add c int",
+            defaultValue: "1", defaultColumn: "c")
         #expect(
             try change(#"alter table if exists "a b" add c int default 1"#) == .alter(alteration))
         #expect(

@@ -159,8 +159,20 @@ package struct SQLAlteration: Sendable, Equatable {
     package var table: String
     package var ifExists: Bool
     package var text: String
-    /// The `DEFAULT` expression of an added column, which later inserts also use.
+    /// The `DEFAULT` expression of an added column, which later inserts also use. It isn't part of `text`.
     package var defaultValue: String?
+    /// The column that has this default.
+    var defaultColumn: String?
+
+    /// The statements that alter the temporary table. A default is set separately, because DuckDB 1.5 expands `ADD COLUMN`
+    /// with any default but a plain literal to several statements.
+    package var steps: [String] {
+        guard let defaultValue, let column = defaultColumn?.sqlName else { return [text] }
+        return [
+            text, "ALTER TABLE \(SQLChange.target) ALTER \(column) SET DEFAULT (\(defaultValue))",
+            "UPDATE \(SQLChange.target) SET \(column) = DEFAULT",
+        ]
+    }
 }
 
 /// A `CREATE TABLE`: `text` makes the temporary table.

@@ -374,13 +374,17 @@ struct StatementReader {
         }
         let clauses = ColumnClauses(tokens: tokens)
         try clauses.check(position..<end, depth: 0)
-        let value = tokens.first(["DEFAULT"], from: position).map { $0 + 1..<end }
-        if let value { try clauses.checkDefault(value) }
-        return .alter(
-            SQLAlteration(
-                table: table, ifExists: ifExists,
-                text: "ALTER TABLE \(SQLChange.target) \(tokens.text(action..<end))",
-                defaultValue: value.map(tokens.text)))
+        let clause = word == .word("ADD") ? tokens.first(["DEFAULT"], from: position) : nil
+        var alteration = SQLAlteration(
+            table: table, ifExists: ifExists,
+            text: "ALTER TABLE \(SQLChange.target) \(tokens.text(action..<(clause ?? end)))")
+        if let clause {
+            try clauses.checkDefault(clause + 1..<end)
+            _ = skip("IF", "NOT", "EXISTS")
+            alteration.defaultColumn = tokens.name(position)
+            alteration.defaultValue = tokens.text(clause + 1..<end)
+        }
+        return .alter(alteration)
     }
 
     // MARK: Parts

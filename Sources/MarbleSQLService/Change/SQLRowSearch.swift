@@ -13,10 +13,15 @@ struct SQLRowSearch {
     init(_ insert: SQLInsert, of table: DatabaseState.TableOutline) throws(FlightError) {
         let (target, keys) = (SQLChange.target, table.primaryKey)
         let name = insert.alias ?? table.name.sqlName
-        let columns = insert.columns ?? table.schema.fields.map(\.name)
+        let names = table.schema.fields.map(\.name)
+        // With a conflict clause, DuckDB 1.5 silently drops the values of a column that is named in another case.
+        let columns =
+            insert.columns?.map { column in names.first { $0.sqlKey == column.sqlKey } ?? column }
+            ?? names
         text = insert.text
         change = SQLRowChange(
-            preparations: [Self.target(like: table, columns: nil)],
+            preparations: [Self.target(like: table, columns: nil)]
+                + table.schema.settingDefaults(of: target),
             result: "SELECT \(name).*\(Self.list(insert.returning)) FROM \(target) AS \(name)",
             reads: insert.reads, tables: [table.name])
         let isPartial = columns.count < table.schema.fields.count
@@ -37,7 +42,10 @@ struct SQLRowSearch {
         let mode = insert.isReplacing ? "OR REPLACE " : insert.conflict == nil ? "OR IGNORE " : ""
         change.existing = SQLExistingRows(table: table.name, keys: keys)
         change.steps = [
-            "CREATE TEMP TABLE marble_rows AS SELECT * FROM \(SQLExistingRows.view) LIMIT 0",
+            "CREATE TEMP TABLE marble_rows AS SELECT * FROM \(SQLExistingRows.view) LIMIT 0"
+        ]
+        change.steps += table.schema.settingDefaults(of: "marble_rows")
+        change.steps += [
             "ALTER TABLE marble_rows ADD PRIMARY KEY (\(key))",
             "INSERT INTO marble_rows SELECT * FROM \(SQLExistingRows.view) SEMI JOIN \(target) USING (\(key))",
         ]

@@ -4,8 +4,9 @@ internal import MarbleSQL
 
 /// What a `CREATE TABLE` says beyond names and types, as DuckDB has understood it.
 struct SQLTableDefinition {
-    private(set) var primaryKey: [String] = []
-    private var requiredColumns: Set<String> = []
+    /// By `sqlKey`, as a constraint may name its columns in another case.
+    private var keyColumns: [[UInt8]] = []
+    private var requiredColumns: Set<[UInt8]> = []
 
     /// Fails if a column is of a type whose values would come back as something else.
     static let typeCheck = """
@@ -28,8 +29,8 @@ struct SQLTableDefinition {
                 case .text(let name) = rows.columns[1].value(at: row)
             else { continue }
             switch kind {
-            case "PRIMARY KEY": primaryKey.append(name)
-            case "NOT NULL": requiredColumns.insert(name)
+            case "PRIMARY KEY": keyColumns.append(name.sqlKey)
+            case "NOT NULL": requiredColumns.insert(name.sqlKey)
             default:
                 throw FlightError(
                     .unimplemented,
@@ -39,12 +40,18 @@ struct SQLTableDefinition {
         }
     }
 
+    /// The key's columns, as the schema spells them.
+    func primaryKey(in schema: ArrowSchema) -> [String] {
+        keyColumns.compactMap { key in schema.fields.first { $0.name.sqlKey == key }?.name }
+    }
+
     /// The table's columns, of which some may hold no nulls.
     func schema(_ schema: ArrowSchema) -> ArrowSchema {
         ArrowSchema(
             schema.fields.map { field in
                 let isRequired =
-                    requiredColumns.contains(field.name) || primaryKey.contains(field.name)
+                    requiredColumns.contains(field.name.sqlKey)
+                    || keyColumns.contains(field.name.sqlKey)
                 return ArrowField(
                     field.name, field.type, nullable: !isRequired, metadata: field.metadata)
             })

@@ -59,7 +59,7 @@ extension DatabaseState.TableOutline {
         var (fields, columns) = (rows.schema.fields, rows.columns)
         for (position, field) in fields.enumerated() {
             guard let old = stored.schema.index(of: field.name),
-                stored.schema.fields[old].type.hasNanoseconds,
+                stored.schema.fields[old].type.hasNanoseconds, !field.type.isNanosecondInstant,
                 let conversion = ArrowConversion(
                     from: field.type, to: stored.schema.fields[old].type)
             else { continue }
@@ -100,8 +100,13 @@ extension ArrowType {
     fileprivate var hasNanoseconds: Bool {
         switch self {
         case .duration(.nanosecond), .interval(.monthDayNano): true
-        default: false
+        default: isNanosecondInstant
         }
+    }
+
+    /// DuckDB 2.0 keeps the nanoseconds of this type, and 1.5 returns it in microseconds.
+    fileprivate var isNanosecondInstant: Bool {
+        if case .timestamp(.nanosecond, .some) = self { true } else { false }
     }
 }
 

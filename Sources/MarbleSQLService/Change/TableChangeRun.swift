@@ -99,7 +99,7 @@ struct TableChangeRun: Sendable {
             try await host.apply(
                 .create(
                     table: name, schema: definition.schema(columns),
-                    primaryKey: definition.primaryKey), context)
+                    primaryKey: definition.primaryKey(in: columns)), context)
         }
         try await sql.commitImplicitly(transaction, context)
         guard replaces else {
@@ -171,11 +171,13 @@ struct TableChangeRun: Sendable {
                 parameters, in: nil)
         }
         let before = try await rows([])
-        let after = try await rows([alteration.text])
+        let after = try await rows(alteration.steps)
         guard try sql.table(table.name).id == table.id else {
             throw StatementScope.altered(table.name)
         }
-        let columns = SQLColumnChanges(table.schema, from: before.schema, to: after.schema)
+        let columns = SQLColumnChanges(
+            table.schema, from: before.schema, to: after.schema,
+            defaultValue: alteration.defaultValue)
         guard columns.schema != table.schema else { return nil }
         let added = after.schema.fields.indices.filter { columns.isNew[$0] }
         let defaults =
@@ -194,15 +196,21 @@ struct SQLColumnChanges {
     /// By the columns' positions.
     private(set) var isNew: [Bool] = []
 
-    /// - Parameter table: what the table has, whose types may be others than DuckDB's.
-    init(_ table: ArrowSchema, from before: ArrowSchema, to after: ArrowSchema) {
+    /// - Parameters:
+    ///   - table: what the table has, whose types may be others than DuckDB's.
+    ///   - defaultValue: the `DEFAULT` of an added column.
+    init(
+        _ table: ArrowSchema, from before: ArrowSchema, to after: ArrowSchema, defaultValue: String?
+    ) {
         var fields: [ArrowField] = []
         let keepsCount = before.fields.count == after.fields.count
         for (position, field) in after.fields.enumerated() {
             let old = keepsCount ? position : before.index(of: field.name)
             isNew.append(old == nil)
             guard let old else {
-                fields += FlightSQLColumn.removed(from: ArrowSchema([field])).fields
+                var added = field
+                added.sqlDefault = defaultValue
+                fields += FlightSQLColumn.removed(from: ArrowSchema([added])).fields
                 continue
             }
             var kept = table.fields[old]

@@ -199,6 +199,14 @@ package struct FlightSQLService: Sendable {
     private func update(
         _ ticket: SQLTicket, _ caller: Caller, _ context: FlightCallContext
     ) async throws -> Int64 {
+        try await sql.resources.running.track(ticket.sql, context) {
+            try await performUpdate(ticket, caller, context)
+        }
+    }
+
+    private func performUpdate(
+        _ ticket: SQLTicket, _ caller: Caller, _ context: FlightCallContext
+    ) async throws -> Int64 {
         let change = try await sql.statement(ticket.sql).change
         guard change != .query else {
             throw FlightError(

@@ -103,6 +103,7 @@ extension SQLInsert {
             for literals in values {
                 for (column, source) in sources.enumerated() {
                     guard let source else {
+                        guard fields[column].sqlDefault == nil else { return nil }
                         rows.columns[column].appendNull()
                         continue
                     }

@@ -149,7 +149,23 @@ extension DatabaseFlightService {
             case .unpin: try await unpin(reader)
             case .compact: try await compact(reader)
             case .session: try await session(reader)
+            case .cancelStatement: try cancelStatement(reader)
             }
         return FlightResult(body: text)
+    }
+
+    /// `cancel_statement`: `{"id"}` → `{"id"}`.
+    private func cancelStatement(_ reader: JSONObjectReader) throws -> ByteBuffer {
+        var reader = reader
+        let given = try reader.count("id")
+        try reader.finish()
+        guard let id = given.map({ UInt64($0) }) else { throw reader.missing("id") }
+        guard sql.running.cancel(id) else {
+            throw FlightError(
+                .notFound,
+                "statement \(id) isn't running on node \(nodeID); the system flight statements lists each node's own"
+            )
+        }
+        return JSONWriter.object { $0.member("id", id) }
     }
 }

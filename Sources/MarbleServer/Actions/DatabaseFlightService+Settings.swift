@@ -3,6 +3,8 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQL
+internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
@@ -41,6 +43,7 @@ extension DatabaseFlightService {
             database.setMemoryLimit(byteCount: configuration.memoryByteCountMax)
             database.setChangesLimit(byteCount: configuration.changesByteCountMax)
             sqlProcess.change(configuration.sql)
+            sql.running.setTimeout(configuration.sql.timeout)
             try? raft().change(
                 snapshotDistance: UInt64(configuration.snapshotDistance),
                 leaderPriority: UInt64(configuration.leaderPriority),

@@ -122,6 +122,12 @@ extension ServerAction {
                 details:
                     "The action returns immediately, and every node compacts in the background",
                 result: #"`{"table", "index"}`"#)
+        case .cancelStatement:
+            Declaration(
+                purpose: "Cancels a SQL statement that is running on this node.", body: #"{"id"}"#,
+                details:
+                    "The system flight `statements` lists the IDs. A change that is already committing completes",
+                result: #"`{"id"}`"#)
         case .session:
             Declaration(
                 purpose: "Returns the last sequence number that a write session committed.",

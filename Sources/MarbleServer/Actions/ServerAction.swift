@@ -25,6 +25,7 @@ enum ServerAction: String, CaseIterable {
     case unpin
     case compact
     case session
+    case cancelStatement = "cancel_statement"
 
     init(type: String) throws(FlightError) {
         guard let action = ServerAction(rawValue: type) else {
@@ -42,7 +43,7 @@ enum ServerAction: String, CaseIterable {
             .reader
         case .createTable, .writeTables: .writer
         case .dropTable, .truncateTable, .alterTable, .setLogLevel, .changeSetting,
-            .reloadSettings, .transferLeadership, .compact,
+            .reloadSettings, .transferLeadership, .compact, .cancelStatement,
             .addMember,
             .promoteMember,
             .removeMember, .replaceMember:
@@ -61,7 +62,7 @@ enum ServerAction: String, CaseIterable {
         case .addMember, .promoteMember, .removeMember, .replaceMember:
             "marble members says who belongs to the cluster"
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
-            .reloadSettings, .pin, .unpin, .compact, .session, .truncateTable:
+            .reloadSettings, .pin, .unpin, .compact, .session, .truncateTable, .cancelStatement:
             "call it again"
         }
     }
@@ -78,7 +79,7 @@ enum ServerAction: String, CaseIterable {
             .promoteMember, .removeMember, .replaceMember:
             true
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
-            .reloadSettings, .session:
+            .reloadSettings, .session, .cancelStatement:
             false
         }
     }

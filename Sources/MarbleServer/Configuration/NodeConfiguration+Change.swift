@@ -66,6 +66,7 @@ extension NodeConfiguration {
             }
         case .sqlSpillByteCountMax: sql.spillByteCountMax = try setting.number(text)
         case .sqlStatementCountMax: sql.statementCountMax = try setting.number(text)
+        case .sqlStatementTimeout: sql.statementTimeout = .milliseconds(try setting.number(text))
         default:
             throw ServerError(
                 .configuration,
@@ -132,6 +133,7 @@ extension NodeConfiguration {
         case .sqlMemoryByteCountMax: number(sql.memoryByteCountMax)
         case .sqlSpillByteCountMax: number(sql.spillByteCountMax)
         case .sqlStatementCountMax: number(sql.statementCountMax)
+        case .sqlStatementTimeout: milliseconds(sql.statementTimeout)
         case .enableSSL: .bool(security.tls != nil)
         case .tlsCertificatePath: text(security.tls?.certificatePath)
         case .tlsKeyPath: text(security.tls?.keyPath)

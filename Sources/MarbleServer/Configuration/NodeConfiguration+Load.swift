@@ -125,6 +125,8 @@ private struct NodeConfigurationLoader {
             try await number(.sqlSpillByteCountMax) ?? configuration.sql.spillByteCountMax
         configuration.sql.statementCountMax =
             try await number(.sqlStatementCountMax) ?? configuration.sql.statementCountMax
+        configuration.sql.statementTimeout = .milliseconds(
+            try await number(.sqlStatementTimeout) ?? 0)
         return configuration
     }
 

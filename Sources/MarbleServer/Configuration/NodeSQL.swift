@@ -12,6 +12,18 @@ public struct NodeSQL: Sendable, Equatable {
     public var spillByteCountMax: Int
     /// How many statements run at a time; others wait.
     public var statementCountMax = 128
+    /// The time after which a statement is cancelled; zero for no limit.
+    public var statementTimeout = Duration.zero
+
+    /// Nil for no limit.
+    var timeout: Duration? { statementTimeout > .zero ? statementTimeout : nil }
+
+    /// The settings without those that the SQL process doesn't need a restart for.
+    var ofProcess: NodeSQL {
+        var settings = self
+        settings.statementTimeout = .zero
+        return settings
+    }
 
     /// A quarter of the memory that the process may use, and four times as much on the disk.
     public init() {

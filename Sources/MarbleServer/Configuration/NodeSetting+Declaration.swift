@@ -172,6 +172,12 @@ extension NodeSetting {
                 text:
                     "The maximum number of concurrent SQL statements, each with one thread; further statements are queued.",
                 canChange: true)
+        case .sqlStatementTimeout:
+            Declaration(
+                kind: .number(0...Int(Int32.max)), placeholder: "MS", standard: "0",
+                text: "The time after which a SQL statement is cancelled; 0 disables the timeout.",
+                details: "It includes the time that the client takes to read the result",
+                canChange: true)
         case .enableSSL:
             Declaration(
                 kind: .boolean, standard: "false",

@@ -32,6 +32,7 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case sqlMemoryByteCountMax = "sql_memory_bytes"
     case sqlSpillByteCountMax = "sql_spill_bytes"
     case sqlStatementCountMax = "sql_statements_max"
+    case sqlStatementTimeout = "sql_statement_timeout_ms"
 
     case enableSSL = "enable_ssl"
     case tlsCertificatePath = "tls_cert_path"

@@ -27,6 +27,7 @@ public struct NodeSettings: Sendable {
     public var sqlMemoryByteCountMax: Int?
     public var sqlSpillByteCountMax: Int?
     public var sqlStatementCountMax: Int?
+    public var sqlStatementTimeoutMilliseconds: Int?
     public var enableSSL: Bool?
     public var tlsCertificatePath: String?
     public var tlsKeyPath: String?
@@ -72,6 +73,7 @@ public struct NodeSettings: Sendable {
         set(.sqlMemoryByteCountMax, sqlMemoryByteCountMax.map { .int($0) })
         set(.sqlSpillByteCountMax, sqlSpillByteCountMax.map { .int($0) })
         set(.sqlStatementCountMax, sqlStatementCountMax.map { .int($0) })
+        set(.sqlStatementTimeout, sqlStatementTimeoutMilliseconds.map { .int($0) })
         set(.enableSSL, enableSSL.map { .bool($0) })
         for (key, text) in [
             (.tlsCertificatePath, tlsCertificatePath), (.tlsKeyPath, tlsKeyPath),

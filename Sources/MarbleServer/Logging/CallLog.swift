@@ -86,7 +86,7 @@ extension ServerAction {
         case .createTable, .dropTable, .truncateTable, .alterTable, .setLogLevel,
             .changeSetting, .reloadSettings, .transferLeadership, .addMember, .promoteMember,
             .removeMember, .replaceMember,
-            .compact:
+            .compact, .cancelStatement:
             true
         case .tables, .writeTables, .status, .health, .metrics, .settings, .members, .pin, .unpin,
             .session:

@@ -60,6 +60,13 @@ extension MetricCatalog {
         gauge(
             "change_subscriptions", meaning: "Active change subscriptions.",
             details: "See [change data capture](../usage/changes.md)"),
+        counter(
+            "sql_statements", by: "outcome", meaning: "SQL statements that have ended.",
+            details: "The outcomes are `ok`, `failed`, `conflict`, `cancelled` and `timeout`"),
+        times(
+            "sql_statement_duration",
+            meaning: "Duration of SQL statements, including sending the result."),
+        gauge("sql_statements_running", meaning: "SQL statements that are running or queued."),
         gauge(
             "marble_info", by: "version", meaning: "Always 1; the label holds the MarbleDB version."
         ),

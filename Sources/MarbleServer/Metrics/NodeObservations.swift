@@ -3,6 +3,8 @@ internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleMetrics
 internal import MarbleRaft
+internal import MarbleSQL
+internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOConcurrencyHelpers
 internal import NIOPosix
@@ -76,6 +78,7 @@ extension DatabaseFlightService {
             counter("read_rows_scanned", Double(reads.scannedCount)),
             counter("read_rows_returned", Double(reads.returnedCount)),
             MetricObservation("change_subscriptions", Double(database.subscriptionCount)),
+            MetricObservation("sql_statements_running", Double(sql.running.count)),
         ]
         let keys = load.counters
         for (result, count) in [

@@ -4,6 +4,7 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQL
 internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 internal import NIOCore
@@ -29,7 +30,7 @@ struct NodeSQLHost: SQLHost {
     func linearize() async throws(FlightError) { try await service.linearize() }
 
     func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
-        try await service.sqlProcess.call(body)
+        try await RunningStatements.interruptibly { try await service.sqlProcess.call(body) }
     }
 
     func commit(

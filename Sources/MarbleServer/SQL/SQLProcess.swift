@@ -32,7 +32,7 @@ actor SQLProcess {
     private var isStopped = false
 
     init(_ settings: NodeSQL, dataDirectory: String, tables: SQLTables, logger: Logger) {
-        self.settings = NIOLockedValueBox(settings)
+        self.settings = NIOLockedValueBox(settings.ofProcess)
         self.dataDirectory = dataDirectory
         self.tables = tables
         self.logger = logger
@@ -40,7 +40,7 @@ actor SQLProcess {
 
     /// Changes the settings. A process that runs is replaced by the first statement that finds no other one at work.
     nonisolated func change(_ settings: NodeSQL) {
-        self.settings.withLockedValue { $0 = settings }
+        self.settings.withLockedValue { $0 = settings.ofProcess }
     }
 
     /// A client of the process, which runs by then. The caller is counted already.

@@ -3,6 +3,7 @@ package import MarbleCluster
 package import MarbleDB
 package import MarbleFlight
 package import MarbleMetrics
+internal import MarbleSQL
 internal import MarbleSQLService
 internal import NIOConcurrencyHelpers
 package import NIOCore
@@ -49,7 +50,12 @@ package final class DatabaseFlightService: FlightService {
         logger = logging.logger(.node)
         callLog = CallLog(logging)
         gate = WriteGate(database)
-        sql = SQLResources(database)
+        let sqlMetrics = SQLMetrics(factory: metrics)
+        sql = SQLResources(
+            database,
+            running: RunningStatements(timeout: configuration.sql.timeout) {
+                sqlMetrics.record($0, $1)
+            })
         sqlProcess = SQLProcess(
             configuration.sql, dataDirectory: configuration.dataDirectory, tables: sql.tables,
             logger: logger)

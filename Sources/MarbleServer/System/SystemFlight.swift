@@ -11,6 +11,7 @@ enum SystemFlight: String, CaseIterable {
     case members
     case metrics
     case sstables
+    case statements
     case tables
 
     init(named name: String) throws(FlightError) {
@@ -44,6 +45,16 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("rows", .uint64, nullable: false),
                 ArrowField("live_rows", .uint64, nullable: false),
                 ArrowField("bytes", .uint64, nullable: false),
+            ])
+        case .statements:
+            ArrowSchema([
+                ArrowField("id", .uint64, nullable: false),
+                ArrowField("sql", .utf8, nullable: false),
+                ArrowField("user", .utf8),
+                ArrowField("client", .utf8),
+                ArrowField("started", .timestamp(.millisecond, timezone: "UTC"), nullable: false),
+                ArrowField("seconds", .float64, nullable: false),
+                ArrowField("state", .utf8, nullable: false),
             ])
         case .log:
             ArrowSchema([

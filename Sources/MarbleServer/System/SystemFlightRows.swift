@@ -1,9 +1,12 @@
+internal import Foundation
 internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleMetrics
+internal import MarbleSQL
+internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOCore
 
@@ -43,6 +46,7 @@ struct SystemFlightRows {
         case .metrics: try await emit(await metrics())
         case .tables: try await emit(tables())
         case .sstables: try await emit(files())
+        case .statements: try await emit(statements())
         case .compactions: try await emit(compactions())
         case .log:
             let status = try await service.raft().status
@@ -81,6 +85,22 @@ struct SystemFlightRows {
             _ = names.rows(of: entries)
             next = last.index + 1
         }
+    }
+
+    private func statements() throws -> ArrowRecordBatch {
+        var rows = ArrowRecordBatchBuilder(schema: request.flight.schema)
+        for statement in service.sql.running.summaries {
+            let values: [ArrowValue] = [
+                .uint(statement.id), .text(statement.sql),
+                statement.user.map { .text($0) } ?? .null,
+                statement.client.map { .text($0) } ?? .null,
+                .int(Int64(statement.started.timeIntervalSince1970 * 1000)),
+                .double(statement.duration / .seconds(1)),
+                .text(statement.isCancelled ? "cancelling" : "running"),
+            ]
+            for (column, value) in values.enumerated() { rows.columns[column].append(value) }
+        }
+        return try rows.makeBatch()
     }
 
     private func members() async throws -> ArrowRecordBatch {

@@ -1,5 +1,6 @@
 import Foundation
 import MarbleArrow
+import MarbleSQL
 
 /// Prints the rows of one result.
 struct SQLOutput {
@@ -78,7 +79,8 @@ struct SQLOutput {
             let isPlain =
                 !text.isEmpty
                 && !text.unicodeScalars.contains { "\",\r\n".unicodeScalars.contains($0) }
-            return isPlain ? text : "\"\(text.replacing("\"", with: "\"\""))\""
+            // CSV quotes a field as SQL quotes a name.
+            return isPlain ? text : text.sqlName
         }
         var text = ""
         if rowCount == batch.rowCount {

@@ -1,0 +1,183 @@
+package import Foundation
+package import MarbleFlight
+internal import NIOConcurrencyHelpers
+internal import NIOCore
+
+/// The SQL statements that a node is running, with their cancellation and timeout.
+///
+/// A statement is interrupted only while it waits for the SQL process. A change is committed after that, so a cancelled
+/// statement has changed nothing, and one that is already committing completes.
+package final class RunningStatements: Sendable {
+    package struct Summary: Sendable {
+        package let id: UInt64
+        package let sql: String
+        /// Nil where the node doesn't authenticate clients.
+        package let user: String?
+        package let client: String?
+        package let started: Date
+        package let duration: Duration
+        package let isCancelled: Bool
+    }
+
+    /// How a statement has ended.
+    package enum Outcome: String, Sendable, CaseIterable {
+        case ok, failed, conflict, cancelled, timeout
+    }
+
+    private struct State {
+        var statements: [UInt64: Statement] = [:]
+        /// It begins with the time, so that an ID from before a restart names no other statement.
+        var lastID = UInt64(max(Date().timeIntervalSince1970, 0)) * 1_000_000
+        var timeout: Duration?
+    }
+
+    private static let textByteCountMax = 16 << 10
+
+    @TaskLocal private static var current: Statement?
+
+    private let state = NIOLockedValueBox(State())
+    private let ended: @Sendable (Outcome, Duration) -> Void
+
+    /// - Parameter ended: is called once for each statement.
+    package init(timeout: Duration?, ended: @escaping @Sendable (Outcome, Duration) -> Void) {
+        self.ended = ended
+        setTimeout(timeout)
+    }
+
+    /// Sets the timeout of the statements that begin from now on.
+    package func setTimeout(_ timeout: Duration?) { state.withLockedValue { $0.timeout = timeout } }
+
+    package var count: Int { state.withLockedValue { $0.statements.count } }
+
+    /// The oldest first.
+    package var summaries: [Summary] {
+        state.withLockedValue { Array($0.statements.values) }.sorted { $0.id < $1.id }.map {
+            Summary(
+                id: $0.id,
+                sql: String(decoding: $0.sql.utf8.prefix(Self.textByteCountMax), as: UTF8.self),
+                user: $0.user, client: $0.client?.ipAddress, started: $0.started,
+                duration: .now - $0.start, isCancelled: $0.interruption != nil)
+        }
+    }
+
+    /// Returns false if no statement with the ID is running.
+    package func cancel(_ id: UInt64) -> Bool {
+        guard let statement = state.withLockedValue({ $0.statements[id] }) else { return false }
+        statement.interrupt(
+            FlightError(
+                .cancelled,
+                "the statement was cancelled with cancel_statement, and changed nothing",
+                reason: .statementCancelled))
+        return true
+    }
+
+    /// Runs a client's statement.
+    package func track<Result>(
+        _ sql: String, _ context: FlightCallContext, _ body: () async throws -> Result
+    ) async throws -> Result {
+        // A statement is listed once, however many layers it passes.
+        guard Self.current == nil else { return try await body() }
+        let statement = state.withLockedValue { state in
+            state.lastID += 1
+            let statement = Statement(id: state.lastID, sql, context, timeout: state.timeout)
+            state.statements[statement.id] = statement
+            return statement
+        }
+        var outcome = Outcome.ok
+        defer {
+            state.withLockedValue { $0.statements[statement.id] = nil }
+            ended(outcome, .now - statement.start)
+        }
+        do {
+            return try await Self.$current.withValue(statement) { try await body() }
+        } catch {
+            outcome = Self.outcome(of: error)
+            throw error
+        }
+    }
+
+    private static func outcome(of error: any Error) -> Outcome {
+        guard let error = error as? FlightError else {
+            return error is CancellationError ? .cancelled : .failed
+        }
+        if error.reason == .statementTimeout { return .timeout }
+        if error.reason == .conflict { return .conflict }
+        return error.code == .cancelled ? .cancelled : .failed
+    }
+
+    /// Runs a part of the current statement that a cancellation or the timeout may end. It must not commit anything.
+    package static func interruptibly<Result>(
+        _ body: () async throws -> Result
+    ) async throws -> Result {
+        guard let statement = current else { return try await body() }
+        let timer = statement.timeout.map { timeout in
+            let error = FlightError(
+                .deadlineExceeded,
+                "the statement exceeded the timeout of \(Int(timeout / .milliseconds(1))) ms (sql_statement_timeout_ms), and changed nothing; simplify it, or raise the setting",
+                reason: .statementTimeout)
+            let deadline = statement.start + timeout
+            if deadline <= .now { statement.interrupt(error) }
+            return Task {
+                try await Task.sleep(until: deadline)
+                statement.interrupt(error)
+            }
+        }
+        defer { timer?.cancel() }
+        return try await withUnsafeCurrentTask { task in
+            if let interruption = statement.attach(task) { throw interruption }
+            let result: Result
+            do { result = try await body() } catch { throw statement.detach() ?? error }
+            if let interruption = statement.detach() { throw interruption }
+            return result
+        }
+    }
+}
+
+private final class Statement: @unchecked Sendable {
+    // Sendable: `lock` guards the mutable state. The task is valid between `attach` and `detach`, and any thread may cancel it.
+
+    let id: UInt64
+    let sql: String
+    let user: String?
+    let client: SocketAddress?
+    let timeout: Duration?
+    let started = Date()
+    let start = ContinuousClock.now
+
+    private let lock = NIOLock()
+    private var task: UnsafeCurrentTask?
+    private var error: FlightError?
+
+    init(id: UInt64, _ sql: String, _ context: FlightCallContext, timeout: Duration?) {
+        self.id = id
+        self.sql = sql
+        user = context.identity?.name
+        client = context.remoteAddress
+        self.timeout = timeout
+    }
+
+    var interruption: FlightError? { lock.withLock { error } }
+
+    func interrupt(_ interruption: FlightError) {
+        lock.withLock {
+            if error == nil { error = interruption }
+            task?.cancel()
+        }
+    }
+
+    /// Returns the interruption instead, if there has been one.
+    func attach(_ current: UnsafeCurrentTask?) -> FlightError? {
+        lock.withLock {
+            if error == nil { task = current }
+            return error
+        }
+    }
+
+    /// Returns the interruption, if there has been one.
+    func detach() -> FlightError? {
+        lock.withLock {
+            task = nil
+            return error
+        }
+    }
+}

@@ -1,0 +1,25 @@
+internal import CoreMetrics
+internal import MarbleSQL
+
+/// Counts and times the SQL statements that have ended.
+struct SQLMetrics: Sendable {
+    private let counters: [RunningStatements.Outcome: Counter]
+    private let durations: CoreMetrics.Timer
+
+    init(factory: any MetricsFactory) {
+        counters = Dictionary(
+            uniqueKeysWithValues: RunningStatements.Outcome.allCases.map { outcome in
+                let dimensions = [("outcome", outcome.rawValue)]
+                return (
+                    outcome,
+                    Counter(label: "sql_statements", dimensions: dimensions, factory: factory)
+                )
+            })
+        durations = CoreMetrics.Timer(label: "sql_statement_duration", factory: factory)
+    }
+
+    func record(_ outcome: RunningStatements.Outcome, _ duration: Duration) {
+        counters[outcome]?.increment()
+        durations.recordNanoseconds(Int64(duration / .nanoseconds(1)))
+    }
+}
