@@ -9,8 +9,34 @@ struct JWTClaims: JWTPayload {
     var aud: Texts?
     var exp: Double?
     var nbf: Double?
-    var role: String?
+    var role: Texts?
     var roles: Texts?
+    /// Describes the first claim that has the wrong type. It is reported only after the signature has been verified.
+    private var typeError: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case sub, iss, aud, exp, nbf, role, roles
+    }
+
+    init(from decoder: any Decoder) throws {
+        let values = try decoder.container(keyedBy: CodingKeys.self)
+        var flaw: String?
+        func claim<Value: Decodable>(_ key: CodingKeys, _ type: String) -> Value? {
+            do { return try values.decodeIfPresent(Value.self, forKey: key) } catch {
+                flaw = flaw ?? "its claim \(key.rawValue) must be \(type)"
+                return nil
+            }
+        }
+        let strings = "a string or an array of strings"
+        sub = claim(.sub, "a string")
+        iss = claim(.iss, "a string")
+        aud = claim(.aud, strings)
+        exp = claim(.exp, "a number")
+        nbf = claim(.nbf, "a number")
+        role = claim(.role, strings)
+        roles = claim(.roles, strings)
+        typeError = flaw
+    }
 
     /// A claim that is one string or an array of strings.
     struct Texts: Codable, Sendable {
@@ -39,6 +65,7 @@ struct JWTClaims: JWTPayload {
     func identity(
         _ configuration: AuthConfiguration.JWT, now: Date
     ) throws(FlightError) -> (FlightIdentity, expiry: Date) {
+        if let typeError { throw Self.refused(typeError) }
         let leeway = Double(configuration.leeway.components.seconds)
         let time = now.timeIntervalSince1970
         guard let exp, exp.isFinite, exp < 1e12 else { throw Self.refused("it has no exp") }
@@ -52,7 +79,7 @@ struct JWTClaims: JWTPayload {
             throw Self.refused("it has no sub of at most 255 bytes")
         }
         // Only nodes are peers, and nodes are in the access list.
-        let roles = ([role].compactMap(\.self) + (roles?.values ?? []))
+        let roles = ((role?.values ?? []) + (roles?.values ?? []))
             .compactMap(FlightRole.init(rawValue:)).filter { $0 != .peer }
         guard let role = roles.max() else {
             throw Self.refused("its role (or roles) names none of reader, writer and admin")

@@ -410,6 +410,7 @@ def test_an_issuer_s_keys_are_exchanged_while_a_node_runs(tmp_path):
         before = issuer.token("old", roles=["offline_access", "writer"])
         after = issuer.token("new", role="reader")
         put(cluster, node, "rows", before)
+        put(cluster, node, "rows", issuer.token("old", role=["reader", "writer"]))
         for token, reason in (
             (after, "its signature isn't of a key that is known here"),
             (issuer.token("encrypting", role="reader"), "its signature isn't of a key"),
@@ -417,6 +418,9 @@ def test_an_issuer_s_keys_are_exchanged_while_a_node_runs(tmp_path):
             (issuer.token("old", role="reader", iss="stranger"), "its iss isn't"),
             (issuer.token("old", role="reader", exp=int(time.time()) - 60), "it has expired"),
             (issuer.token("old"), "its role"),
+            (issuer.token("old", role=[1]), "its claim role must be a string or an array"),
+            (issuer.token("old", role="reader", exp="soon"), "its claim exp must be a number"),
+            (issuer.token("new", role=[1]), "its signature isn't of a key"),
         ):
             assert reason in (refusal(token) or "")
         log = node.process.output()
