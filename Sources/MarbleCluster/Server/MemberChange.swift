@@ -20,10 +20,17 @@ struct MemberChange: Sendable {
                 "not all nodes know witnesses yet: run the same version on all of them, and connect each once"
             )
         }
+        let known = try await group.eventLoop.submit { [group] in
+            group.driver?.members.members.map(\.endpoint) ?? []
+        }.get()
+        let aliases = await EndpointAddresses.aliases(
+            of: endpoint, among: known, resolves: peers.transport.usesSockets)
         let members = try await change { driver throws(RaftError) in
-            let there = driver.members.members.filter { $0.endpoint == endpoint }
+            let there = driver.members.members.filter {
+                $0.endpoint == endpoint || aliases.contains($0.endpoint)
+            }
             if there.contains(where: {
-                $0.kind == .learner && !peers.hasHeard(of: $0.nodeID)
+                $0.endpoint == endpoint && $0.kind == .learner && !peers.hasHeard(of: $0.nodeID)
                     && ($0.isWitness || !isWitness)
             }) {
                 return driver.members
@@ -33,7 +40,13 @@ struct MemberChange: Sendable {
             }) {
                 throw RaftError(
                     .unavailable,
-                    "node \(running.nodeID) runs at \(endpoint) and is a member already")
+                    "node \(running.nodeID) runs at \(running.endpoint) and is a member already")
+            }
+            if let other = there.first(where: { $0.endpoint != endpoint }) {
+                throw RaftError(
+                    .unavailable,
+                    "\(endpoint) is the same address as \(other.endpoint), the endpoint of node \(other.nodeID); use that spelling to replace the node, or remove the node first"
+                )
             }
             // A learner that has lost its disk comes back as another one.
             return there.filter { $0.kind == .learner }

@@ -15,7 +15,7 @@ final class RaftPeers: @unchecked Sendable {
     private let fileSystem: any FileSystem
     private let dataDirectory: String
     private let eventLoop: any EventLoop
-    private let transport: ArrowFlightTransport
+    let transport: ArrowFlightTransport
     private let logger: Logger
     /// Changed on the event loop only, by `update`.
     private let state: NIOLockedValueBox<PeerRecords>

@@ -48,6 +48,8 @@ public final class ArrowFlightTransport: RaftTransport {
     private let peerConfiguration: FlightClientConfiguration?
     /// Carries the calls, where that isn't this transport's sockets.
     private let carrier: MessageCarrier?
+    /// Whether endpoints are network addresses, rather than names that only a carrier understands.
+    var usesSockets: Bool { carrier == nil }
     private let inbox = TransportInbox(byteCountMax: 64 << 20)
     private let state = NIOLockedValueBox(State())
     let transferPace = NIOLockedValueBox(TransferPace())
