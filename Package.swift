@@ -19,7 +19,6 @@ let networked = TargetDependencyCondition.when(traits: ["Plaintext"])
 /// What needs BoringSSL, which takes longer to compile than everything else. Only the demo leaves it out.
 let secured = TargetDependencyCondition.when(traits: ["Security"])
 let auth = Target.Dependency.target(name: "MarbleAuth", condition: secured)
-let backupStore = Target.Dependency.target(name: "MarbleBackupStore", condition: secured)
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: networked)
 let collections = Target.Dependency.product(
@@ -195,8 +194,12 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(
-            name: "MarbleBackupStore",
-            dependencies: ["MarbleEnvironment", crypto, http1, nioCore, nioPosix] + tls,
+            name: "MarbleBackup",
+            dependencies: [
+                "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleEnvironment", "MarbleFlight",
+                "MarbleJSON", "MarbleRaft", "MarbleReplication", "MarbleStore", crypto, http1,
+                nioCore, nioPosix,
+            ] + tls,
             swiftSettings: settings),
         .target(
             name: "MarbleServer",
@@ -229,7 +232,7 @@ let package = Package(
         .executableTarget(
             name: "marble",
             dependencies: [
-                "MarbleArrow", auth, backupStore, "MarbleCluster", "MarbleDB", "MarbleFiles",
+                "MarbleArrow", auth, "MarbleBackup", "MarbleCluster", "MarbleDB", "MarbleFiles",
                 "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics", "MarbleSQL",
                 "MarbleServer", "MarbleStore", argumentParser, coreMetrics, lifecycle, locks,
                 logging, nioCore,
@@ -321,8 +324,11 @@ let package = Package(
             ],
             swiftSettings: testSettings),
         .testTarget(
-            name: "MarbleBackupStoreTests",
-            dependencies: ["MarbleBackupStore", "MarbleEnvironment"],
+            name: "MarbleBackupTests",
+            dependencies: [
+                "MarbleArrow", "MarbleBackup", "MarbleCluster", "MarbleDB", "MarbleEnvironment",
+                "MarbleRaft", "MarbleReplication", "MarbleStore", nioCore,
+            ],
             swiftSettings: testSettings),
         .testTarget(
             name: "MarbleClusterTests",

@@ -84,7 +84,9 @@ class Node:
         shutil.rmtree(self.data_directory)
 
     def stored_bytes(self):
-        return sum(each.stat().st_size for each in self.data_directory.rglob("*") if each.is_file())
+        """The size of the node's data, without the disk space that it only reserves."""
+        files = (each for each in self.data_directory.rglob("*") if each.name != "reserve")
+        return sum(each.stat().st_size for each in files if each.is_file())
 
 
 class Cluster:

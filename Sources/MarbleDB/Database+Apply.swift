@@ -337,6 +337,7 @@ extension Database {
     func empty(_ table: Table, as id: UInt64, at index: RaftIndex) throws(DatabaseError) -> Table {
         let definition = try TableDefinition(
             name: table.name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
+        catalog.withLock { $0.noteTruncation(of: table, newID: id) }
         changeFeed.truncate(table.writeID, to: id, at: index)
         let empty = Table(id: id, definition: definition, store: storeConfiguration)
         if id < index { empty.markChanged(at: index) }

@@ -46,6 +46,31 @@ extension Database: RaftFileStateMachine {
         files != nil && membersHave(.stateFiles) ? unsealedByteCount.withLock { $0 } : nil
     }
 
+    package var unstoredByteCount: Int {
+        unsealedByteCount.withLock { $0 } + (files?.jobs.sealedByteCount ?? 0)
+            + maintenance.withLock { $0.livenessByteCount }
+    }
+
+    package var isWritingFiles: Bool {
+        guard let jobs = files?.jobs else { return false }
+        return jobs.sealedByteCount + jobs.mergedByteCount > 0 && jobs.currentFailure == nil
+    }
+
+    package static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect {
+        let code = command.getInteger(
+            at: command.readerIndex + CommandFormat.operationOffset, as: UInt8.self)
+        switch code.flatMap(CommandOperation.init(rawValue:)) {
+        case .delete, .dropTable, .truncateTable, .compactTable, .compactUnkeyedTable: return .frees
+        case .pin, .unpin: return .neutral
+        case .transaction:
+            guard case .transaction(let transaction)? = try? CommandDecoder.decode(command),
+                transaction.writes.allSatisfy({ $0.operation == .delete })
+            else { return .consumes }
+            return .frees
+        default: return .consumes
+        }
+    }
+
     package func missingFiles(for snapshot: any RaftSnapshotSource) throws -> [RaftStateFile] {
         guard let files else { return [] }
         let named = try SnapshotReader.files(in: snapshot)
@@ -127,7 +152,7 @@ extension Database: RaftFileStateMachine {
         guard let files else { return }
         let jobs = table.store.takeJobs()
         if !jobs.isEmpty {
-            files.jobs.run(jobs, of: table.name)
+            files.jobs.run(jobs, of: table.name, id: table.id)
             tablesWithJobs.withLock { $0[table.writeID] = table }
         }
         if let failure = table.store.failure { storageFailure.withLock { $0 = failure } }

@@ -12,6 +12,8 @@ struct DatabaseMaintenance: Sendable {
     var appliedIndex: RaftIndex = 0
     /// The state whose files all are needed.
     var tidyIndex: RaftIndex?
+    /// About how many bytes a snapshot needs to record which rows of the files are live.
+    var livenessByteCount = 0
 }
 
 extension Database {
@@ -29,6 +31,11 @@ extension Database {
             maintenance.count += 1
             return (maintenance.count, isQuiet)
         }
+        if files.jobs.currentFailure != nil { cancelJobsOfDroppedTables() }
+        if count % DatabaseMaintenance.removalInterval == 0 {
+            let rowCount = tableFiles.reduce(0) { $0 + $1.file.rowCount }
+            maintenance.withLock { $0.livenessByteCount = rowCount / 8 }
+        }
         // Disks can damage what they gave before.
         let isCheckDue = count % DatabaseMaintenance.checkInterval == 0
         if isCheckDue { files.directory.beginCheckRound() }
@@ -42,5 +49,11 @@ extension Database {
         let isTidy = files.namedFiles.isSubset(of: tableFiles.map(\.file.name))
         if isTidy { maintenance.withLock { $0.tidyIndex = index } }
         return !isTidy
+    }
+
+    /// On a full disk, their files would use the space that the next snapshot needs.
+    private func cancelJobsOfDroppedTables() {
+        let catalogs = [catalog.withLock { $0 }] + pins.withLock { $0.values.map(\.catalog) }
+        files?.jobs.cancel { id in catalogs.allSatisfy { $0.byID[id] == nil } }
     }
 }

@@ -4,6 +4,52 @@ import MarbleStore
 package import NIOCore
 import Synchronization
 
+/// Who has pinned a snapshot. Each purpose has its own limit, so that readers can't prevent a backup.
+///
+/// The raw value is the layout byte of the pin command, which earlier releases ignore.
+package enum PinPurpose: UInt8, Sendable {
+    /// The action `pin`.
+    case client = 0
+    /// A flight with several endpoints.
+    case flight = 1
+    case backup = 2
+
+    var countMax: Int { self == .backup ? 16 : Database.pinCountMax }
+}
+
+/// A pinned snapshot, for the system flight `pins`.
+package struct PinDescription: Sendable {
+    package var index: RaftIndex
+    package var purpose: PinPurpose
+    package var remainingTime: Duration
+}
+
+/// Which endpoints of a flight have been read. Only the leader knows, so after an election the pin expires instead.
+struct FlightProgress: Sendable {
+    private var parts: [ScanPart] = []
+    private(set) var isComplete = false
+
+    /// - Parameter rowCount: the rows of the pinned table.
+    mutating func add(_ part: ScanPart, rowCount: Int) {
+        guard !parts.contains(part), parts.count < ScanRequest.endpointCountLimit else { return }
+        parts.append(part)
+        // A flight's parts are adjacent: all are read once the range begins, ends, and has no bound without a neighbor.
+        var keys: (starts: Set<[UInt8]?>, ends: Set<[UInt8]?>) = ([], [])
+        var readRowCount = 0
+        for part in parts {
+            switch part {
+            case .keys(let from, let below):
+                keys.starts.insert(from)
+                keys.ends.insert(below)
+            case .rows(let rows): readRowCount += rows.clamped(to: 0..<rowCount).count
+            }
+        }
+        isComplete =
+            keys.starts.isEmpty
+            ? readRowCount >= rowCount : keys.starts.contains(nil) && keys.starts == keys.ends
+    }
+}
+
 /// The tables as they were at one entry, for those who read them by its index.
 struct DatabasePin: Sendable {
     var term: RaftTerm
@@ -14,6 +60,9 @@ struct DatabasePin: Sendable {
     var changes: [UInt64: UnsealedChanges]
     var sessions: SessionTable
     var end: ContinuousClock.Instant
+    var purpose: PinPurpose
+    /// `nil` unless the pin is released once its flight has been read.
+    var progress: FlightProgress?
 }
 
 /// Pins: states that every replica keeps for a while. They share files and memory with the tables, so that a pin itself
@@ -22,7 +71,7 @@ struct DatabasePin: Sendable {
 /// A pin isn't part of the state that snapshots have: after a restart a node has only those that the log behind its
 /// snapshot makes anew.
 extension Database {
-    /// How many states may be kept at a time.
+    /// How many snapshots clients may pin at a time, and how many flights may.
     package static let pinCountMax = 100
     /// How long a state may be kept.
     package static let pinDurationMax = Duration.seconds(24 * 60 * 60)
@@ -33,7 +82,7 @@ extension Database {
     /// - Throws: `resourceExhausted` if too many are kept, `notFound` if the one at `index` isn't,
     ///   `invalidArgument` for a duration that can't be.
     package func pinCommand(
-        for duration: Duration, extending index: RaftIndex? = nil
+        for duration: Duration, extending index: RaftIndex? = nil, purpose: PinPurpose = .client
     ) throws(DatabaseError) -> ByteBuffer {
         try checkPins()
         guard duration > .zero, duration <= Self.pinDurationMax else {
@@ -41,20 +90,67 @@ extension Database {
                 .invalidArgument,
                 "a state can be kept for 1 to \(Int(Self.pinDurationMax / .seconds(1))) seconds")
         }
-        let isKnown = index.map { index in pins.withLock { $0[index] != nil } }
-        if isKnown == false, let index { throw Self.notPinned(index) }
-        guard isKnown == true || pins.withLock({ $0.count }) < Self.pinCountMax else {
-            throw DatabaseError(
-                .resourceExhausted,
-                "\(Self.pinCountMax) states are kept already; unpin one, or wait for one to end")
+        if let index {
+            try checkOwner(of: try pinned(index), at: index, purpose)
+        } else {
+            let count = pins.withLock { pins in
+                pins.values.count { $0.purpose == purpose && $0.progress?.isComplete != true }
+            }
+            guard count < purpose.countMax else {
+                throw DatabaseError(
+                    .resourceExhausted,
+                    "too many pinned snapshots (limit \(purpose.countMax)); the system flight pins lists them. Release one with \(purpose == .backup ? "unpin_backup" : "unpin"), or wait for one to expire"
+                )
+            }
         }
-        return CommandEncoder.pin(PinCommand(index: index, duration: duration))
+        return CommandEncoder.pin(PinCommand(index: index, duration: duration, purpose: purpose))
     }
 
     /// A proposal that ends a pin. If there is none, nothing happens.
-    package func unpinCommand(index: RaftIndex) throws(DatabaseError) -> ByteBuffer {
+    package func unpinCommand(
+        index: RaftIndex, purpose: PinPurpose = .client
+    ) throws(DatabaseError) -> ByteBuffer {
         try checkPins()
+        if let pin = try? pinned(index) { try checkOwner(of: pin, at: index, purpose) }
         return CommandEncoder.unpin(index)
+    }
+
+    private func checkOwner(
+        of pin: DatabasePin, at index: RaftIndex, _ purpose: PinPurpose
+    ) throws(DatabaseError) {
+        guard pin.purpose == .backup, purpose != .backup else { return }
+        throw DatabaseError(
+            .failedPrecondition,
+            "the snapshot at index \(index) is pinned by a backup; only pin_backup and unpin_backup can change it"
+        )
+    }
+
+    /// This node's pins, by index.
+    package var pinDescriptions: [PinDescription] {
+        let now = ContinuousClock.now
+        return pins.withLock { pins in
+            pins.map {
+                PinDescription(
+                    index: $0.key, purpose: $0.value.purpose,
+                    remainingTime: max($0.value.end - now, .zero))
+            }
+        }.sorted { $0.index < $1.index }
+    }
+
+    /// Whether a pin is released once its flight has been read.
+    package func isReleasedWhenRead(_ index: RaftIndex) -> Bool {
+        pins.withLock { $0[index]?.progress != nil }
+    }
+
+    /// Records that an endpoint of the flight at `index` has been read. True if it was the last one.
+    package func noteRead(_ request: ScanRequest, ofFlightAt index: RaftIndex) -> Bool {
+        pins.withLock { pins in
+            guard let pin = pins[index], pin.progress?.isComplete == false, let part = request.part,
+                let table = pin.catalog.byName[request.table], let rows = pin.captures[table.id]
+            else { return false }
+            pins[index]?.progress?.add(part, rowCount: rows.rowCount)
+            return pins[index]?.progress?.isComplete == true
+        }
     }
 
     /// A proposal that merges a table's files into one run without overwritten and deleted rows.
@@ -80,6 +176,8 @@ extension Database {
             // Another program may need it for longer.
             pins.withLock { pins in
                 if let known = pins[index]?.end { pins[index]?.end = max(known, end) }
+                // A client that renews an endpoint intends to read it again.
+                pins[index]?.progress = nil
             }
         } else {
             let catalog = catalog.withLock { $0 }
@@ -89,7 +187,8 @@ extension Database {
                 captures: Dictionary(
                     uniqueKeysWithValues: tables.map { ($0.id, $0.store.capture()) }),
                 changes: Dictionary(uniqueKeysWithValues: tables.map { ($0.id, $0.store.changes) }),
-                sessions: sessions.withLock { $0 }, end: end)
+                sessions: sessions.withLock { $0 }, end: end, purpose: command.purpose,
+                progress: command.purpose == .flight ? FlightProgress() : nil)
             pins.withLock { $0[entry.index] = pin }
         }
         return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)

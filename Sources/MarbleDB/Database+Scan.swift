@@ -90,6 +90,13 @@ extension Database {
         // Before the table is found: what it has then is at least what this index says.
         let applied = lastApplied
         let table = try find(request.table)
+        if let id = request.tableID, !catalog.withLock({ $0.isSame(table, asTableWithID: id) }) {
+            throw DatabaseError(
+                .notFound,
+                "table \"\(table.name)\" was replaced or altered after this ticket was issued; call get_flight_info again",
+                reason: .tableNotFound
+            )
+        }
         let capture = table.store.capture()
         return (table, capture, max(applied, capture.version, table.id))
     }

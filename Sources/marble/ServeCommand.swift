@@ -31,6 +31,8 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.clusterID) var clusterID: String?
     @Option(.dataDirectory) var dataDirectory: String?
     @Option(.advertisedEndpoint) var advertisedEndpoint: String?
+    @Option(.listenHost) var listenHost: String?
+    @Option(.allowedHosts) var allowedHosts: String?
     @Option(.electionTimeout) var electionTimeout: Int?
     @Option(.heartbeatInterval) var heartbeatInterval: Int?
     @Option(.snapshotDistance) var snapshotDistance: Int?
@@ -41,6 +43,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.messageByteCountMax) var messageByteCountMax: Int?
     @Option(.memoryByteCountMax) var memoryByteCountMax: Int?
     @Option(.changesByteCountMax) var changesByteCountMax: Int?
+    @Option(.archiveLogByteCountMax) var archiveLogByteCountMax: Int?
     @Option(.logLevel) var logLevel: String?
     @Option(.logLevels) var logLevels: String?
     @Option(.sqlLibraryPath) var sqlLibraryPath: String?
@@ -63,6 +66,8 @@ struct ServeCommand: AsyncParsableCommand {
         settings.nodeEndpoints = nodes.map { list in
             list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
         }
+        settings.listenHost = listenHost
+        settings.allowedHosts = allowedHosts?.split(separator: ",").map(String.init)
         settings.join = join
         settings.isNewCluster = isNewCluster
         settings.isWitness = isWitness
@@ -78,6 +83,7 @@ struct ServeCommand: AsyncParsableCommand {
         settings.messageByteCountMax = messageByteCountMax
         settings.memoryByteCountMax = memoryByteCountMax
         settings.changesByteCountMax = changesByteCountMax
+        settings.archiveLogByteCountMax = archiveLogByteCountMax
         settings.logLevel = logLevel
         settings.logLevels = logLevels.map { list in
             list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }

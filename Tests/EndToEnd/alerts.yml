@@ -18,9 +18,12 @@ tests:
       - {series: 'table_write_pause_seconds_total{instance="a:1"}', values: "0+50x20"}
       - {series: 'flight_server_certificate_expiry_timestamp_seconds{instance="a:1"}', values: "864000x20"}
       - {series: 'credentials_reload_failures_total{instance="a:1"}', values: "0 0 1x20"}
+      - {series: 'backup_last_success_timestamp_seconds{instance="a:1"}', values: "-93300x20"}
+      - {series: 'archive_lag_seconds{instance="a:1", archive="x", location="/b"}', values: "0+60x20"}
+      - {series: 'archive_missing_entries{instance="a:1", archive="x", location="/b"}', values: "0 0 7x20"}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 1m, exp_samples: [{labels: "{}", value: 1}]}
-      - {expr: 'count(count by (alertname) (ALERTS{alertstate="firing"}))', eval_time: 15m, exp_samples: [{labels: "{}", value: 12}]}
+      - {expr: 'count(count by (alertname) (ALERTS{alertstate="firing"}))', eval_time: 15m, exp_samples: [{labels: "{}", value: 15}]}
     alert_rule_test:
       - eval_time: 4m
         alertname: MarbleNodeDown

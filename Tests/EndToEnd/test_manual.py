@@ -56,10 +56,13 @@ def test_every_flag_of_a_node_is_a_documented_setting():
     assert flags - {"--config", "--help", "--version"} == known
 
 
-# What a node measures in some cases only: with TLS, with files of credentials, and once tables have files.
+# What a node measures in some cases only: with TLS, with files of credentials, with backups, and once tables have files.
 RARE_METRICS = {
     "flight_server_certificate_expiry_timestamp_seconds",
     "credentials_reload_failures_total",
+    "backup_last_success_timestamp_seconds",
+    "archive_lag_seconds",
+    "archive_missing_entries",
     "table_files_bytes",
     "table_files",
     "table_file_rows",

@@ -29,6 +29,19 @@ import Testing
                 appMetadata: #"{"operation": "delete"}"#))
     }
 
+    @Test func `a batch reports an index only if no row up to it follows`() throws {
+        var configuration = DatabaseConfiguration()
+        configuration.scanBatchRowCountMax = 4
+        let log = LoggedDatabase(Database(configuration: configuration))
+        try log.create(primaryKey: ["id"])
+        let subscription = try log.database.subscribe(to: "t", columns: nil, after: 0)
+        try log.write((0..<3).map { Row(id: $0) })
+        try log.write((3..<5).map { Row(id: $0) })
+        let (batches, _) = try subscription.next(after: subscription.startIndex)
+        #expect(batches.map(\.rows.rowCount) == [2, 3])
+        #expect(batches.map(\.index) == [subscription.startIndex, 3])
+    }
+
     @Test func `each write that took effect is seen once, in order`() throws {
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])

@@ -98,6 +98,9 @@ spec:
               value: marble.$(NAMESPACE).svc.cluster.local
             - name: MARBLE_ENDPOINT
               value: $(POD).$(DOMAIN):5001
+            # kubectl port-forward connects to the pod's loopback interface. Use "::" in an IPv6 cluster.
+            - name: MARBLE_LISTEN_HOST
+              value: 0.0.0.0
             # Where clients reach this pod: another address, if they are outside of the cluster.
             - name: MARBLE_ADVERTISED_ENDPOINT
               value: $(POD).$(DOMAIN):5001

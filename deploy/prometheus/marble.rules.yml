@@ -72,3 +72,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} can't use a changed certificate, key or access list, and goes on with the old one"
+      - alert: MarbleBackupOld
+        expr: time() - max by (job) (backup_last_success_timestamp_seconds) > 26 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The last successful backup is {{ $value | humanizeDuration }} old"
+      - alert: MarbleArchiveBehind
+        expr: min by (job, archive) (archive_lag_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "The log archive {{ $labels.archive }} is {{ $value | humanizeDuration }} behind: check marble archive and its storage"
+      - alert: MarbleArchiveGap
+        expr: archive_missing_entries > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The log archive in {{ $labels.location }} lacks {{ $value }} entries: run marble backup, or later points in time cannot be restored"

@@ -26,7 +26,7 @@ struct GroupHealth {
         guard published.isSpaceLow else { return .healthy }
         return .unhealthy(
             reason:
-                "the log has no room in \(storageName): free space on that disk, or raise the limit of open files if the node's log says that it is reached"
+                "the log has no room in \(storageName): free space on that disk or drop a table, or raise the limit of open files if the node's log says that it is reached"
         )
     }
 

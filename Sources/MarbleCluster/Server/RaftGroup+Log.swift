@@ -28,6 +28,11 @@ extension RaftGroup {
         logWriter.submit(.read(groupID, read, self))
     }
 
+    func setReserveReleased(_ isReleased: Bool) {
+        if isReleased { logLogger.notice("releasing the disk reserve to reclaim space") }
+        logWriter.submit(.releaseReserve(isReleased))
+    }
+
     /// Hands the write that waits to the log's thread, so that it comes before later jobs.
     private func submitPromptWrite() {
         guard let write = promptWrite else { return }

@@ -357,6 +357,7 @@ final class RaftGroup: @unchecked Sendable {
         case .maintain(let group):
             let wantsSnapshot = group.fileStateMachine?.maintain() ?? false
             guard !group.hasFailed() else { return }
+            let isWritingFiles = group.fileStateMachine?.isWritingFiles ?? false
             group.reportDurableIndex()
             group.eventLoop.execute {
                 group.applyJobCount -= 1
@@ -364,6 +365,7 @@ final class RaftGroup: @unchecked Sendable {
                 group.input { driver in
                     if wantsSnapshot { driver.requestSnapshot(now: Self.now()) }
                     driver.maintain(now: Self.now())
+                    driver.recoverSpace(isWritingFiles: isWritingFiles, now: Self.now())
                 }
             }
         }

@@ -96,7 +96,14 @@ extension RaftServer: Service {
             )
         }
         let eventLoop = transport.eventLoopGroup.next()
-        let writer = LogWriter(store: opened.store, syncTimer: transport.metrics.logSync)
+        var reserve: DiskReserve?
+        if let files = stateMachine as? any RaftFileStateMachine {
+            reserve = DiskReserve(fileSystem: fileSystem, dataDirectory: dataDirectory) {
+                files.unstoredByteCount
+            }
+        }
+        let writer = LogWriter(
+            store: opened.store, reserve: reserve, syncTimer: transport.metrics.logSync)
         let peers = RaftPeers(
             config: config, joinedEndpoint: joinedEndpoint,
             records: PeerRecords(opened, settings: settings), fileSystem: fileSystem,
@@ -227,6 +234,9 @@ extension RaftServer: Service {
         if let stateMachine = stateMachine as? any RaftEvolvingStateMachine {
             configuration.isIncompatible = type(of: stateMachine).isIncompatible
             configuration.isExtended = type(of: stateMachine).isExtended
+        }
+        if let stateMachine = stateMachine as? any RaftFileStateMachine {
+            configuration.spaceEffect = type(of: stateMachine).spaceEffect
         }
         return configuration
     }

@@ -167,6 +167,11 @@ public final class RaftServer: Sendable {
         transport.transferPace.withLockedValue { $0.bytesPerSecond = transferBytesPerSecond }
     }
 
+    /// Keeps entries in this node's log for a reader of the log; `nil` ends that. From any thread.
+    package func retainLog(_ retention: RaftLogRetention?) {
+        group?.input { $0.retainLog(retention, now: RaftGroup.now()) }
+    }
+
     // MARK: Writing and reading
 
     /// Proposes a command and waits until it is committed and applied on this node.

@@ -8,6 +8,9 @@ struct Catalog: Sendable {
     /// How often it has changed on this node.
     private(set) var version = 0
 
+    /// For each truncated table, by its current ID: the ID that it had before its first truncation. Snapshots don't store this.
+    private var firstIDs: [UInt64: UInt64] = [:]
+
     var count: Int {
         byName.count
     }
@@ -44,7 +47,18 @@ struct Catalog: Sendable {
         for id in table.writeIDs { byID[id] = table }
     }
 
+    /// Records that a truncation is about to give a table a new ID.
+    mutating func noteTruncation(of table: Table, newID: UInt64) {
+        firstIDs[newID] = firstIDs[table.id] ?? table.id
+    }
+
+    /// Whether a table is the one that had this name and an ID earlier, apart from truncations.
+    func isSame(_ table: Table, asTableWithID id: UInt64) -> Bool {
+        id >= firstIDs[table.id] ?? table.id && id <= table.id
+    }
+
     mutating func remove(_ table: Table) {
+        firstIDs[table.id] = nil
         version += 1
         byName[table.name] = nil
         for id in table.writeIDs { byID[id] = nil }

@@ -106,6 +106,8 @@ extension Database {
                 "table \"\(name)\" has \(byteCount) bytes, and only up to \(Table.redefinedByteCountMax) get other columns; make a new table of its rows"
             )
         }
+        try TableDefinition.checkNames(
+            of: schema.fields.filter { table.schema.index(of: $0.name) == nil }, table: name)
         let sources = schema.fields.map { table.schema.index(of: renamed[$0.name] ?? $0.name) }
         var primaryKey: [String] = []
         for column in table.keyPositions {

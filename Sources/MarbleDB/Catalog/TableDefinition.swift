@@ -6,6 +6,7 @@ import NIOCore
 /// What a table is to be: checked completely when it is made.
 struct TableDefinition {
     static let nameByteCountMax = 255
+    static let columnNameByteCountMax = 1024
     static let keyColumnCountMax = 16
 
     let name: String
@@ -45,6 +46,7 @@ struct TableDefinition {
         try Self.check(name: name)
         let (given, _) = try Self.decodeSchema(schemaMessage, subject: "table \"\(name)\"")
         var fields = given.withoutDictionaries.fields
+        try Self.checkNames(of: fields, table: name)
         let key = primaryKey ?? Self.primaryKey(inMetadataOf: given) ?? []
         var hasChanged = false
         for position in fields.indices where key.contains(fields[position].name) {
@@ -89,6 +91,20 @@ struct TableDefinition {
             .invalidArgument,
             "\(JSONValue.quoted(String(name.prefix(64)))) can't be a table's name: \(flaw); "
                 + "choose another one")
+    }
+
+    /// Checks the names of new columns and of their nested fields. Only proposals are checked: stored tables may have longer names.
+    static func checkNames(of fields: [ArrowField], table: String) throws(DatabaseError) {
+        for field in fields {
+            guard field.name.utf8.count <= columnNameByteCountMax else {
+                let start = JSONValue.quoted(String(field.name.unicodeScalars.prefix(64)))
+                throw DatabaseError(
+                    .invalidArgument,
+                    "table \"\(table)\": the column name that begins with \(start) has \(field.name.utf8.count) bytes, and the limit is \(columnNameByteCountMax); use a shorter name"
+                )
+            }
+            try checkNames(of: field.type.children, table: table)
+        }
     }
 
     /// Reads a schema message, bare or encapsulated, and returns it with the bare message.

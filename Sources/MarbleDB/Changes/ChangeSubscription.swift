@@ -85,14 +85,16 @@ package final class ChangeSubscription: Sendable {
                 rowCount += rows.rowCount
                 byteCount += rows.byteCount
                 guard rowCount >= limit.rowCount || byteCount >= limit.byteCount else { continue }
-                batches += try cut(pending, index: complete)
+                batches += try cut(pending, from: batches.last?.index ?? index, through: complete)
                 pending = []
                 (rowCount, byteCount) = (0, 0)
             }
             let isLast = position + 1 == changes.count
             if isLast || changes[position + 1].index > change.index { complete = change.index }
         }
-        if !pending.isEmpty { batches += try cut(pending, index: complete) }
+        if !pending.isEmpty {
+            batches += try cut(pending, from: batches.last?.index ?? index, through: complete)
+        }
         if !batches.isEmpty { batches[batches.count - 1].index = through }
         return (batches, through)
     }
@@ -128,13 +130,19 @@ package final class ChangeSubscription: Sendable {
     }
 
     /// Joins batches, and halves what is beyond the limits.
-    private func cut(_ parts: [ArrowRecordBatch], index: RaftIndex) throws -> [Batch] {
+    ///
+    /// - Parameters:
+    ///   - start: the entry that is complete before these rows.
+    ///   - end: the entry that is complete only after the last of them.
+    private func cut(_ parts: [ArrowRecordBatch], from start: RaftIndex, through end: RaftIndex)
+        throws -> [Batch]
+    {
         var left = [parts.count == 1 ? parts[0] : try .concatenate(parts)]
         var batches: [Batch] = []
         while let rows = left.popLast() {
             let fits = rows.rowCount <= limit.rowCount && rows.byteCount <= limit.byteCount
             guard !fits, rows.rowCount > 1 else {
-                batches.append(Batch(rows: rows, index: index))
+                batches.append(Batch(rows: rows, index: left.isEmpty ? end : start))
                 continue
             }
             let half = rows.rowCount / 2

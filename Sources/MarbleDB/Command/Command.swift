@@ -114,6 +114,7 @@ struct PinCommand {
     /// The index of a state that is kept already, and longer from now on; nil for that of now.
     var index: RaftIndex?
     var duration: Duration
+    var purpose = PinPurpose.client
 }
 
 /// A table to be created.

@@ -35,7 +35,8 @@ enum CommandDecoder {
             return .pin(
                 PinCommand(
                     index: prefix.tableID == 0 ? nil : prefix.tableID,
-                    duration: .milliseconds(prefix.sequence)))
+                    duration: .milliseconds(prefix.sequence),
+                    purpose: PinPurpose(rawValue: prefix.layout) ?? .client))
         case .unpin: return .unpin(prefix.tableID)
         case .compactTable: return .compactTable(prefix.tableID)
         case .compactUnkeyedTable: return .compactUnkeyedTable(prefix.tableID)

@@ -80,7 +80,8 @@ enum CommandEncoder {
 
     static func pin(_ command: PinCommand) -> ByteBuffer {
         let milliseconds = UInt64(max(command.duration / .milliseconds(1), 0))
-        return bare(.pin, id: command.index ?? 0, number: milliseconds)
+        return bare(
+            .pin, id: command.index ?? 0, number: milliseconds, layout: command.purpose.rawValue)
     }
 
     static func unpin(_ index: UInt64) -> ByteBuffer { bare(.unpin, id: index) }
@@ -135,10 +136,10 @@ enum CommandEncoder {
 
     /// A command that is said by its fixed fields.
     private static func bare(
-        _ operation: CommandOperation, id: UInt64, number: UInt64 = 0
+        _ operation: CommandOperation, id: UInt64, number: UInt64 = 0, layout: UInt8 = 0
     ) -> ByteBuffer {
         prefix(
-            operation: operation, layout: 0, tableID: id, sequence: number, rowCount: 0,
+            operation: operation, layout: layout, tableID: id, sequence: number, rowCount: 0,
             headerByteCount: 0, textByteCount: 0, bodyByteCount: 0)
     }
 

@@ -34,8 +34,14 @@ final class FileJobs: Sendable {
         pace.withLock { $0.limitByteCount = byteCount }
     }
 
-    func run(_ jobs: [RunJob], of table: String) {
-        for job in jobs { (job.isMerge ? merger : sealer).run(job, of: table) }
+    func run(_ jobs: [RunJob], of table: String, id: UInt64) {
+        for job in jobs { (job.isMerge ? merger : sealer).run(job, of: table, id: id) }
+    }
+
+    /// Gives up the jobs of the tables whose IDs are selected.
+    func cancel(ofTables isSelected: (UInt64) -> Bool) {
+        sealer.cancel(ofTables: isSelected)
+        merger.cancel(ofTables: isSelected)
     }
 
     /// Runs all jobs here, in the place of the threads. True if there were any.
@@ -118,6 +124,7 @@ private final class JobQueue: Sendable {
     private struct Item {
         var job: RunJob
         var table: String
+        var tableID: UInt64
         var began: ContinuousClock.Instant?
 
         func description(isDone: Bool) -> CompactionDescription {
@@ -161,9 +168,19 @@ private final class JobQueue: Sendable {
         worker.withLock { $0 }?.stop()
     }
 
-    func run(_ job: RunJob, of table: String) {
+    func cancel(ofTables isSelected: (UInt64) -> Bool) {
+        let (cancelled, isEmpty) = jobs.withLock { jobs in
+            let cancelled = jobs.open.filter { isSelected($0.tableID) }
+            jobs.open.removeAll { isSelected($0.tableID) }
+            return (cancelled, jobs.open.isEmpty)
+        }
+        for item in cancelled { item.job.cancel() }
+        if isEmpty { noteState(nil) }
+    }
+
+    func run(_ job: RunJob, of table: String, id: UInt64) {
         let isClosed = jobs.withLock { jobs in
-            if !jobs.isClosed { jobs.open.append(Item(job: job, table: table)) }
+            if !jobs.isClosed { jobs.open.append(Item(job: job, table: table, tableID: id)) }
             return jobs.isClosed
         }
         if isClosed { return job.cancel() }
@@ -200,7 +217,8 @@ private final class JobQueue: Sendable {
             do throws(StoreError) { try job.run() } catch {
                 guard error.code == .damaged else {
                     noteFailure(error, except: damaged)
-                    noteState(error)
+                    // The failure of a job that was cancelled meanwhile would never be cleared.
+                    if jobs.withLock({ $0.open.contains { $0.job === job } }) { noteState(error) }
                     return true
                 }
                 job.noteFailure(error)
@@ -209,7 +227,7 @@ private final class JobQueue: Sendable {
             }
             noteState(nil)
             jobs.withLock { jobs in
-                // Nothing is open once the queue was closed.
+                // The job may have been cancelled.
                 guard let place = jobs.open.firstIndex(where: { $0.job === job }) else { return }
                 let item = jobs.open.remove(at: place)
                 let description = item.description(isDone: true)

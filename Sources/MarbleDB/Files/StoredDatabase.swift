@@ -1,6 +1,6 @@
-import MarbleEnvironment
-import MarbleRaft
-import MarbleReplication
+package import MarbleEnvironment
+package import MarbleRaft
+package import MarbleReplication
 package import MarbleStore
 
 /// What a node's data directory has of the database, as of its newest snapshot: for those who look at it without the
@@ -11,6 +11,9 @@ package struct StoredDatabase: Sendable {
         package var rowCount: Int
         package var files: [StoredFileDescription]
     }
+
+    /// The file that marks a data directory whose restore is incomplete. A node refuses to start with it.
+    package static let restoreMarkName = "RESTORING"
 
     /// The last entry of the log whose effect is in it.
     package let index: UInt64
@@ -32,7 +35,7 @@ package struct StoredDatabase: Sendable {
     /// Reads a snapshot.
     ///
     /// - Parameter directory: where the files lie that it names.
-    init(
+    package init(
         _ source: SnapshotFileSource, index: RaftIndex, tables directory: String,
         _ fileSystem: any FileSystem
     ) throws {
@@ -47,6 +50,13 @@ package struct StoredDatabase: Sendable {
                 name: table.name, rowCount: table.rowCount,
                 files: (files[table.name] ?? []).map(\.file))
         }
+    }
+
+    /// The tables of a snapshot, each with the files that it names.
+    package static func files(
+        in source: SnapshotFileSource
+    ) throws -> [(name: String, files: [RaftStateFile])] {
+        try SnapshotReader.tables(in: source)
     }
 
     private static func newestSnapshot(

@@ -84,6 +84,8 @@ public struct ScanRequest: Sendable, Equatable {
     public var endpointCountMax = 1
     /// Whether rows that don't meet the condition may come as well, where that is faster.
     package var isConditionLoose = false
+    /// The ID that the table had when the ticket was issued; nil for whichever table has the name.
+    package var tableID: UInt64?
     /// Which part of the rows a flight's endpoint has; nil for all.
     package var part: ScanPart?
 
@@ -123,6 +125,7 @@ public struct ScanRequest: Sendable, Equatable {
             .milliseconds(min($0, Self.millisecondsMax))
         }
         index = try members.count(.index).map { UInt64($0) }
+        tableID = try members.count(.tableID).map { UInt64($0) }
         pinnedIndex = try members.count(.pinnedIndex).map { UInt64($0) }
         if let count = try members.count(.endpoints) {
             guard (1...Int64(Self.endpointCountLimit)).contains(count) else {
@@ -218,6 +221,7 @@ public struct ScanRequest: Sendable, Equatable {
             members.append("\"max_staleness_ms\": \(milliseconds)")
         }
         if let index { members.append("\"index\": \(index)") }
+        if let tableID { members.append("\"table_id\": \(tableID)") }
         if let pinnedIndex { members.append("\"as_of\": \(pinnedIndex)") }
         if endpointCountMax > 1 { members.append("\"endpoints\": \(endpointCountMax)") }
         if let part { members.append(part.json) }

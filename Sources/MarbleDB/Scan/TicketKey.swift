@@ -15,6 +15,7 @@ package enum TicketKey: String, CaseIterable, Sendable {
     case pinnedIndex = "as_of"
     case endpoints
     case index
+    case tableID = "table_id"
     case keys
     case rows
 
@@ -40,6 +41,8 @@ package enum TicketKey: String, CaseIterable, Sendable {
             "For `get_flight_info`: the maximum number of partitions (see [flights](#flights))"
         case .index:
             #"The minimum log index that the node must have applied. With `"stale"` and the index from a [write result](../usage/writing.md), any node provides read-your-writes consistency without contacting other nodes"#
+        case .tableID:
+            "Set by `get_flight_info`: the read fails with `NOT_FOUND` if the table has been dropped, replaced or altered since"
         case .keys, .rows:
             "The partition to read. Set by `get_flight_info`, whose tickets must be sent unchanged"
         }

@@ -20,3 +20,21 @@ extension FlightClusterClient: Service {
         await close()
     }
 }
+
+extension FlightClient {
+    /// Runs `body` with a client that is closed afterwards, even if `body` throws.
+    package static func with<Answer: Sendable>(
+        _ configuration: FlightClientConfiguration,
+        _ body: (FlightClient) async throws -> Answer
+    ) async throws -> Answer {
+        let client = FlightClient(configuration: configuration)
+        do {
+            let answer = try await body(client)
+            await client.close()
+            return answer
+        } catch {
+            await client.close()
+            throw error
+        }
+    }
+}

@@ -1,3 +1,4 @@
+import NIOCore
 import NIOHTTP1
 
 /// Why a request isn't accepted, as an answer.
@@ -12,6 +13,7 @@ struct HTTPRefusal: Error {
             let error = FlightError(.invalidArgument, "an HTTP/1.1 request needs one Host header")
             throw HTTPRefusal(answer: HTTPAnswer(error))
         }
+        if let hosts = routes.browserHosts { try checkHost(head, allowing: hosts) }
         let route: HTTPRoute
         do {
             route = try routes.route(of: head.uri)
@@ -47,6 +49,34 @@ struct HTTPRefusal: Error {
         guard origin != "http://\(host)", origin != "https://\(host)" else { return }
         let error = FlightError(
             .permissionDenied, "requests of web pages from elsewhere (\(origin)) aren't taken")
+        throw HTTPRefusal(answer: HTTPAnswer(error))
+    }
+
+    /// With DNS rebinding, a foreign page has the same origin as the server, but `Host` still carries the page's name.
+    private static func checkHost(
+        _ head: HTTPRequestHead, allowing hosts: [String]
+    ) throws(HTTPRefusal) {
+        // Browsers send `Origin` with every POST. A GET over plain HTTP shows only in the user agent.
+        let isBrowser =
+            head.headers.contains(name: "origin") || head.headers.contains(name: "sec-fetch-site")
+            || head.headers.first(name: "user-agent")?.hasPrefix("Mozilla/") == true
+        guard isBrowser else { return }
+        func canonical(_ name: some StringProtocol) -> String {
+            (name.last == "." ? String(name.dropLast()) : String(name)).lowercased()
+        }
+        let authority = head.headers.first(name: "host") ?? ""
+        let host = canonical(
+            authority.hasPrefix("[")
+                ? authority.dropFirst().prefix { $0 != "]" } : authority.prefix { $0 != ":" })
+        let isAllowed =
+            host == "localhost" || host.hasSuffix(".localhost")
+            || (try? SocketAddress(ipAddress: host, port: 0)) != nil
+            || hosts.contains { canonical($0) == host }
+        if isAllowed { return }
+        let error = FlightError(
+            .permissionDenied,
+            "browser requests for the host \(host.prefix(255)) are refused, to prevent DNS rebinding; use the server's IP address, or add the name to its allowed hosts"
+        )
         throw HTTPRefusal(answer: HTTPAnswer(error))
     }
 

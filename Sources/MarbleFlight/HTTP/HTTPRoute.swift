@@ -42,6 +42,8 @@ struct HTTPRoutes: Sendable {
     let acceptor: ServerCallAcceptor
     let metrics: FlightMetrics
     let authentication: ServerAuthentication?
+    /// See ``FlightServerConfiguration/browserHosts``.
+    let browserHosts: [String]?
 
     init(
         _ configuration: FlightServerConfiguration, acceptor: ServerCallAcceptor,
@@ -55,6 +57,7 @@ struct HTTPRoutes: Sendable {
         timeout = configuration.httpTimeout
         idleTimeout = configuration.httpIdleTimeout
         handshakeTimeout = configuration.handshakeTimeout
+        browserHosts = configuration.browserHosts
         self.acceptor = acceptor
         self.budget = budget
         self.connections = connections

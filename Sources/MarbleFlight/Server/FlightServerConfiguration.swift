@@ -78,6 +78,11 @@ public struct FlightServerConfiguration: Sendable {
     public var health = FlightHealth()
     /// The pages that are served to `GET` requests on the same port.
     public var resources: [FlightHTTPResource] = []
+    /// The host names by which browsers may address the server, besides IP addresses and `localhost`; `nil`: any name.
+    ///
+    /// Set it for a server without TLS and authentication. Otherwise any web page can reach the server by resolving its own name
+    /// to the server's address (DNS rebinding). Requests of other clients are not affected.
+    public var browserHosts: [String]?
     /// TLS on the same port; `nil`: everything travels in the clear.
     public var tls: FlightServerTLS?
     /// Authenticates callers: each call must come from a known caller, with a role that covers

@@ -132,6 +132,8 @@ extension RaftDriver {
     private func apply(_ entries: [RaftEntry]) {
         guard let last = entries.last else { return }
         let commands = entries.filter { $0.kind == .command }
+        // After a restart, entries are applied without being written again.
+        noteFreeing(commands)
         applying = (commands, last.index)
         applyWaitsSince = now
         ports.apply(commands, through: last.index)
@@ -157,7 +159,7 @@ extension RaftDriver {
     }
 
     private func markApplied() {
-        let distance = configuration.trailingByteCountMax / 16
+        let distance = min(configuration.trailingByteCountMax, retention?.byteCountMax ?? .max) / 16
         guard appliedByteCount - (appliedMarks.last?.appliedByteCount ?? 0) >= distance else {
             return
         }
@@ -172,9 +174,57 @@ extension RaftDriver {
                 entry(before: snapshot, byteCount: configuration.witnessByteCountMax))
         }
         let count = configuration.trailingEntryCount
-        return max(
+        let start = max(
             snapshot > count ? snapshot - count : 0,
-            entry(before: snapshot, byteCount: configuration.trailingByteCountMax))
+            entry(before: snapshot, byteCount: configuration.trailingByteCountMax),
+            spaceRecovery.isActive ? min(snapshot, replicatedIndex) : 0)
+        guard let retention else { return start }
+        return min(
+            start,
+            max(
+                max(retention.firstIndex, 1) - 1,
+                entry(before: snapshot, byteCount: retention.byteCountMax)))
+    }
+
+    /// The last entry that every responsive follower has; on a follower, unlimited.
+    private var replicatedIndex: RaftIndex {
+        peers.filter { core.hears($0, now: now) }.compactMap { core.progress(of: $0)?.matchIndex }
+            .min() ?? .max
+    }
+
+    /// Changes what is kept for readers of the log, and discards what only the previous retention has kept.
+    package func retainLog(_ new: RaftLogRetention?, now: RaftInstant) {
+        self.now = now
+        let previous = retention
+        retention = new
+        guard let previous, previous != new, installing == nil, !configuration.core.isWitness,
+            // Otherwise the retention isn't what limits the log's start.
+            previous.firstIndex <= snapshotIndex
+        else { return }
+        trimLog()
+    }
+
+    // MARK: Full disks
+
+    func noteFreeing(_ entries: [RaftEntry]) {
+        let last = entries.last {
+            $0.kind == .command && configuration.spaceEffect($0.payload) == .frees
+        }
+        if let last { spaceRecovery.noteFreeing(at: last.index) }
+    }
+
+    /// Frees the space of dropped and deleted data on a full disk. To be called once a second.
+    package func recoverSpace(isWritingFiles: Bool, now: RaftInstant) {
+        self.now = now
+        let step = spaceRecovery.step(
+            isSpaceLow: isSpaceLow, isWritingFiles: isWritingFiles, lastIndex: core.lastIndex,
+            appliedIndex: appliedIndex, snapshotIndex: snapshotIndex)
+        switch step {
+        case .releaseReserve: ports.setReserveReleased(true)
+        case .restoreReserve: ports.setReserveReleased(false)
+        case .makeSnapshot: if applying == nil { makeSnapshot() }
+        case nil: break
+        }
     }
 
     /// The last entry that lies so many payload bytes before a snapshot; 0 if there is none, or it isn't known.
@@ -278,8 +328,13 @@ extension RaftDriver {
         defer { core.setCheckpointed(isCheckpoint) }
         guard index > snapshotIndex else { return }
         snapshotIndex = index
-        let needed = min(offeredIndices.min() ?? index, index)
-        let through = min(trailingStart(of: index), needed)
+        trimLog()
+    }
+
+    /// Removes the entries before the newest snapshot that nobody needs.
+    private func trimLog() {
+        let needed = min(offeredIndices.min() ?? snapshotIndex, snapshotIndex)
+        let through = min(trailingStart(of: snapshotIndex), needed)
         snapshotMarks.removeAll { $0.index < needed }
         appliedMarks.removeAll { $0.index < through }
         cutLog(through: through)

@@ -33,7 +33,10 @@ extension RaftDriver {
             return Self.overloaded
         }
         // While leadership is being handed over, the core says so: then another node will take them.
-        guard !isSpaceLow || core.role != .leader || core.transferTarget != nil else {
+        guard
+            !isSpaceLow || core.role != .leader || core.transferTarget != nil
+                || payloads.allSatisfy({ configuration.spaceEffect($0) != .consumes })
+        else {
             return diskFull
         }
         switch core.propose(count: payloads.count, byteCount: byteCount, now: now) {
@@ -81,7 +84,8 @@ extension RaftDriver {
     private var diskFull: RaftError {
         RaftError(
             .overloaded,
-            "the disk of \(configuration.storageName) is full, and no other node can lead; free space there, writing goes on by itself"
+            "the disk of \(configuration.storageName) is full, and no other node can lead; free space on it, or drop, truncate or delete data; writes then resume automatically",
+            cause: RaftError(.noSpace, "no space for the log or the disk reserve")
         )
     }
 

@@ -2,6 +2,19 @@ internal import DequeModule
 package import MarbleRaft
 package import NIOCore
 
+/// Entries that a node keeps in its log although a snapshot covers them.
+package struct RaftLogRetention: Sendable, Equatable {
+    /// The oldest entry to keep.
+    package var firstIndex: RaftIndex
+    /// About how many payload bytes are kept before the newest snapshot; older entries are discarded regardless.
+    package var byteCountMax: UInt64
+
+    package init(firstIndex: RaftIndex, byteCountMax: UInt64) {
+        self.firstIndex = firstIndex
+        self.byteCountMax = byteCountMax
+    }
+}
+
 /// Drives one group: feeds `RaftCore`, keeps the payloads that the core never sees, and has the
 /// core's outputs carried out through `RaftDriverPorts`.
 ///
@@ -53,6 +66,8 @@ package final class RaftDriver {
         package var isIncompatible: @Sendable (ByteBuffer) -> Bool = { _ in false }
         /// `RaftEvolvingStateMachine.isExtended`.
         package var isExtended: @Sendable (ByteBuffer) -> Bool = { _ in false }
+        /// Which commands a full disk still accepts.
+        package var spaceEffect: @Sendable (ByteBuffer) -> RaftSpaceEffect = { _ in .consumes }
         /// Where this node keeps its log, for messages about a full disk.
         package var storageName: String = "the node's data directory"
         /// Acknowledges what isn't durable: a bug that the simulator's own tests must find.
@@ -118,6 +133,7 @@ package final class RaftDriver {
 
     // The log's troubles.
     var isSpaceLow = false
+    var spaceRecovery = SpaceRecovery()
     /// The log couldn't read the next entries to apply.
     var isLogUnreadable = false
     /// When entries to apply that the log couldn't read are asked for again.
@@ -157,6 +173,9 @@ package final class RaftDriver {
     var snapshotMarks: [(index: RaftIndex, appliedByteCount: UInt64)] = []
     /// How many payload bytes were applied up to some entries, at regular distances.
     var appliedMarks: [(index: RaftIndex, appliedByteCount: UInt64)] = []
+
+    /// What a reader of the log, such as an archiver, still needs.
+    var retention: RaftLogRetention?
 
     var proposals = PendingProposals()
     var reads: PendingReads
@@ -388,6 +407,7 @@ package final class RaftDriver {
             precondition(
                 copied?.last == range.upperBound, "entries \(range) to persist aren't in the tail")
         }
+        noteFreeing(entries)
         lastWriteSequence = persist.sequence
         if writeWaitsSince == nil { writeWaitsSince = now }
         ports.write(

@@ -64,6 +64,8 @@ package protocol RaftDriverPorts: AnyObject {
     /// Pull the snapshot from the peer, make it durable, restore it; answered by
     /// `snapshotInstalled` or `snapshotInstallFailed`.
     func installSnapshot(from peer: RaftNodeID, index: RaftIndex, term: RaftTerm)
+    /// Releases the `DiskReserve`, or takes it back.
+    func setReserveReleased(_ isReleased: Bool)
     func roleChanged(role: RaftRole, term: RaftTerm, leader: RaftNodeID?)
     /// The last entry that says who the members are is another one now, or is committed now.
     func membersChanged(_ members: RaftMembers, isSettled: Bool)
@@ -73,6 +75,8 @@ extension RaftDriverPorts {
     package var snapshotByteCount: Int? { nil }
 
     package func makeCheckpoint(_ checkpoint: RaftCheckpoint) {}
+
+    package func setReserveReleased(_ isReleased: Bool) {}
 
     package func membersChanged(_ members: RaftMembers, isSettled: Bool) {}
 }

@@ -35,9 +35,12 @@ package struct RaftFeatures: OptionSet, Sendable, Codable {
     /// Knows the database's command publish_table, and truncations inside its command transaction.
     package static let tableReplacement = RaftFeatures(rawValue: 1 << 9)
 
+    /// Accepts tickets that name their table's ID.
+    package static let ticketTableIDs = RaftFeatures(rawValue: 1 << 16)
+
     /// What this code can do, whatever the settings say.
     package static let own: RaftFeatures = [
         .commands2, .stateFiles, .commands3, .members, .commands4, .commands5, .witnesses,
-        .commands6, .tableReplacement,
+        .commands6, .tableReplacement, .ticketTableIDs,
     ]
 }

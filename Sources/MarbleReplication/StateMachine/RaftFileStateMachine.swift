@@ -13,12 +13,29 @@ package struct RaftStateFile: Sendable, Equatable {
     }
 }
 
+/// What a command does to disk space, which decides whether a full disk accepts it.
+package enum RaftSpaceEffect: Sendable {
+    case consumes
+    /// The command is small and stores nothing.
+    case neutral
+    /// The next snapshot after the command frees space.
+    case frees
+}
+
 /// A state machine that keeps a part of its state in files, which its snapshots name instead of holding them.
 /// A member that installs a snapshot fetches the files that it lacks.
 package protocol RaftFileStateMachine: RaftStateMachine {
     /// About how many bytes a snapshot would have now, as it holds what isn't in files; nil if it would hold the whole
     /// state. From any thread.
     var snapshotByteCount: Int? { get }
+
+    /// About how many bytes must be written before a snapshot of the current state is durable. Cheap, from any thread.
+    var unstoredByteCount: Int { get }
+
+    /// Whether files are being written in the background without errors. From any thread.
+    var isWritingFiles: Bool { get }
+
+    static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect
 
     /// The files that a snapshot names and that aren't here.
     func missingFiles(for snapshot: any RaftSnapshotSource) throws -> [RaftStateFile]
@@ -53,4 +70,12 @@ package protocol RaftFileStateMachine: RaftStateMachine {
 
     /// Why the state isn't known any more, so that this node must end; nil while it is.
     var failure: (any Error)? { get }
+}
+
+extension RaftFileStateMachine {
+    package var unstoredByteCount: Int { snapshotByteCount ?? 0 }
+
+    package var isWritingFiles: Bool { false }
+
+    package static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect { .consumes }
 }

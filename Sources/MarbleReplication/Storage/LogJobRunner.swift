@@ -7,6 +7,8 @@ package enum LogJob: Sendable {
     case write(RaftGroupID, RaftLogWrite, any LogWriterClient)
     case read(RaftGroupID, RaftLogRead, any LogWriterClient)
     case call(@Sendable (any RaftLogStore) -> Void)
+    /// Releases the disk reserve, or takes it back.
+    case releaseReserve(Bool)
     case close
 }
 
@@ -49,6 +51,9 @@ package final class LogJobRunner: @unchecked Sendable {
 
     private let store: any RaftLogStore
     private let meter: SyncMeter?
+    private var reserve: DiskReserve?
+    /// Payload bytes that were appended since the reserve was last updated.
+    private var unreservedByteCount = 0
     private var failure: RaftError?
     private var groups: [Group] = []
     private var needsSync = false
@@ -61,7 +66,8 @@ package final class LogJobRunner: @unchecked Sendable {
     private var wasReportedLow = false
     private var isClosed = false
 
-    init(store: any RaftLogStore, meter: SyncMeter?) {
+    init(store: any RaftLogStore, meter: SyncMeter?, reserve: DiskReserve? = nil) {
+        self.reserve = reserve
         self.store = store
         self.meter = meter
     }
@@ -107,6 +113,8 @@ package final class LogJobRunner: @unchecked Sendable {
             client.logRead(read, result)
         case .call(let body):
             body(store)
+        case .releaseReserve(let isReleased):
+            reserve?.setReleased(isReleased)
         case .close:
             isClosed = true
             do throws(RaftError) { try store.close() } catch { fail(error) }
@@ -152,7 +160,9 @@ package final class LogJobRunner: @unchecked Sendable {
         let number = groups[group].number
         do {
             try store.append(group: number, entries)
-            unsyncedByteCount += entries.reduce(0) { $0 + $1.payload.readableBytes }
+            let byteCount = entries.reduce(0) { $0 + $1.payload.readableBytes }
+            unsyncedByteCount += byteCount
+            unreservedByteCount += byteCount
         } catch {
             guard error.code == .noSpace else { throw error }
             let lastIndex = try store.recovery(group: number).lastIndex
@@ -205,7 +215,11 @@ package final class LogJobRunner: @unchecked Sendable {
 
     private func reportSpace() {
         guard failure == nil else { return }
-        isSpaceLow = store.isSpaceLow || needsSync || groups.contains { !$0.waiting.isEmpty }
+        reserve?.update(afterAppending: unreservedByteCount)
+        unreservedByteCount = 0
+        isSpaceLow =
+            store.isSpaceLow || needsSync || reserve?.isShort == true
+            || groups.contains { !$0.waiting.isEmpty }
         guard isSpaceLow != wasReportedLow else { return }
         wasReportedLow = isSpaceLow
         for group in groups { group.client.logSpaceChanged(isLow: isSpaceLow) }

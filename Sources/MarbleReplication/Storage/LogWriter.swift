@@ -18,14 +18,15 @@ package final class LogWriter: Sendable {
 
     /// - Parameter syncTimer: is told how long each sync took.
     package init(
-        store: any RaftLogStore, clock: any MonotonicClock = SystemMonotonicClock(),
+        store: any RaftLogStore, reserve: DiskReserve? = nil,
+        clock: any MonotonicClock = SystemMonotonicClock(),
         syncTimer: CoreMetrics.Timer = CoreMetrics.Timer(
             label: "log_sync_duration", dimensions: [], factory: NOOPMetricsHandler.instance)
     ) {
         let pace = NIOLockedValueBox(SyncPace())
         let runner = LogJobRunner(
             store: store,
-            meter: SyncMeter(clock: clock, pace: pace, duration: syncTimer))
+            meter: SyncMeter(clock: clock, pace: pace, duration: syncTimer), reserve: reserve)
         worker = SerialWorker(name: "marble-log") { runner.run($0) }
         self.store = store
         self.pace = pace

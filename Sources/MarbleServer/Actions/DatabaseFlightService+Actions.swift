@@ -4,6 +4,7 @@ package import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQL
 internal import MarbleSQLService
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 extension DatabaseFlightService {
@@ -145,8 +146,16 @@ extension DatabaseFlightService {
             case .promoteMember: try await promoteMember(reader)
             case .removeMember: try await removeMember(reader)
             case .replaceMember: try await replaceMember(reader)
-            case .pin: try await pin(reader)
-            case .unpin: try await unpin(reader)
+            case .pin: try await pin(reader, purpose: .client)
+            case .unpin: try await unpin(reader, purpose: .client)
+            case .pinBackup: try await pin(reader, purpose: .backup)
+            case .unpinBackup: try await unpin(reader, purpose: .backup)
+            case .recordBackup: try await backups.recordBackup(reader)
+            case .retainLog:
+                try await backups.retainLog(
+                    reader, of: raft(),
+                    byteCountMax: runningConfiguration.withLockedValue { $0.archiveLogByteCountMax }
+                )
             case .compact: try await compact(reader)
             case .session: try await session(reader)
             case .cancelStatement: try cancelStatement(reader)

@@ -115,6 +115,28 @@ extension ServerAction {
             Declaration(
                 purpose: "Releases a pinned snapshot.", body: #"{"index"}"#,
                 result: #"`{"index"}`"#)
+        case .pinBackup:
+            Declaration(
+                purpose: "Pins a snapshot for a backup.", body: #"{"seconds", "index"}"#,
+                details:
+                    "Used by `marble backup`. Like `pin`, but with a separate limit of 16 pins",
+                result: #"`{"index", "until"}`"#)
+        case .unpinBackup:
+            Declaration(
+                purpose: "Releases the pinned snapshot of a backup.", body: #"{"index"}"#,
+                result: #"`{"index"}`"#)
+        case .recordBackup:
+            Declaration(
+                purpose: "Records on this node that a backup has succeeded.",
+                details: "Used by `marble backup` to set `backup_last_success_timestamp_seconds`",
+                result: #"`{"time"}`"#)
+        case .retainLog:
+            Declaration(
+                purpose: "Retains this node's log from an index on, for five minutes.",
+                body: #"{"archive", "location", "index", "lag_seconds", "missing_entries"}"#,
+                details:
+                    "Used by `marble archive`. `archive` is the archive's ID; `location` and the last two values are for metrics. At most `archive_log_bytes` are retained",
+                result: #"`{"first_index", "commit_index"}` of this node's log"#)
         case .compact:
             Declaration(
                 purpose: "Compacts a table's files, discarding overwritten and deleted rows.",

@@ -26,6 +26,10 @@ enum ServerAction: String, CaseIterable {
     case compact
     case session
     case cancelStatement = "cancel_statement"
+    case pinBackup = "pin_backup"
+    case unpinBackup = "unpin_backup"
+    case recordBackup = "record_backup"
+    case retainLog = "retain_log"
 
     init(type: String) throws(FlightError) {
         guard let action = ServerAction(rawValue: type) else {
@@ -41,6 +45,8 @@ enum ServerAction: String, CaseIterable {
         switch self {
         case .tables, .status, .health, .metrics, .settings, .members, .pin, .unpin, .session:
             .reader
+        case .retainLog: .reader
+        case .pinBackup, .unpinBackup, .recordBackup: .admin
         case .createTable, .writeTables: .writer
         case .dropTable, .truncateTable, .alterTable, .setLogLevel, .changeSetting,
             .reloadSettings, .transferLeadership, .compact, .cancelStatement,
@@ -56,6 +62,7 @@ enum ServerAction: String, CaseIterable {
         switch self {
         case .createTable: "call it again: ALREADY_EXISTS then says that the table is there"
         case .dropTable: "call it again: NOT_FOUND then says that the table is gone"
+        case .pinBackup, .unpinBackup, .recordBackup, .retainLog: "call it again"
         case .alterTable: "look at the table's columns"
         case .writeTables: "look whether its rows are there"
         case .transferLeadership: "marble status says who leads"
@@ -78,6 +85,8 @@ enum ServerAction: String, CaseIterable {
             .addMember,
             .promoteMember, .removeMember, .replaceMember:
             true
+        case .pinBackup, .unpinBackup: true
+        case .recordBackup, .retainLog: false
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
             .reloadSettings, .session, .cancelStatement:
             false

@@ -55,6 +55,7 @@ extension NodeConfiguration {
         case .transferBytesPerSecond: transferBytesPerSecond = try setting.number(text)
         case .memoryByteCountMax: memoryByteCountMax = try setting.number(text)
         case .changesByteCountMax: changesByteCountMax = try setting.number(text)
+        case .archiveLogByteCountMax: archiveLogByteCountMax = try setting.number(text)
         case .logLevel: logLevel = try Logger.Level(name: text, of: setting.rawValue)
         case .logLevels:
             let texts = text.split(separator: ",").map { SavedText.trimmed(String($0)) }
@@ -116,6 +117,9 @@ extension NodeConfiguration {
         case .clusterID: text(clusterID)
         case .dataDirectory: text(dataDirectory)
         case .advertisedEndpoint: text((advertisedEndpoint ?? endpoint).description)
+        case .listenHost: text(listenHost ?? endpoint.host)
+        case .allowedHosts: .array(allowedHosts.map { .string($0) })
+        case .archiveLogByteCountMax: number(archiveLogByteCountMax)
         case .electionTimeout: milliseconds(electionTimeout)
         case .heartbeatInterval: milliseconds(heartbeatInterval)
         case .snapshotDistance: number(snapshotDistance)

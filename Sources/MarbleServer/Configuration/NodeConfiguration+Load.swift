@@ -116,6 +116,19 @@ private struct NodeConfigurationLoader {
         if let byteCount = try await number(.changesByteCountMax) {
             configuration.changesByteCountMax = byteCount
         }
+        if let byteCount = try await number(.archiveLogByteCountMax) {
+            configuration.archiveLogByteCountMax = byteCount
+        }
+        configuration.listenHost = try await string(.listenHost)
+        configuration.allowedHosts = try await strings(.allowedHosts) ?? []
+        if let host = configuration.allowedHosts.first(where: {
+            $0.contains(":") || $0.contains("/")
+        }) {
+            throw ServerError(
+                .configuration,
+                "allowed_hosts (--allowed-hosts): \"\(host)\" is not a host name; omit the scheme and the port"
+            )
+        }
         configuration.sql.libraryPath = try await path(.sqlLibraryPath)
         if let byteCount = try await number(.sqlMemoryByteCountMax) {
             configuration.sql.memoryByteCountMax = byteCount

@@ -8,6 +8,10 @@ public struct NodeConfiguration: Sendable {
     public var endpoint: Endpoint
     /// Where clients reach this node, if that isn't `endpoint`: behind NAT, or in a container.
     public var advertisedEndpoint: Endpoint?
+    /// The address to listen on, such as `0.0.0.0`; nil for the host of `endpoint`.
+    public var listenHost: String?
+    /// Further host names by which browsers may reach a node without TLS and authentication; `*` allows all.
+    public var allowedHosts: [String] = []
     /// The initial members, in the order that gives them their IDs, the same on all nodes.
     public var nodeEndpoints: [Endpoint]
     /// Whether a new cluster begins with a majority of its nodes (`RaftClusterConfig.isNewCluster`).
@@ -37,6 +41,8 @@ public struct NodeConfiguration: Sendable {
     public var memoryByteCountMax: Int?
     /// About how many bytes the newest changes of tables may take that clients can go back to.
     public var changesByteCountMax = 64 << 20
+    /// About how many bytes of log entries are retained for an archiver that is behind.
+    public var archiveLogByteCountMax = Self.archiveLogByteCountMaxDefault
     public var logLevel: Logger.Level
     /// The levels of the components that don't have `logLevel`.
     public var logLevels: [LogComponent: Logger.Level]
@@ -51,6 +57,7 @@ public struct NodeConfiguration: Sendable {
 
     public static let electionTimeoutDefault = Duration.milliseconds(1500)
     public static let heartbeatIntervalDefault = Duration.milliseconds(300)
+    static let archiveLogByteCountMaxDefault = 1 << 30
     public static let snapshotDistanceDefault = 10_000
     public static let messageByteCountMaxDefault = messageByteCountMaxLimit
     /// A batch of 1 GiB, and the rest of its message.

@@ -61,6 +61,21 @@ extension NodeSetting {
                 details:
                     "Needed with NAT or containers. Flight endpoints contain this address; traffic between nodes uses `endpoint`"
             )
+        case .listenHost:
+            Declaration(
+                placeholder: "HOST", standard: "the host of `endpoint`",
+                text: "The address to listen on, such as 0.0.0.0 or :: for all interfaces.",
+                details:
+                    "The port is that of `endpoint`. Needed for `kubectl port-forward`, which connects to a pod's loopback interface"
+            )
+        case .allowedHosts:
+            Declaration(
+                kind: .list, placeholder: "HOST,HOST,…",
+                text:
+                    "Further host names by which browsers may reach a node that has neither TLS nor authentication.",
+                details:
+                    "IP addresses, `localhost` and the hosts of `endpoint` and `advertised_endpoint` are always allowed. Other names are refused to prevent DNS rebinding; `*` allows all"
+            )
         case .electionTimeout:
             Declaration(
                 kind: .number(1...3_600_000), placeholder: "MS",
@@ -133,6 +148,15 @@ extension NodeSetting {
                 text: "The memory budget for recent changes that subscribers can resume from.",
                 details:
                     "At least \(1 << 20). Up to four times this amount is used while connected subscribers lag. See [change retention](../usage/changes.md#how-far-back)",
+                canChange: true)
+        case .archiveLogByteCountMax:
+            Declaration(
+                kind: .number(1 << 20...Int.max), placeholder: "BYTES",
+                standard: "\(NodeConfiguration.archiveLogByteCountMaxDefault)",
+                text:
+                    "The maximum size of the log that a node retains for a running marble archive.",
+                details:
+                    "At least \(1 << 20). If the archiver falls further behind, older entries are discarded and the archive has a gap",
                 canChange: true)
         case .logLevel:
             Declaration(

@@ -14,6 +14,8 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case clusterID = "cluster_id"
     case dataDirectory = "data_dir"
     case advertisedEndpoint = "advertised_endpoint"
+    case listenHost = "listen_host"
+    case allowedHosts = "allowed_hosts"
 
     case electionTimeout = "election_timeout_ms"
     case heartbeatInterval = "heartbeat_interval_ms"
@@ -25,6 +27,7 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case messageByteCountMax = "max_message_bytes"
     case memoryByteCountMax = "memory_budget_bytes"
     case changesByteCountMax = "changes_memory_bytes"
+    case archiveLogByteCountMax = "archive_log_bytes"
     case logLevel = "log_level"
     case logLevels = "log_levels"
 

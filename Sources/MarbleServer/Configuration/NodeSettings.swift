@@ -4,6 +4,8 @@ internal import Configuration
 public struct NodeSettings: Sendable {
     public var endpoint: String?
     public var advertisedEndpoint: String?
+    public var listenHost: String?
+    public var allowedHosts: [String]?
     public var nodeEndpoints: [String]?
     public var isNewCluster: Bool?
     public var join: String?
@@ -20,6 +22,7 @@ public struct NodeSettings: Sendable {
     public var messageByteCountMax: Int?
     public var memoryByteCountMax: Int?
     public var changesByteCountMax: Int?
+    public var archiveLogByteCountMax: Int?
     public var logLevel: String?
     /// Each `component=level`.
     public var logLevels: [String]?
@@ -51,6 +54,8 @@ public struct NodeSettings: Sendable {
         }
         set(.endpoint, endpoint.map { .string($0) })
         set(.advertisedEndpoint, advertisedEndpoint.map { .string($0) })
+        set(.listenHost, listenHost.map { .string($0) })
+        set(.allowedHosts, allowedHosts.map { .stringArray($0) })
         set(.nodeEndpoints, nodeEndpoints.map { .stringArray($0) })
         set(.join, join.map { .string($0) })
         set(.newCluster, isNewCluster.map { .bool($0) })
@@ -67,6 +72,7 @@ public struct NodeSettings: Sendable {
         set(.messageByteCountMax, messageByteCountMax.map { .int($0) })
         set(.memoryByteCountMax, memoryByteCountMax.map { .int($0) })
         set(.changesByteCountMax, changesByteCountMax.map { .int($0) })
+        set(.archiveLogByteCountMax, archiveLogByteCountMax.map { .int($0) })
         set(.logLevel, logLevel.map { .string($0) })
         set(.logLevels, logLevels.map { .stringArray($0) })
         set(.sqlLibraryPath, sqlLibraryPath.map { .string($0) })

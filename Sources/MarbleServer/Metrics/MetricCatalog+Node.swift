@@ -68,6 +68,20 @@ extension MetricCatalog {
             meaning: "Duration of SQL statements, including sending the result."),
         gauge("sql_statements_running", meaning: "SQL statements that are running or queued."),
         gauge(
+            "backup_last_success_timestamp_seconds",
+            meaning: "Unix time at which the last successful backup finished.",
+            details: "Absent until `marble backup` has reported to this node"),
+        gauge(
+            "archive_lag_seconds", by: "archive", "location",
+            meaning: "How far a log archive is behind the cluster.",
+            details:
+                "Normally at most the archiver's `--every` interval plus a few seconds. It keeps growing for a week after the archiver stops, or until the node restarts"
+        ),
+        gauge(
+            "archive_missing_entries", by: "archive", "location",
+            meaning: "Log entries after the newest backup that are missing from an archive.",
+            details: "Above 0, later points in time cannot be restored until the next backup"),
+        gauge(
             "marble_info", by: "version", meaning: "Always 1; the label holds the MarbleDB version."
         ),
     ]

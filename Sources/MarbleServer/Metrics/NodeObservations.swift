@@ -16,8 +16,8 @@ extension DatabaseFlightService {
     /// All metrics of the node, including those that are only measured when somebody asks for them.
     func metricFamilies() async -> [MetricFamily] {
         let directory = configuration.dataDirectory
-        let ofSystem = try? await NIOThreadPool.singleton.runIfActive {
-            Self.observeSystem(dataDirectory: directory)
+        let ofSystem = try? await NIOThreadPool.singleton.runIfActive { [backups] in
+            Self.observeSystem(dataDirectory: directory) + backups.observations()
         }
         return metrics.families(
             adding: (ofSystem ?? []) + observeTables() + observeStorage()

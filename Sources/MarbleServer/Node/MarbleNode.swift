@@ -66,7 +66,7 @@ public final class MarbleNode: Service {
             peerConfiguration: credentials.peerConfiguration, metrics: metrics,
             logging: logging, eventLoopGroup: group)
         var serverConfiguration = FlightServerConfiguration()
-        serverConfiguration.host = configuration.endpoint.host
+        serverConfiguration.host = configuration.listenHost ?? configuration.endpoint.host
         serverConfiguration.port = configuration.endpoint.port
         serverConfiguration.messageByteCountMax = configuration.messageByteCountMax
         serverConfiguration.partialMessagesByteCountMax = configuration.partialMessagesByteCountMax
@@ -77,6 +77,14 @@ public final class MarbleNode: Service {
         serverConfiguration.resources = service.resources
         serverConfiguration.metricsFactory = metrics
         credentials.apply(to: &serverConfiguration)
+        // A certificate or a token already keeps foreign web pages out.
+        if serverConfiguration.tls == nil, serverConfiguration.authenticator == nil,
+            !configuration.allowedHosts.contains("*")
+        {
+            serverConfiguration.browserHosts =
+                configuration.allowedHosts
+                + [configuration.endpoint, configuration.advertisedEndpoint].compactMap { $0?.host }
+        }
         MetricCatalog.describe(in: metrics)
         serverConfiguration.health = service.flightHealth
         let transport = ArrowFlightTransport(
@@ -200,7 +208,8 @@ public final class MarbleNode: Service {
             try files.remove(probe)
             // Says so before the port does, which the other process may have, too.
             try files.lock(FilePaths.join(directory, "LOCK")).release()
-            isUnfinished = try BackupDirectory.isUnfinished(dataDirectory: directory)
+            isUnfinished = try files.exists(
+                FilePaths.join(directory, StoredDatabase.restoreMarkName))
         } catch {
             throw ServerError(
                 .dataDirectory,

@@ -59,7 +59,7 @@ extension DatabaseFlightService {
         let subscription = try database.subscribe(
             to: request.table, columns: request.columns, after: request.index)
         var index = subscription.startIndex
-        try await writer.write(FlightData(schema: subscription.schema))
+        try await writer.write(FlightData(schema: subscription.schema.withoutPandasRangeLabels))
         guard request.follows else {
             let isRead = try await send(subscription, request.table, from: &index, to: writer)
             if !isRead { try await writer.write(progress(index, subscription)) }

@@ -35,7 +35,8 @@ extension DatabaseFlightService {
                 let subscription = try database.subscribe(
                     to: request.table, columns: request.columns, after: request.index)
                 return FlightInfo(
-                    schema: ByteBuffer(encapsulating: subscription.schema), descriptor: descriptor,
+                    schema: ByteBuffer(encapsulating: subscription.schema.withoutPandasRangeLabels),
+                    descriptor: descriptor,
                     endpoints: [
                         FlightEndpoint(
                             ticket: FlightTicket(request.json), locations: locations(for: context))
@@ -150,10 +151,16 @@ extension DatabaseFlightService {
         var pinned = request
         if request.pinnedIndex == nil {
             pinned.index = max(database.lastApplied, request.index ?? 0)
+            if pinned.tableID == nil, database.membersHave(.ticketTableIDs) {
+                let id = try database.table(named: request.table).id
+                pinned.tableID = id
+                pinned.index = max(pinned.index ?? 0, id)
+            }
         }
         pinned.endpointCountMax = 1
         return FlightInfo(
-            schema: ByteBuffer(encapsulating: try database.schema(of: request)),
+            schema: ByteBuffer(
+                encapsulating: try database.schema(of: pinned).withoutPandasRangeLabels),
             descriptor: descriptor,
             endpoints: [
                 FlightEndpoint(ticket: FlightTicket(pinned.json), locations: locations)

@@ -30,7 +30,9 @@ extension DatabaseFlightService {
     ) async throws {
         switch request {
         case .system(let request): try await write(request, to: writer)
-        case .scan(let request): try await write(request, to: writer)
+        case .scan(let request):
+            try await write(request, to: writer)
+            reportRead(request, context)
         case .sql(let ticket): try await flightSQL.sql.run(ticket, to: writer, context: context)
         case .flightSQL(let command):
             try await flightSQL.read(command, to: writer, context: context)
@@ -47,7 +49,8 @@ extension DatabaseFlightService {
     private func write(_ request: ScanRequest, to writer: FlightWriter<FlightData>) async throws {
         let scan = try await scan(request)
         let isShort = request.isExplained || scan.extent.batchCount <= Self.shortBatchCountMax
-        try await writer.write(FlightData(schema: scan.schema), isFollowed: isShort)
+        try await writer.write(
+            FlightData(schema: scan.schema.withoutPandasRangeLabels), isFollowed: isShort)
         var rowCount: UInt64 = 0
         while !request.isExplained, let batch = try scan.next() {
             rowCount += UInt64(batch.rowCount)

@@ -19,6 +19,7 @@ package final class DatabaseFlightService: FlightService {
     let logging: NodeLogging
     let logger: Logger
     let callLog: CallLog
+    let backups: BackupMonitor
     /// The term in which this node, as its leader, is known to have applied all earlier entries.
     let barrierTerm = NIOLockedValueBox<UInt64>(0)
     /// When the newest linearizable read of this node began.
@@ -49,6 +50,7 @@ package final class DatabaseFlightService: FlightService {
         self.logging = logging
         logger = logging.logger(.node)
         callLog = CallLog(logging)
+        backups = BackupMonitor(dataDirectory: configuration.dataDirectory)
         gate = WriteGate(database)
         let sqlMetrics = SQLMetrics(factory: metrics)
         sql = SQLResources(

@@ -25,7 +25,8 @@ extension FlightError {
             switch error.code {
             case .notLeader, .superseded: .noLeader
             case .outcomeUnknown: .outcomeUnknown
-            case .overloaded: .overloaded
+            case .overloaded:
+                (error.cause as? RaftError)?.code == .noSpace ? .diskFull : .overloaded
             case .noSpace: .diskFull
             default: nil
             }

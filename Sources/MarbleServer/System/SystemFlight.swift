@@ -10,6 +10,7 @@ enum SystemFlight: String, CaseIterable {
     case log
     case members
     case metrics
+    case pins
     case sstables
     case statements
     case tables
@@ -35,6 +36,12 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("bytes", .uint64, nullable: false),
                 ArrowField("state", .utf8, nullable: false),
                 ArrowField("seconds", .float64),
+            ])
+        case .pins:
+            ArrowSchema([
+                ArrowField("index", .uint64, nullable: false),
+                ArrowField("purpose", .utf8, nullable: false),
+                ArrowField("remaining_seconds", .float64, nullable: false),
             ])
         case .sstables:
             ArrowSchema([

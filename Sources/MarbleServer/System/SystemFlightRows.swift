@@ -45,6 +45,7 @@ struct SystemFlightRows {
         case .members: try await emit(members())
         case .metrics: try await emit(await metrics())
         case .tables: try await emit(tables())
+        case .pins: try await emit(pins())
         case .sstables: try await emit(files())
         case .statements: try await emit(statements())
         case .compactions: try await emit(compactions())
@@ -52,7 +53,8 @@ struct SystemFlightRows {
             let status = try await service.raft().status
             let start = max(request.from ?? 0, status.firstIndex)
             var names = LogTableNames(database: service.database)
-            var hasLookedBack = start == status.firstIndex
+            // Looking back reads the whole log, which an archiver would pay for with every request.
+            var hasLookedBack = start == status.firstIndex || schema.index(of: "table") == nil
             var next = start
             while next <= status.lastIndex, remaining > 0 {
                 let entries = try await entries(from: next)
@@ -155,6 +157,17 @@ struct SystemFlightRows {
                     ? nil : table.primaryKey.joined(separator: ","))
             columns[2].append(UInt64(table.rowCount))
             columns[3].append(table.createdIndex)
+        }
+        return builder.finish()
+    }
+
+    private func pins() -> ArrowRecordBatch {
+        var builder = ArrowRecordBatchBuilder(schema: SystemFlight.pins.schema)
+        let columns = builder.columns
+        for pin in service.database.pinDescriptions {
+            columns[0].append(pin.index)
+            columns[1].append("\(pin.purpose)")
+            columns[2].append(pin.remainingTime / .seconds(1))
         }
         return builder.finish()
     }

@@ -268,6 +268,14 @@ package final class TableDirectory: Sendable {
         try TableFile.verify(mapping, name: name, byteCount: byteCount)
     }
 
+    /// Where a file's index begins. Opening the file reads nothing between its schema and this offset.
+    package static func indexOffset(in mapping: FileMapping) -> Int? {
+        let reader = try? ArrowFileReader(
+            ArrowBuffer(owner: mapping, bytes: mapping.bytes), validation: .structure)
+        return reader?.metadata[TableFileFormat.indexMetadataKey]?.split(separator: " ").first
+            .flatMap { Int($0) }
+    }
+
     /// A part of a file for another node, empty at its end. A damaged one isn't given.
     package func read(
         _ name: String, at offset: UInt64, byteCountMax: Int

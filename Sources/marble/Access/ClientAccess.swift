@@ -116,21 +116,3 @@ struct ClientAccess: ParsableArguments {
         }
     }
 }
-
-extension FlightClient {
-    /// Runs `body` with a client that is closed afterwards, whatever comes of it.
-    static func with<Answer: Sendable>(
-        _ configuration: FlightClientConfiguration,
-        _ body: (FlightClient) async throws -> Answer
-    ) async throws -> Answer {
-        let client = FlightClient(configuration: configuration)
-        do {
-            let answer = try await body(client)
-            await client.close()
-            return answer
-        } catch {
-            await client.close()
-            throw error
-        }
-    }
-}

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Foundation
-import MarbleDB
+import MarbleBackup
 import MarbleFlight
 import MarbleServer
 import Synchronization
@@ -17,8 +17,7 @@ struct ArchiveCommand: AsyncParsableCommand {
 
     @OptionGroup var place: BackupPlace
 
-    @Option(help: "Any node of the cluster: HOST:PORT.")
-    var endpoint = "localhost:5001"
+    @OptionGroup var cluster: ClusterAddress
 
     @Option(
         help: ArgumentHelp(
@@ -37,10 +36,17 @@ struct ArchiveCommand: AsyncParsableCommand {
     func run() async throws {
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         try await BackupFailure.explaining {
-            let configuration = try access.configuration()
+            let source = try BackupSource(
+                endpoints: cluster.endpoints(), configuration: access.configuration())
+            let job = ArchiveJob(
+                from: source, to: place.location, writeInterval: .seconds(every))
             let stopping = StopFlag()
             let work = Task {
-                try await begin(configuration) { stopping.isSet }.run { stopping.isSet }
+                try await job.run(isStopping: { stopping.isSet }, notice: BackupFailure.notice) {
+                    clusterID, index in
+                    try StandardOutput.line(
+                        "archiving the log of the cluster \"\(clusterID)\" from entry \(index) on")
+                }
             }
             let stopper = Task {
                 for await _ in signals { break }
@@ -50,44 +56,12 @@ struct ArchiveCommand: AsyncParsableCommand {
                 work.cancel()
             }
             defer { stopper.cancel() }
-            let end = try await work.value
-            try StandardOutput.line("the log is archived up to entry \(end)")
-        }
-    }
-
-    /// Finds out where to go on, as soon as the node and the store are there.
-    private func begin(
-        _ configuration: FlightClientConfiguration, isStopping: () -> Bool
-    ) async throws -> LogFollower {
-        var absence = Absence()
-        var status = try await absence.wait(isStopping: isStopping) {
-            try await NodeStatus.fetch(from: endpoint, configuration)
-        }
-        var nextStatus = status
-        let (archive, newest, lastIndex, lastEntry) = try await absence.wait(isStopping: isStopping)
-        {
-            let directory: BackupDirectory
             do {
-                directory = try place.open(forLogOf: status.clusterID)
-            } catch  where Absence.isPassing(error) {
-                // The first backup may begin at any time from now on. What follows it follows this entry.
-                status = nextStatus
-                nextStatus = try await NodeStatus.fetch(from: endpoint, configuration)
-                throw error
+                try StandardOutput.line("the log is archived up to entry \(try await work.value)")
+            } catch is CancellationError {
+                // It was stopped while it waited for a node or the store.
             }
-            let archive = LogArchive(directory)
-            let newest = try directory.backups().last.flatMap { try? $0.content.get().index }
-            return (archive, newest, try archive.lastIndex(), try archive.lastEntry())
         }
-        if newest == nil {
-            StandardOutput.error("there is no backup yet: run marble backup now")
-        }
-        let last = lastIndex ?? newest ?? UInt64(status.commitIndex)
-        try StandardOutput.line(
-            "archiving the log of the cluster \"\(status.clusterID)\" from entry \(last + 1) on")
-        return LogFollower(
-            archive, status, from: last + 1, after: lastEntry, endpoint: endpoint, configuration,
-            patience: .seconds(every))
     }
 }
 
@@ -115,11 +89,21 @@ extension LogArchive {
                 )
             }
         }
+        lines += try gaps().map(\.text)
         for entries in try uselessEntries(besides: runs) {
             lines.append(
                 "entries \(entries.lowerBound) to \(entries.upperBound) of the archived log are of no use, as some before them are missing"
             )
         }
         return lines
+    }
+}
+
+extension LogArchive.Gap {
+    var text: String {
+        "gap: entries \(entries.lowerBound) to \(entries.upperBound) are missing from the archived log, so "
+            + (isClosed
+                ? "points in time from the gap until the next backup" : "all later points in time")
+            + " cannot be restored"
     }
 }

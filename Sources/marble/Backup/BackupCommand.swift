@@ -1,8 +1,9 @@
 import ArgumentParser
-import MarbleDB
+import MarbleBackup
 import MarbleEnvironment
 import MarbleFlight
 import MarbleServer
+import NIOConcurrencyHelpers
 
 /// Copies a cluster's tables into a directory, and looks after the backups there.
 struct BackupCommand: AsyncParsableCommand {
@@ -16,8 +17,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     @OptionGroup var place: BackupPlace
 
-    @Option(help: "Any node of the cluster: HOST:PORT.")
-    var endpoint = "localhost:5001"
+    @OptionGroup var cluster: ClusterAddress
 
     @Option(help: ArgumentHelp("Copy at most so many MiB a second.", valueName: "MiB"))
     var rate: Int?
@@ -52,9 +52,9 @@ struct BackupCommand: AsyncParsableCommand {
     func run() async throws {
         try await BackupFailure.explaining {
             if list {
-                try show(try place.open())
+                try show(try place.location.open())
             } else if !remove.isEmpty {
-                try removeBackups(try place.open())
+                try removeBackups(try place.location.open())
             } else {
                 try await backUp()
             }
@@ -87,33 +87,34 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     private func backUp() async throws {
-        var configuration = FlightClientConfiguration(host: "", port: 0)
-        try access.apply(to: &configuration)
-        var absence = Absence(limit: BackupTransfer.patience)
-        let status = try await absence.wait {
-            try await NodeStatus.fetch(from: endpoint, configuration)
+        let source = try BackupSource(
+            endpoints: cluster.endpoints(), configuration: access.configuration())
+        var job = BackupJob(from: source, to: place.location)
+        job.byteRate = rate.map { min($0, Int.max >> 20) << 20 }
+        job.keptCount = keep
+        let terminal = NIOLockedValueBox(TerminalProgress())
+        let result: BackupJob.Result
+        do {
+            defer { terminal.withLockedValue { $0.end() } }
+            result = try await job.run(notice: BackupFailure.notice) { progress in
+                terminal.withLockedValue { $0.show(progress.text) }
+            }
         }
-        let directory = try await absence.wait { try place.open(forBackupOf: status.clusterID) }
-        // On its own: opening the place once more might make it anew.
-        let lock = try await absence.wait { try directory.lock() }
-        defer { lock.release() }
-        try await absence.wait {
-            try await LogFollower.check(
-                LogArchive(directory), status, endpoint: endpoint, configuration)
-        }
-        let others = status.members.map(\.endpoint).filter { $0 != endpoint }
-        let transfer = BackupTransfer(
-            directory: directory, endpoints: [endpoint] + others, configuration: configuration,
-            byteRate: rate.map { $0 << 20 })
-        let (name, manifest, newByteCount) = try await transfer.run()
-        let surplus = try keep.map { try directory.backups().dropLast($0) } ?? []
-        try directory.remove(Array(surplus))
+        let manifest = result.manifest
         try StandardOutput.line(
             """
-            backup \(name) of the cluster "\(manifest.clusterID)"
-            as of entry \(manifest.index): \(manifest.contentText), of which \(byteText(newByteCount)) are new
+            backup \(result.name) of the cluster "\(manifest.clusterID)"
+            as of entry \(manifest.index): \(manifest.contentText), of which \(byteText(result.newByteCount)) are new
             """)
-        for backup in surplus { try StandardOutput.line("removed \(backup.name)") }
+        for name in result.removed { try StandardOutput.line("removed \(name)") }
+    }
+}
+
+extension TransferProgress {
+    fileprivate var text: String {
+        fileCount == 0
+            ? "\(byteText(byteCountDone)) of the newest rows"
+            : "\(fileCountDone) of \(fileCount) files, \(byteText(byteCountDone)) of \(byteText(byteCount))"
     }
 }
 

@@ -1,3 +1,4 @@
+import MarbleBackup
 import MarbleCluster
 import MarbleDB
 import MarbleEnvironment
@@ -5,10 +6,6 @@ import MarbleFlight
 import MarbleJSON
 import MarbleServer
 import MarbleStore
-
-#if Security
-    import MarbleBackupStore
-#endif
 
 /// What went wrong with a backup, as the command's error.
 enum BackupFailure {
@@ -21,16 +18,16 @@ enum BackupFailure {
         }
     }
 
-    /// An error in words for people.
-    static func text(of error: any Error) -> String { message(of: error) ?? "\(error)" }
+    /// Prints a message that doesn't end the command.
+    @Sendable static func notice(_ text: String) {
+        StandardOutput.error(ClientAccess.explain(text))
+    }
 
     /// nil for what explains itself.
     private static func message(of error: any Error) -> String? {
         switch error {
         case let error as DatabaseError: error.message
-        #if Security
-            case let error as BackupStoreError: error.message
-        #endif
+        case let error as BackupError: ClientAccess.explain(error.message)
         case let error as StoreError: error.message
         case let error as FileSystemError: error.message
         case let error as RaftError: error.message

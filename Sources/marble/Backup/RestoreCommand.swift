@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
+import MarbleBackup
 import MarbleCluster
-import MarbleDB
 import MarbleServer
 
 /// Makes the first node of a new cluster from a backup.
@@ -61,7 +61,7 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         let (manifest, index) = try await BackupFailure.explaining {
-            let directory = try place.open()
+            let directory = try place.location.open()
             let point = try wish.map { try RestorePoint($0, in: LogArchive(directory)) }
             let backup = try point?.backup ?? directory.backup(named: backup)
             let manifest = try backup.content.get()

@@ -1,5 +1,5 @@
 import ArgumentParser
-import MarbleDB
+import MarbleBackup
 import MarbleServer
 
 /// Proves backups without restoring them.
@@ -16,9 +16,12 @@ struct VerifyCommand: AsyncParsableCommand {
     @Argument(help: "Only these backups; without any, all.")
     var backups: [String] = []
 
+    @Flag(help: "Succeed despite gaps in the archived log that are followed by a later backup.")
+    var allowClosedGaps = false
+
     func run() async throws {
         let (verification, restorable) = try await BackupFailure.explaining {
-            let directory = try place.open()
+            let directory = try place.location.open()
             let chosen =
                 try backups.isEmpty
                 ? directory.backups() : backups.map { try directory.backup(named: $0) }
@@ -49,5 +52,17 @@ struct VerifyCommand: AsyncParsableCommand {
             "\(verification.fileCount) files, \(byteText(verification.byteCount)), are as they were written"
         )
         for line in restorable { try StandardOutput.line(line) }
+        if verification.gaps.contains(where: { !$0.isClosed }) {
+            throw ServerError(
+                .dataDirectory,
+                "the archived log in \(place.directory) has a gap; run marble backup so that later points in time can be restored"
+            )
+        }
+        guard verification.gaps.isEmpty || allowClosedGaps else {
+            throw ServerError(
+                .dataDirectory,
+                "the archived log in \(place.directory) has a gap before a later backup; accept it with --allow-closed-gaps, or remove the backups before it"
+            )
+        }
     }
 }

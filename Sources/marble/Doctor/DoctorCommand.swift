@@ -14,13 +14,11 @@ struct DoctorCommand: AsyncParsableCommand {
         discussion: """
             Without --config, queries all nodes of a running cluster. With --config, also checks \
             this machine for the configured node, which need not be running: name resolution, \
-            ports, firewalls, disk and certificate. Exits with code 2 if it finds a problem; \
+            ports, firewalls, disk and certificate; --endpoint then defaults to that node. Exits with code 2 if it finds a problem; \
             warnings do not affect the exit code.
             """)
 
-    @Option(
-        help: "Any node of the cluster: HOST:PORT. With --config, defaults to the configured node.")
-    var endpoint: String?
+    @OptionGroup var cluster: ClusterAddress
 
     @Option(help: "The node's configuration file; environment variables apply as for marble serve.")
     var config: String?
@@ -42,7 +40,7 @@ struct DoctorCommand: AsyncParsableCommand {
         guard let config else {
             let client = try access.configuration()
             let overview = try await ClusterOverview.fetch(
-                from: endpoint ?? "localhost:5001", client)
+                from: cluster.available(client), client)
             return await ClusterExamination.fetch(overview, client).findings
         }
         let node: NodeConfiguration
@@ -56,7 +54,9 @@ struct DoctorCommand: AsyncParsableCommand {
         let client = try access.configuration(asNode: node)
         let machine = await MachineExamination(configuration: node, client: client).examine()
         var (findings, overview) = (machine.findings, machine.overview)
-        if let endpoint { overview = try await ClusterOverview.fetch(from: endpoint, client) }
+        if cluster.isSpecified {
+            overview = try await ClusterOverview.fetch(from: cluster.available(client), client)
+        }
         if let overview {
             var cluster = await ClusterExamination.fetch(overview, client)
             cluster.examinedNodeID =

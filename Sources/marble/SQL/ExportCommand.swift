@@ -20,8 +20,7 @@ struct ExportCommand: AsyncParsableCommand {
     @Argument(help: "The table, or a SELECT.") var source: String
     @Argument(help: "The file, or - for standard output.") var file: String
 
-    @Option(help: "Any node of the cluster: HOST:PORT.")
-    var endpoint = "localhost:5001"
+    @OptionGroup var cluster: ClusterAddress
 
     @Option(help: "The format, if the file's name doesn't indicate it.")
     var format: FileFormat?
@@ -36,7 +35,7 @@ struct ExportCommand: AsyncParsableCommand {
         guard !guardFormulas || format == .csv || format == .tsv else {
             throw ValidationError("--guard-formulas applies only to CSV and TSV files")
         }
-        try await access.call(endpoint) { client in
+        try await access.call(cluster) { client in
             let words = source.split(whereSeparator: \.isWhitespace)
             let isQuery =
                 words.count > 1

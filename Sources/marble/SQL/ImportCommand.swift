@@ -31,8 +31,7 @@ struct ImportCommand: AsyncParsableCommand {
     @Argument(help: "The table.") var table: String
     @Argument(help: "The files or folders, or - for standard input.") var files: [String]
 
-    @Option(help: "Any node of the cluster: HOST:PORT.")
-    var endpoint = "localhost:5001"
+    @OptionGroup var cluster: ClusterAddress
 
     @Option(help: ArgumentHelp("The primary key of a new table.", valueName: "column,…"))
     var key: String?
@@ -77,7 +76,7 @@ struct ImportCommand: AsyncParsableCommand {
         let options = try ImportOptions(
             format: format, encoding: encoding, key: key, csv: csv, dateFormat: dateFormat,
             timeZone: timezone, epochUnit: epoch?.unit, roundsFloats: roundFloats)
-        try await access.call(endpoint) { client in
+        try await access.call(cluster) { client in
             let target = ImportTarget(table: table, client: client)
             var progress = TerminalProgress()
             defer { progress.end() }

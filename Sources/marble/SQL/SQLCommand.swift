@@ -23,8 +23,7 @@ struct SQLCommand: AsyncParsableCommand {
     @Argument(help: "The SQL statement to run.")
     var statement: String?
 
-    @Option(help: "Any node of the cluster: HOST:PORT.")
-    var endpoint = "localhost:5001"
+    @OptionGroup var cluster: ClusterAddress
 
     @Option(
         name: .shortAndLong,
@@ -46,7 +45,7 @@ struct SQLCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await access.call(endpoint) { client in
+        try await access.call(cluster) { client in
             let session = SQLSession(client, format: format)
             do {
                 if let statement {

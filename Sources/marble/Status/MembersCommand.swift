@@ -18,8 +18,7 @@ struct MembersCommand: AsyncParsableCommand {
 
     /// Which cluster, and how it is asked.
     struct Target: ParsableArguments {
-        @Option(help: "Any node of the cluster: HOST:PORT.")
-        var endpoint = "localhost:5001"
+        @OptionGroup var cluster: ClusterAddress
 
         @OptionGroup(title: "TLS and credentials") var access: ClientAccess
 
@@ -30,7 +29,8 @@ struct MembersCommand: AsyncParsableCommand {
         ) async throws {
             let configuration = try access.configuration()
             let answer = try await NodeStatus.act(
-                action, JSONWriter.object(body), at: endpoint, configuration)
+                action, JSONWriter.object(body), at: cluster.available(configuration), configuration
+            )
             if let line = line(answer) { try StandardOutput.line(line) }
             guard let members = answer["members"]?.arrayValue else { return }
             var rows = [["NODE", "ENDPOINT", "KIND"]]
@@ -61,8 +61,9 @@ struct MembersCommand: AsyncParsableCommand {
                 $0.member("dry_run", true)
             }
             // Earlier releases have no dry run; and if the change is refused, it says why.
+            let configuration = try access.configuration()
             if let planned = try? await NodeStatus.act(
-                action, dryRun, at: endpoint, access.configuration()),
+                action, dryRun, at: cluster.available(configuration), configuration),
                 let voters = planned["voters"]?.integerValue,
                 let majority = planned["majority"]?.integerValue
             {

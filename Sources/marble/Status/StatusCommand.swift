@@ -15,8 +15,7 @@ struct StatusCommand: AsyncParsableCommand {
     /// The exit code for a cluster that is known, but not well.
     private static let unhealthy = ExitCode(2)
 
-    @Option(help: "Any node of the cluster: HOST:PORT.")
-    var endpoint = "localhost:5001"
+    @OptionGroup var cluster: ClusterAddress
 
     @Flag(help: "Print JSON instead of a table.")
     var json = false
@@ -24,8 +23,8 @@ struct StatusCommand: AsyncParsableCommand {
     @OptionGroup(title: "TLS and credentials") var access: ClientAccess
 
     func run() async throws {
-        let overview = try await ClusterOverview.fetch(
-            from: endpoint, access.configuration())
+        let client = try access.configuration()
+        let overview = try await ClusterOverview.fetch(from: cluster.available(client), client)
         try StandardOutput.line(json ? String(buffer: overview.json) : overview.table)
         guard overview.isHealthy else { throw Self.unhealthy }
     }

@@ -10,8 +10,7 @@ struct TopCommand: AsyncParsableCommand {
         commandName: "top",
         abstract: "Shows live activity for every node until Ctrl-C.")
 
-    @Option(help: "Any node of the cluster: HOST:PORT.")
-    var endpoint = "localhost:5001"
+    @OptionGroup var cluster: ClusterAddress
 
     @Option(help: ArgumentHelp("The sampling interval.", valueName: "seconds"))
     var interval = 2.0
@@ -61,9 +60,9 @@ struct TopCommand: AsyncParsableCommand {
         _ client: FlightClientConfiguration, _ last: ClusterOverview?
     ) async throws(ServerError) -> ClusterOverview {
         do {
-            return try await ClusterOverview.fetch(from: endpoint, client)
+            return try await ClusterOverview.fetch(from: cluster.available(client), client)
         } catch {
-            for node in last?.nodes ?? [] where node.member.endpoint != endpoint {
+            for node in last?.nodes ?? [] {
                 if let found = try? await ClusterOverview.fetch(from: node.member.endpoint, client)
                 {
                     return found

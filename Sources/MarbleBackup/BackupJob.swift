@@ -1,0 +1,67 @@
+import MarbleEnvironment
+import MarbleFlight
+import NIOCore
+
+/// Creates one backup of a running cluster, and removes old ones.
+package struct BackupJob: Sendable {
+    package struct Result: Sendable {
+        package let name: String
+        package let manifest: BackupManifest
+        /// The bytes that the location didn't have yet.
+        package let newByteCount: UInt64
+        /// The names of the removed backups.
+        package let removed: [String]
+    }
+
+    private let location: BackupLocation
+    private let source: BackupSource
+    /// The maximum bytes per second; `nil` for no limit.
+    package var byteRate: Int?
+    /// How many of the newest backups are kept; `nil` for all.
+    package var keptCount: Int?
+
+    package init(from source: BackupSource, to location: BackupLocation) {
+        self.source = source
+        self.location = location
+    }
+
+    package func run(
+        notice: @escaping BackupNotices, progress: @escaping @Sendable (TransferProgress) -> Void
+    ) async throws -> Result {
+        var outage = Outage(limit: BackupTransfer.patience, notice: notice)
+        let status = try await outage.wait { try await source.status() }
+        let directory = try await outage.wait { try location.open(forBackupOf: status.clusterID) }
+        // A separate step: opening the location again could recreate it.
+        let lock = try await outage.wait { try directory.lock() }
+        defer { lock.release() }
+        try await outage.wait {
+            try await LogFollower.check(LogArchive(directory), against: source, status)
+        }
+        let (name, manifest, newByteCount) = try await BackupTransfer(
+            directory: directory, endpoints: status.endpoints, source: source, byteRate: byteRate,
+            progress: progress
+        ).run()
+        await record(at: status.endpoints, notice)
+        // Names sort by this machine's clock, which may be behind that of an earlier backup.
+        let others = try keptCount.map { count in
+            Array(try directory.backups().filter { $0.name != name }.dropLast(count - 1))
+        }
+        try directory.remove(others ?? [])
+        return Result(
+            name: name, manifest: manifest, newByteCount: newByteCount,
+            removed: (others ?? []).map(\.name))
+    }
+
+    /// Updates the nodes' metric of the last backup.
+    private func record(at endpoints: [String], _ notice: BackupNotices) async {
+        var failure: (any Error)?
+        for result in await source.broadcast("record_backup", ByteBuffer(), to: endpoints).values {
+            guard case .failure(let error) = result else { return }
+            // Earlier releases have no such metric.
+            if (error as? FlightError)?.code != .unimplemented { failure = error }
+        }
+        if let failure {
+            notice("the backup is complete, but no node recorded it in its metrics: \(failure)")
+        }
+    }
+}

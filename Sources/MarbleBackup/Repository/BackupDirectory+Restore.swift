@@ -1,0 +1,116 @@
+import MarbleDB
+package import MarbleEnvironment
+import MarbleReplication
+
+extension BackupDirectory {
+    private static let lockName = "LOCK"
+    /// What a new file system has by itself.
+    private static let ignoredNames: Set<String> = ["lost+found"]
+
+    /// Fills a data directory with what a backup has. Each file is compared with what was written on the way.
+    ///
+    /// - Parameters:
+    ///   - dataDirectory: on `fileSystem`; empty, missing, or left by a restore that broke off; what that has copied is kept.
+    ///   - point: a later state, for which entries of the log are applied to the backup's.
+    ///   - complete: adds what makes it a node's directory, when the data is there.
+    ///   - progress: gets the byte count of each part that was copied.
+    /// - Throws: `failedPrecondition` for a directory that has something else, `dataLoss` that names a damaged file.
+    package func restore(
+        _ backup: StoredBackup, to dataDirectory: String,
+        on fileSystem: any FileSystem = PosixFileSystem(), upTo point: RestorePoint? = nil,
+        complete: () throws -> Void,
+        progress: (Int) -> Void
+    ) throws {
+        let manifest = try backup.content.get()
+        try fileSystem.createDirectory(dataDirectory)
+        let mark = FilePaths.join(dataDirectory, StoredDatabase.restoreMarkName)
+        let isUnfinished = try fileSystem.exists(mark)
+        let found = Set(try fileSystem.list(dataDirectory))
+            .subtracting(Self.ignoredNames.union([Self.lockName]))
+        guard found.isEmpty || isUnfinished else {
+            throw BackupError(
+                .failedPrecondition,
+                "the data directory \(dataDirectory) isn't empty; give an empty one, or one that doesn't exist yet"
+            )
+        }
+        let lock = try fileSystem.lock(FilePaths.join(dataDirectory, Self.lockName))
+        defer { lock.release() }
+        try fileSystem.open(mark, .create).close()
+        try fileSystem.syncDirectory(dataDirectory)
+
+        let tables = FilePaths.join(dataDirectory, Self.tablesName)
+        try fileSystem.createDirectory(tables)
+        for file in manifest.tables.flatMap(\.files) {
+            try copy(file, from: Self.tablesName, to: tables, on: fileSystem, of: backup, progress)
+        }
+        let snapshots = FilePaths.join(dataDirectory, "snapshots")
+        try fileSystem.createDirectory(snapshots)
+        // One of another backup would be taken for the newest.
+        for other in try fileSystem.list(snapshots) {
+            try fileSystem.remove(FilePaths.join(snapshots, other))
+        }
+        try copy(
+            manifest.snapshot, from: backup.name, to: snapshots, on: fileSystem, of: backup,
+            progress)
+        // By now the system has written most of it.
+        for file in manifest.tables.flatMap(\.files) {
+            try Self.sync(FilePaths.join(tables, file.name), fileSystem)
+        }
+        try Self.sync(FilePaths.join(snapshots, manifest.snapshot.name), fileSystem)
+        try fileSystem.syncDirectory(tables)
+        try fileSystem.syncDirectory(snapshots)
+        if let point {
+            try LogArchive(self).replay(
+                point, manifest, snapshots: snapshots, tables: tables, on: fileSystem,
+                progress: progress)
+        }
+        try complete()
+        try fileSystem.remove(mark)
+        try fileSystem.syncDirectory(dataDirectory)
+    }
+
+    private func copy(
+        _ file: BackupManifest.File, from source: String, to target: String,
+        on fileSystem: any FileSystem, of backup: StoredBackup, _ progress: (Int) -> Void
+    ) throws {
+        let copy = FilePaths.join(target, file.name)
+        let output = try fileSystem.open(copy, .create)
+        defer { output.close() }
+        if try output.byteCount() == file.byteCount,
+            try Self.checksum(of: output) == (file.byteCount, file.checksum)
+        {
+            return progress(Int(file.byteCount))
+        }
+        try output.truncate(byteCount: 0)
+        let path = "\(source)/\(file.name)"
+        let found: (byteCount: UInt64, checksum: UInt32)
+        do {
+            let input = try store.open(path)
+            defer { input.close() }
+            found = try Self.checksum(of: input) { part, offset in
+                try output.write(part, at: offset)
+                progress(part.count)
+            }
+        } catch let error as FileSystemError where error.code == .notFound {
+            throw damaged(path, "is missing", backup)
+        }
+        guard found == (file.byteCount, file.checksum) else {
+            throw damaged(path, "isn't as it was written", backup)
+        }
+    }
+
+    private static func sync(
+        _ path: String, _ fileSystem: any FileSystem
+    ) throws(FileSystemError) {
+        let file = try fileSystem.open(path, .readWrite)
+        defer { file.close() }
+        try file.sync()
+    }
+
+    private func damaged(_ path: String, _ reason: String, _ backup: StoredBackup) -> BackupError {
+        BackupError(
+            .dataLoss,
+            "the backup \(backup.name) can't be restored: \(store.location(of: path)) \(reason); restore another one, which marble verify \(store.location) finds"
+        )
+    }
+}

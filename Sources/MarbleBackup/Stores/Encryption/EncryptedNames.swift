@@ -1,0 +1,37 @@
+#if Security
+    import Crypto
+    import Foundation
+
+    /// Names of files, which say something of the rows, as texts that say nothing: encrypted so that a name always gives the
+    /// same text. The nonce is a keyed hash of the name, so two names have never the same one.
+    struct EncryptedNames: Sendable {
+        private let nonceKey: SymmetricKey
+        private let nameKey: SymmetricKey
+
+        private static let nonceByteCount = 12
+
+        init(_ key: BackupKey) {
+            nonceKey = key.derived(for: "marble backup names' nonces")
+            nameKey = key.derived(for: "marble backup names")
+        }
+
+        func text(of name: String, in folder: String) throws -> String {
+            let path = Data("\(folder)/\(name)".utf8)
+            let hash = HMAC<SHA256>.authenticationCode(for: path, using: nonceKey)
+            let box = try AES.GCM.seal(
+                Data(name.utf8), using: nameKey,
+                nonce: AES.GCM.Nonce(data: Data(hash).prefix(Self.nonceByteCount)),
+                authenticating: Data(folder.utf8))
+            return Hexadecimal.text(of: Array(box.nonce) + box.ciphertext + box.tag)
+        }
+
+        /// nil for a text that isn't a name's of this folder.
+        func name(of text: String, in folder: String) -> String? {
+            guard let bytes = Hexadecimal.bytes(of: text),
+                let box = try? AES.GCM.SealedBox(combined: bytes),
+                let name = try? AES.GCM.open(box, using: nameKey, authenticating: Data(folder.utf8))
+            else { return nil }
+            return String(decoding: name, as: UTF8.self)
+        }
+    }
+#endif

@@ -1,0 +1,131 @@
+import MarbleCluster
+package import MarbleFlight
+import MarbleJSON
+import NIOCore
+
+/// The cluster that is backed up or archived.
+package struct BackupSource: Sendable {
+    /// What a node reports about its cluster and its log.
+    struct Status: Sendable {
+        /// The node that answered.
+        var endpoint: String
+        var clusterID: String
+        var isLeader: Bool
+        /// The oldest entry in the node's log; `nil` if its release doesn't report it.
+        var firstIndex: RaftIndex?
+        var commitIndex: RaftIndex
+        var lastIndex: RaftIndex
+        /// All addresses to try: this node, the other configured ones, then the members that store tables.
+        var endpoints: [String]
+    }
+
+    /// Any nodes of the cluster, as `host:port`.
+    private let endpoints: [String]
+    /// TLS and credentials.
+    private let configuration: FlightClientConfiguration
+
+    /// A node that takes longer to connect, or to answer a call that needs no other node, counts as unreachable.
+    private static let timeLimit = Duration.seconds(3)
+
+    static let misunderstood = FlightError(
+        .unimplemented, "the node's answer isn't that of a release that this command knows")
+
+    package init(endpoints: [String], configuration: FlightClientConfiguration) {
+        precondition(!endpoints.isEmpty, "a cluster needs an endpoint")
+        self.endpoints = endpoints
+        self.configuration = configuration
+    }
+
+    /// Runs `body` with a client of one node.
+    func call<Answer: Sendable>(
+        _ endpoint: String, _ body: (FlightClient) async throws -> Answer
+    ) async throws -> Answer {
+        let address = try Endpoint(endpoint)
+        var configuration = configuration
+        (configuration.host, configuration.port) = (address.host, address.port)
+        configuration.connectTimeout = Self.timeLimit
+        configuration.setKeepalive(electionTimeout: .seconds(5))
+        return try await FlightClient.with(configuration, body)
+    }
+
+    /// The status of the first configured node that answers.
+    func status() async throws -> Status {
+        for endpoint in endpoints.dropLast() {
+            if let status = try? await status(of: endpoint) { return status }
+        }
+        return try await status(of: endpoints[endpoints.count - 1])
+    }
+
+    /// - Throws: `unreachable` if the call fails.
+    func status(of endpoint: String) async throws -> Status {
+        do {
+            let answer = try await call(endpoint) {
+                try await $0.act("status", ByteBuffer(), timeout: Self.timeLimit)
+            }
+            guard let clusterID = answer["cluster_id"]?.stringValue,
+                let group = answer["groups"]?.arrayValue?.first,
+                let commitIndex = group["commit_index"]?.index,
+                let lastIndex = group["last_index"]?.index,
+                let members = group["members"]?.arrayValue
+            else { throw Self.misunderstood }
+            let replicas = members.filter { $0["witness"]?.booleanValue != true }
+                .compactMap { $0["endpoint"]?.stringValue }
+            var seen: Set<String> = []
+            return Status(
+                endpoint: endpoint, clusterID: clusterID,
+                isLeader: group["role"]?.stringValue == "leader",
+                firstIndex: group["first_index"]?.index, commitIndex: commitIndex,
+                lastIndex: lastIndex,
+                endpoints: ([endpoint] + endpoints + replicas).filter { seen.insert($0).inserted })
+        } catch let error as FlightError {
+            throw BackupError(error, at: endpoint)
+        }
+    }
+
+    /// Sends an action to several nodes concurrently, and returns the result of each.
+    func broadcast(
+        _ action: String, _ body: ByteBuffer, to endpoints: [String]
+    ) async -> [String: Result<JSONValue, any Error>] {
+        await withTaskGroup(of: (String, Result<JSONValue, any Error>).self) { tasks in
+            for endpoint in endpoints {
+                tasks.addTask {
+                    do {
+                        let answer = try await call(endpoint) {
+                            try await $0.act(action, body, timeout: Self.timeLimit)
+                        }
+                        return (endpoint, .success(answer))
+                    } catch {
+                        return (endpoint, .failure(error))
+                    }
+                }
+            }
+            var results: [String: Result<JSONValue, any Error>] = [:]
+            for await (endpoint, result) in tasks { results[endpoint] = result }
+            return results
+        }
+    }
+}
+
+extension FlightClient {
+    /// Calls an action, and parses its JSON result.
+    func act(
+        _ action: String, _ body: ByteBuffer, timeout: Duration = .seconds(60)
+    ) async throws -> JSONValue {
+        let results = try await doAction(
+            FlightAction(type: action, body: body), options: FlightCallOptions(timeout: timeout))
+        return try JSONValue(
+            parsing: results.first?.body ?? ByteBuffer(), subject: "the node's answer")
+    }
+}
+
+extension JSONValue {
+    /// The value as a log index or a term.
+    var index: UInt64? { integerValue.flatMap { UInt64(exactly: $0) } }
+}
+
+extension BackupError {
+    /// A call to a node failed.
+    init(_ error: FlightError, at endpoint: String) {
+        self.init(.unreachable, "\(endpoint): \(error.message)", cause: error)
+    }
+}

@@ -1,0 +1,68 @@
+import ArgumentParser
+import MarbleCluster
+import MarbleFlight
+import MarbleServer
+
+/// The nodes through which a command reaches a cluster.
+struct ClusterAddress: ParsableArguments {
+    @Option(
+        name: .customLong("endpoint"),
+        help: ArgumentHelp(
+            "Any node of the cluster: HOST:PORT. Repeat the option, or separate nodes with commas, to use the first that is available (default: \(fallback)).",
+            valueName: "endpoint"))
+    private var given: [String] = []
+
+    private static let fallback = "localhost:5001"
+
+    /// Whether the option was used.
+    var isSpecified: Bool { !given.isEmpty }
+
+    /// At least one `host:port`, in the order given.
+    func endpoints() throws(ServerError) -> [String] {
+        let endpoints = (given.isEmpty ? [Self.fallback] : given)
+            .flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
+            .map { String($0.trimmingPrefix(while: \.isWhitespace)) }
+        for endpoint in endpoints {
+            do { _ = try Endpoint(endpoint, field: "--endpoint") } catch {
+                throw ServerError(.configuration, error.message, cause: error)
+            }
+        }
+        return endpoints
+    }
+
+    /// The first node that is ready, or else the first that answers. A single node is returned without a call.
+    ///
+    /// The node is chosen before the command begins, so that a write is never sent twice.
+    func available(_ configuration: FlightClientConfiguration) async throws(ServerError) -> String {
+        let endpoints = try endpoints()
+        if endpoints.count == 1 { return endpoints[0] }
+        var answering: String?
+        var failures: [String] = []
+        for endpoint in endpoints {
+            do {
+                let status = try await NodeStatus.fetch(from: endpoint, configuration)
+                let isWitness = status.members.contains {
+                    $0.nodeID == status.nodeID && $0.isWitness
+                }
+                if status.isReady, !isWitness { return endpoint }
+                answering = answering ?? endpoint
+            } catch {
+                failures.append(error.message)
+            }
+        }
+        guard let answering else {
+            throw ServerError(
+                .unreachable, "no node is available:\n  " + failures.joined(separator: "\n  "))
+        }
+        return answering
+    }
+}
+
+extension ClientAccess {
+    /// Runs `body` with a client of an available node.
+    func call<Answer: Sendable>(
+        _ cluster: ClusterAddress, _ body: (FlightClient) async throws -> Answer
+    ) async throws -> Answer {
+        try await call(cluster.available(configuration()), body)
+    }
+}

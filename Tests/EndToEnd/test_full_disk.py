@@ -1,0 +1,110 @@
+"""A node whose disk is full still accepts the commands that free space."""
+
+import contextlib
+import errno
+import os
+import subprocess
+from pathlib import Path
+
+import pyarrow as pa
+import pytest
+from rig.client import act, drop_table, keyed, read, read_system, write
+from rig.processes import wait_until
+
+UNSHARE = ["unshare", "--map-root-user", "--mount"]
+SCHEMA = keyed(pa.schema([("id", pa.int64()), ("value", pa.binary())]), "id")
+ROWS = 500
+
+pytestmark = pytest.mark.skipif(
+    subprocess.run([*UNSHARE, "true"], check=False).returncode != 0,
+    reason="needs a mount namespace for a small disk",
+)
+
+
+def rows(number):
+    """5 MB."""
+    ids = range(number * ROWS, (number + 1) * ROWS)
+    return pa.table([ids, [os.urandom(10_000)] * ROWS], schema=SCHEMA)
+
+
+def start_on_small_disks(make_cluster, size):
+    """Each node has its own file system of 600 MB."""
+    cluster = make_cluster(start=False, size=size)
+    cluster.directory.mkdir()
+    disk = cluster.directory / "disk"
+    disk.mkdir()
+    script = 'mount -t tmpfs -o size=600m tmpfs "$0" && exec "$@"'
+    cluster.launcher = [*UNSHARE, "sh", "-c", script, disk]
+    for node in cluster.nodes:
+        node.data_directory = disk / "data"
+    return cluster.start()
+
+
+def disk_of(node):
+    return Path(f"/proc/{node.process.pid}/root{node.data_directory.parent}")
+
+
+def fill(node):
+    """Another program takes all free space."""
+    with open(disk_of(node) / "other", "ab", buffering=0) as file, pytest.raises(OSError) as full:
+        while True:
+            file.write(bytes(1 << 20))
+    assert full.value.errno == errno.ENOSPC
+
+
+def write_until_refused(node, table):
+    """Returns how many batches were accepted."""
+    for number in range(200):
+        try:
+            write(node, table, rows(number))
+        except pa.ArrowException as refusal:
+            assert "is full" in str(refusal)
+            return number
+    raise AssertionError("the disk accepts more than its size")
+
+
+def wait_until_writable(node):
+    def is_written():
+        with contextlib.suppress(pa.ArrowException):
+            return write(node, "after", rows(0))
+
+    wait_until(is_written, 60, "writes are accepted again")
+
+
+def drop(node):
+    drop_table(node, "large")
+
+
+def truncate(node):
+    act(node, "truncate_table", {"table": "large"})
+
+
+def delete(node):
+    write(node, "large", pa.table({"id": range(16 * ROWS)}), operation="delete")
+    act(node, "compact", {"table": "large"})
+
+
+@pytest.mark.parametrize("free", [drop, truncate, delete])
+def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free):
+    (node,) = start_on_small_disks(make_cluster, 1).nodes
+    write(node, "kept", rows(0))
+    for number in range(16):
+        write(node, "large", rows(number))
+    wait_until(lambda: len(read_system(node, "sstables")), 60, "the table has a file")
+    fill(node)
+    count = max(write_until_refused(node, "kept"), 1)
+
+    free(node)
+    wait_until_writable(node)
+    assert read(node, "kept", columns=["id"])["id"].to_pylist() == list(range(count * ROWS))
+    assert (disk_of(node) / "data/reserve").stat().st_size > 0
+
+
+def test_the_table_that_filled_the_disk_is_dropped(make_cluster):
+    (node,) = start_on_small_disks(make_cluster, 1).nodes
+    write(node, "kept", rows(0))
+    assert write_until_refused(node, "large") > 16
+    drop(node)
+    wait_until_writable(node)
+    assert read(node, "kept").num_rows == ROWS
+    wait_until(lambda: not list(disk_of(node).glob("data/tables/*")), 30, "its files are removed")

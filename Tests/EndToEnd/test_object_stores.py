@@ -1,0 +1,202 @@
+"""Backups in object stores that differ from Amazon S3, or fail in the ways that its API reference describes."""
+
+import json
+import os
+import subprocess
+import threading
+import time
+
+import pyarrow as pa
+import pytest
+from object_store import ObjectStore, error
+from rig.client import act, create_table, read, read_system, write
+from rig.cluster import Cluster
+from rig.processes import binary, wait_until
+
+PREFIX = "d'été&co"
+PLACE = f"s3://bucket/{PREFIX}"
+SCHEMA = pa.schema([("id", pa.int64()), ("filler", pa.binary())])
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    """A node with a table file that needs a multipart upload."""
+    with Cluster(tmp_path_factory.mktemp("cluster"), size=1) as cluster:
+        (node,) = cluster.nodes
+        create_table(node, "rows", SCHEMA, ["id"])
+        write(node, "rows", pa.table([range(90), [os.urandom(100_000)] * 90], schema=SCHEMA))
+        act(node, "compact", {"table": "rows"})
+        wait_until(lambda: len(read_system(node, "sstables")), 60, "the table has a file")
+        yield node
+
+
+@pytest.fixture
+def store():
+    with ObjectStore() as running:
+        yield running
+        running.shutdown()
+
+
+def start(store, command, *arguments):
+    return subprocess.Popen(
+        [binary("marble"), command, PLACE, "--endpoint-url", store.url, *map(str, arguments)],
+        env={**os.environ, "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
+
+
+def finish(process):
+    try:
+        output = process.communicate(timeout=60)[0]
+    finally:
+        process.kill()
+    return process.returncode, output
+
+
+def succeed(store, *arguments):
+    code, output = finish(start(store, *arguments))
+    assert code == 0, output
+
+
+def manifests(store):
+    return [key for key in list(store.objects) if key.endswith("manifest.json")]
+
+
+def is_manifest_write(request):
+    return request.method == "PUT" and request.key.endswith("manifest.json")
+
+
+@pytest.mark.parametrize("has_tokens, has_ranges", [(True, True), (False, False)])
+def test_a_backup_is_restored_through_paged_listings(
+    node, store, make_cluster, has_tokens, has_ranges
+):
+    store.page_size, store.has_tokens, store.has_ranges = 1, has_tokens, has_ranges
+    succeed(store, "backup", "--endpoint", node.endpoint)
+    succeed(store, "verify")
+    restored = make_cluster(start=False, size=1, cluster_id="new")
+    succeed(store, "restore", "--data-dir", restored.nodes[0].data_directory, "--cluster-id", "new")
+    restored.start()
+    assert read(restored.nodes[0], "rows").equals(read(node, "rows"))
+    assert not [key for key in store.objects if "LOCK" in key]
+
+
+@pytest.mark.parametrize("refusal", [None, error(501, "NotImplemented")])
+def test_backups_exclude_each_other_without_conditional_writes(node, store, refusal):
+    succeed(store, "backup", "--endpoint", node.endpoint)
+    count = 3
+    arrived, together, resume, writers = [], threading.Event(), threading.Event(), []
+
+    def hook(request):
+        if request.method == "PUT" and "LOCK" in request.key:
+            # All backups reach their first write at the same time.
+            arrived.append(request.key)
+            if len(arrived) >= count:
+                together.set()
+            together.wait(30)
+        if request.headers["if-none-match"]:
+            return refusal
+        if is_manifest_write(request):
+            writers.append(request.key)
+            resume.wait(60)
+        return None
+
+    store.hook = hook
+    backups = [start(store, "backup", "--endpoint", node.endpoint) for _ in range(count)]
+    try:
+        wait_until(
+            lambda: sum(each.poll() is not None for each in backups) + len(writers) == count,
+            60,
+            "every backup has been refused or is about to commit",
+        )
+    finally:
+        resume.set()
+    results = sorted(map(finish, backups))
+    assert [code for code, _ in results] == [0, 1, 1], results
+    assert all("another marble backup works there" in output for _, output in results[1:])
+    succeed(store, "verify")
+
+
+def test_an_expired_lock_and_claim_are_taken_over(node, store):
+    for name in ("LOCK", "LOCK.killed"):
+        store.objects[f"{PREFIX}/{name}"] = (b"killed", time.time() - 600)
+    succeed(store, "backup", "--endpoint", node.endpoint)
+    assert not [key for key in store.objects if "LOCK" in key]
+
+
+def test_a_backup_that_lost_its_lock_commits_nothing(node, store):
+    def hook(request):
+        if "partNumber" in request.query:
+            store.objects[f"{PREFIX}/LOCK"] = (b"successor", time.time())
+
+    store.hook = hook
+    code, output = finish(start(store, "backup", "--endpoint", node.endpoint))
+    assert (code, "the lock expired or was taken over" in output) == (1, True), output
+    assert manifests(store) == []
+    assert store.objects[f"{PREFIX}/LOCK"][0] == b"successor"
+
+
+def test_transient_errors_are_retried_also_with_status_200(node, store):
+    def is_completion(request):
+        return request.method == "POST" and "uploadId" in request.query
+
+    def lose_response(request):
+        store.respond(request)
+        return 200, "  "
+
+    failures = [
+        (lambda request: "list-type" in request.query, lambda _: (200, "<ListBucketResult><Is")),
+        (lambda request: request.key.endswith("LOCK"), lambda _: error(503, "SlowDown")),
+        (lambda request: request.method == "PUT", lambda _: error(409, "OperationAborted")),
+        (lambda request: "partNumber" in request.query, lambda _: error(400, "BadDigest")),
+        (is_completion, lambda _: error(200, "InternalError")),
+        (is_completion, lose_response),
+        (is_manifest_write, lambda _: error(400, "RequestTimeout")),
+    ]
+
+    def hook(request):
+        return failures.pop(0)[1](request) if failures and failures[0][0](request) else None
+
+    store.hook = hook
+    succeed(store, "backup", "--endpoint", node.endpoint)
+    assert failures == []
+    succeed(store, "verify")
+
+
+@pytest.mark.parametrize(
+    "page, message",
+    [
+        ("<html><body>Welcome</body></html>", "is another kind of document"),
+        ("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>", "is truncated"),
+        (
+            "<ListBucketResult><NextContinuationToken>x</NextContinuationToken></ListBucketResult>",
+            "is truncated",
+        ),
+    ],
+)
+def test_an_unusable_listing_is_not_taken_for_an_empty_bucket(node, store, page, message):
+    store.hook = lambda request: (200, page) if "list-type" in request.query else None
+    code, output = finish(start(store, "backup", "--endpoint", node.endpoint))
+    assert (code, message in output) == (1, True), output
+    assert store.objects == {}
+
+
+def crc32c(data):
+    value = 0xFFFFFFFF
+    for byte in data:
+        value ^= byte
+        for _ in range(8):
+            value = value >> 1 ^ (0x82F63B78 if value & 1 else 0)
+    return value ^ 0xFFFFFFFF
+
+
+def test_verify_opens_a_remote_backup_and_counts_its_rows(node, store):
+    succeed(store, "backup", "--endpoint", node.endpoint)
+    (key,) = manifests(store)
+    text, written = store.objects[key]
+    assert json.loads(text)["tables"][0]["rows"] == 90
+    rest = text[text.index(b"\n") :].replace(b'"rows" : 90', b'"rows" : 91')
+    store.objects[key] = (b'{"checksum": %d,' % crc32c(rest) + rest, written)
+    code, output = finish(start(store, "verify"))
+    assert (code, "has other tables or rows than its manifest says" in output) == (1, True), output

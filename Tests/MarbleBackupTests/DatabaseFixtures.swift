@@ -1,0 +1,1 @@
+../MarbleDBTests/DatabaseFixtures.swift
