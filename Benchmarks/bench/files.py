@@ -35,7 +35,7 @@ def read_once(path: Path) -> float:
     """Seconds in which DuckDB, with its defaults and all cores, parses every column and hands the rows over as Arrow."""
     began = time.perf_counter()
     with duckdb.connect() as connection:
-        reader = connection.execute("from read_csv(?)", [str(path)]).to_arrow_reader(100_000)
+        reader = connection.read_csv(str(path)).to_arrow_reader(100_000)
         count = sum(batch.num_rows for batch in reader)
     if count != ROWS:
         raise RuntimeError(f"DuckDB read {count} of {ROWS} rows")

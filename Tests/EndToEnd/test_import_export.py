@@ -181,6 +181,7 @@ def test_an_ordinary_file_gives_the_same_table_as_a_clean_one(files, content, re
         ("a.csv", "1,a\n2,b\n", {"column0": [1, 2], "column1": ["a", "b"]}),
         ("a.tsv", "name\nNorth, upper\nSouth, lower\n", {"name": ["North, upper", "South, lower"]}),
         ("a.txt", 'a|b\n1|"say \\"hi\\""\n', {"a": [1], "b": ['say "hi"']}),
+        ("a.csv", "ip\n192.168.100.200\n10.100.100.100\n", {"ip": ["192.168.100.200", "10.100.100.100"]}),
         ("a.csv", "v\n10.2.13\n12.10.11\n", {"v": ["10.2.13", "12.10.11"]}),
         ("a.csv", "n\n1234567890123456.789\n", {"n": [Decimal("1234567890123456.789")]}),
         ("a.csv", "a,b\n02/03/2024,02/13/2024\n", {"a": [dt.date(2024, 2, 3)], "b": [dt.date(2024, 2, 13)]}),

@@ -45,27 +45,33 @@ struct ValueTests {
         #expect(double(text) == nil)
     }
 
-    @Test(arguments: [
-        (ArrowType.int8, "128"), (.uint64, "-1"), (.int64, "2.5"), (.float32, "16777217"),
-        (.float32, "1e60"), (.decimal128(precision: 3, scale: 2), "10"), (.date32, "2023-02-29"),
-        (.date32, "01/02/2024"), (.timestamp(.second, timezone: nil), "2024-01-01 00:00:00.5"),
-        (.timestamp(.nanosecond, timezone: nil), "2300-01-01"), (.time32(.second), "24:00:00"),
-        (.duration(.second), "1 month"), (.fixedSizeBinary(byteWidth: 2), "abc"),
-        (.fixedSizeList(of: .int8, size: 2), "[1]"), (.list(of: .int8), "[1] 2"),
-    ])
+    @Test(
+        arguments: [
+            (ArrowType.int8, "128"), (.uint64, "-1"), (.int64, "2.5"), (.float32, "16777217"),
+            (.float32, "1e60"), (.decimal128(precision: 3, scale: 2), "10"),
+            (.date32, "2023-02-29"),
+            (.date32, "01/02/2024"), (.timestamp(.second, timezone: nil), "2024-01-01 00:00:00.5"),
+            (.timestamp(.nanosecond, timezone: nil), "2300-01-01"), (.time32(.second), "24:00:00"),
+            (.duration(.second), "1 month"), (.fixedSizeBinary(byteWidth: 2), "abc"),
+            (.fixedSizeList(of: .int8, size: 2), "[1]"), (.list(of: .int8), "[1] 2"),
+        ] as [(ArrowType, String)])
     func `a value that its type would change is refused`(type: ArrowType, text: String) {
         #expect(throws: ValueFlaw.self) { try read(text, as: type) }
     }
 
-    @Test(arguments: [
-        (ArrowType.timestamp(.second, timezone: nil), ArrowValue.int(.min)),
-        (.timestamp(.nanosecond, timezone: "UTC"), .int(.max)), (.date32, .int(-800_000)),
-        (.duration(.second), .int(.min)), (.duration(.nanosecond), .int(-1)),
-        (.interval(.monthDayNano), .interval(ArrowInterval(months: -13, days: 2, nanoseconds: -3))),
-        (.binary, .bytes([0, 0x61, 0x62])), (.binary, .bytes(Array("\\x41".utf8))),
-        (.float16, .double(0.0999755859375)),
-        (.decimal128(precision: 5, scale: -2), .decimal(ArrowInt256(7))),
-    ])
+    @Test(
+        arguments: [
+            (ArrowType.timestamp(.second, timezone: nil), ArrowValue.int(.min)),
+            (.timestamp(.nanosecond, timezone: "UTC"), .int(.max)), (.date32, .int(-800_000)),
+            (.duration(.second), .int(.min)), (.duration(.nanosecond), .int(-1)),
+            (
+                .interval(.monthDayNano),
+                .interval(ArrowInterval(months: -13, days: 2, nanoseconds: -3))
+            ),
+            (.binary, .bytes([0, 0x61, 0x62])), (.binary, .bytes(Array("\\x41".utf8))),
+            (.float16, .double(0.0999755859375)),
+            (.decimal128(precision: 5, scale: -2), .decimal(ArrowInt256(7))),
+        ] as [(ArrowType, ArrowValue)])
     func `extreme values are read as they were written`(type: ArrowType, value: ArrowValue) throws {
         var writer = ValueWriter()
         writer.append(value, type)
@@ -73,10 +79,11 @@ struct ValueTests {
     }
 
     /// The values are those of the reference implementation. Stored sessions depend on them.
-    @Test(arguments: [
-        ("", 0xEF46_DB37_51D8_E999 as UInt64), ("abc", 0x44BC_2CF5_AD77_0999),
-        ("Nobody inspects the spammish repetition", 0xFBCE_A83C_8A37_8BF1),
-    ])
+    @Test(
+        arguments: [
+            ("", 0xEF46_DB37_51D8_E999 as UInt64), ("abc", 0x44BC_2CF5_AD77_0999),
+            ("Nobody inspects the spammish repetition", 0xFBCE_A83C_8A37_8BF1),
+        ] as [(String, UInt64)])
     func `the content hash is XXH64`(text: String, expected: UInt64) {
         var hash = ContentHash()
         text.withBytes { hash.add($0) }

@@ -35,7 +35,9 @@ final class ColumnPlanner {
             {
                 provenOrders.insert(order)
             }
-            if values.point.tally.holds != values.comma.tally.holds {
+            // Groups without a fraction prove nothing: 192.168.100.200 has them too.
+            let numbers = values.point.tally.holds ? values.point : values.comma
+            if values.point.tally.holds != values.comma.tally.holds, numbers.hasFraction {
                 provenMarks.insert(values.point.tally.holds ? .point : .comma)
             }
         }
