@@ -1,10 +1,10 @@
-/// A metric with all its labelled values, as it was at one moment.
+/// A snapshot of a metric and all its labelled samples.
 public struct MetricFamily: Sendable, Equatable {
     /// One labelled value.
     public struct Sample: Sendable, Equatable {
         /// Names and values of the labels, sorted by name.
         public var labels: [Label]
-        /// What was recorded.
+        /// The recorded value.
         public var value: MetricValue
     }
 
@@ -12,15 +12,15 @@ public struct MetricFamily: Sendable, Equatable {
     public struct Label: Sendable, Hashable {
         /// A name of letters, digits and `_`.
         public var name: String
-        /// Any text.
+        /// The label's value, which can be any string.
         public var value: String
     }
 
-    /// The name that Prometheus sees; samples of histograms add `_bucket`, `_sum` and `_count` to it.
+    /// The Prometheus metric name. Histogram samples append `_bucket`, `_sum` and `_count` to it.
     public var name: String
-    /// What it means.
+    /// The metric's description.
     public var help: String
-    /// How its values behave.
+    /// The metric's type.
     public var kind: MetricKind
     /// The values, sorted by labels.
     public var samples: [Sample]
@@ -31,16 +31,16 @@ public struct MetricFamily: Sendable, Equatable {
     }
 }
 
-/// How a metric's values behave.
+/// The type of a metric.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum MetricKind: String, Sendable, Hashable {
-    /// Only grows, from 0 at the start of the process.
+    /// A value that increases monotonically, from 0 at the start of the process.
     case counter
-    /// Goes up and down.
+    /// A value that can increase and decrease.
     case gauge
-    /// How many values there were, by size.
+    /// A distribution of values, counted in buckets.
     case histogram
 }
 
@@ -49,21 +49,21 @@ public enum MetricKind: String, Sendable, Hashable {
     @nonexhaustive(warn)
 #endif
 public enum MetricValue: Sendable, Equatable {
-    /// Of a counter or gauge.
+    /// The value of a counter or gauge.
     case number(Double)
-    /// Of a histogram: how many values were at most each bucket's upper bound (the last bound is infinite),
-    /// and the sum of all.
+    /// The cumulative bucket counts of a histogram, and the sum of all values. The last bucket's
+    /// upper bound is infinite.
     case histogram(buckets: [MetricBucket], sum: Double)
 }
 
-/// A bucket of a histogram with all those below it.
+/// A cumulative histogram bucket.
 public struct MetricBucket: Sendable, Equatable {
-    /// The largest value that counts.
+    /// The inclusive upper bound.
     public var upperBound: Double
-    /// How many values there were up to the bound.
+    /// The number of values less than or equal to the upper bound.
     public var count: UInt64
 
-    /// Makes a bucket.
+    /// Creates a bucket.
     public init(upperBound: Double, count: UInt64) {
         self.upperBound = upperBound
         self.count = count

@@ -1,15 +1,15 @@
-/// The value of a gauge that was found out for somebody who asks for the metrics.
+/// A gauge value that is computed on demand, when metrics are collected.
 public struct MetricObservation: Sendable {
-    /// As instruments are made with.
+    /// The metric's label, as passed when creating an instrument.
     public var label: String
     /// Names and values of the labels.
     public var dimensions: [(String, String)]
-    /// What was found.
+    /// The observed value.
     public var value: Double
-    /// Whether the value only grows while the process runs.
+    /// Whether the value increases monotonically while the process runs.
     public var isCounter: Bool
 
-    /// Makes an observation.
+    /// Creates an observation.
     public init(
         _ label: String, _ value: Double, dimensions: [(String, String)] = [],
         isCounter: Bool = false
@@ -22,10 +22,11 @@ public struct MetricObservation: Sendable {
 }
 
 extension MetricsRegistry {
-    /// All metrics as they are now, and observations with them, sorted by name and labels.
+    /// Returns a snapshot of all metrics and the given observations, sorted by name and labels.
     ///
-    /// Observations are for what costs something to find out, and for what comes and goes: no instrument
-    /// is kept for them. Their labels must not be those of instruments.
+    /// Use observations for values that are expensive to compute or short-lived, because the
+    /// registry keeps no instrument for them. Their labels must differ from those of all
+    /// instruments.
     public func families(adding observations: [MetricObservation]) -> [MetricFamily] {
         let observed = Dictionary(grouping: observations, by: \.label).map { label, observations in
             let samples = observations.map { observation in

@@ -6,7 +6,7 @@ extension MetricsRegistry {
     /// (Prometheus, "Exposition formats", "Text-based format").
     public func prometheusText() -> String { Self.prometheusText(of: families()) }
 
-    /// Metrics in the same format.
+    /// Formats the given metrics in the Prometheus text format.
     public static func prometheusText(of families: [MetricFamily]) -> String {
         var text = ""
         for family in families { text.append(family) }

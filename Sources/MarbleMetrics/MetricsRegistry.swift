@@ -1,7 +1,7 @@
 import CoreMetrics
 import Synchronization
 
-/// A backend for swift-metrics that keeps everything in this process, to be shown as Prometheus's text.
+/// An in-process backend for swift-metrics that exports the Prometheus text format.
 ///
 /// ```swift
 /// let registry = MetricsRegistry()
@@ -10,12 +10,12 @@ import Synchronization
 /// print(registry.prometheusText())
 /// ```
 ///
-/// Recording takes no lock and allocates nothing: counters and gauges are one atomic each, histograms two
-/// and one for each bucket. Making an instrument takes a lock; make it once and keep it. Instruments with
-/// the same label and dimensions are the same one.
+/// Recording is lock-free and does not allocate. A counter or gauge is one atomic value; a
+/// histogram has two, plus one per bucket. Creating an instrument takes a lock, so create it once
+/// and reuse it. Instruments with the same label and dimensions share their state.
 ///
-/// Names follow Prometheus: characters that it doesn't know become `_`, counters end in `_total`, timers in
-/// `_seconds`.
+/// Names follow Prometheus conventions: invalid characters become `_`, counters end in `_total`,
+/// and timers end in `_seconds`.
 public final class MetricsRegistry: Sendable {
     private struct State {
         var families: [MetricFamily.Key: Family] = [:]
@@ -29,36 +29,37 @@ public final class MetricsRegistry: Sendable {
         var instruments: [MetricLabels: any MetricInstrument] = [:]
     }
 
-    /// The upper bounds of a timer's buckets unless others are set. Seconds.
+    /// The default upper bounds of a timer's buckets, in seconds.
     public static let timerBuckets: [Double] = [
         0.000_025, 0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05,
         0.1, 0.25, 0.5, 1, 2.5, 5, 10,
     ]
-    /// The upper bounds of a recorder's buckets unless others are set: powers of ten.
+    /// The default upper bounds of a recorder's buckets: powers of ten.
     public static let recorderBuckets: [Double] = [
         1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, 1_000_000_000,
     ]
 
     private let state = Mutex(State())
 
-    /// Makes a registry without metrics.
+    /// Creates an empty registry.
     public init() {}
 
-    /// Says what a metric means, for its `HELP` line.
+    /// Sets the description for a metric's `HELP` line.
     /// - Parameters:
-    ///   - label: As instruments are made with.
-    ///   - help: What it says.
+    ///   - label: The metric's label, as passed when creating an instrument.
+    ///   - help: The description.
     public func describe(_ label: String, _ help: String) {
         state.withLock { $0.help[label] = help }
     }
 
-    /// Sets the upper bounds of the buckets of a timer (in seconds) or recorder, before its first instrument
-    /// is made. Another bucket, for what is above the last, is always there.
+    /// Sets the upper bounds of the buckets of a timer (in seconds) or recorder. Call this method
+    /// before you create the first instrument with the label. A final bucket for larger values is
+    /// always added.
     public func setBuckets(_ bounds: [Double], for label: String) {
         state.withLock { $0.buckets[label] = bounds.filter(\.isFinite).sorted() }
     }
 
-    /// All metrics as they are now, sorted by name and labels.
+    /// Returns a snapshot of all metrics, sorted by name and labels.
     public func families() -> [MetricFamily] {
         let (families, help) = state.withLock { ($0.families, $0.help) }
         return families.map { key, family in

@@ -4,19 +4,21 @@ extension ArrowRecordBatch {
     /// What the values of dictionaries may take that a condition looks at: few numbers can stand for many long texts.
     private static let decodedByteCountMax = 2 << 30
 
-    /// The rows that meet a condition in SQL's syntax, the same ones as in a table:
+    /// Returns the rows that satisfy a condition in SQL syntax, with the same semantics as in a
+    /// database table.
     ///
     /// ```swift
     /// let some = try trades.filter(where: "price > ? and name like 'A%'", [100])
     /// ```
     ///
-    /// These are the rows for which the condition is true: neither false nor null.
+    /// A row is included only if the condition is true, not if it is false or null.
     /// - Parameters:
-    ///   - condition: Comparisons of columns and values, with `and`, `or` and `not` between them; `docs/reference/conditions.md` has
-    ///     all that can be said.
-    ///   - parameters: The values of the condition's `?`: booleans, numbers, texts, dates, `Data`, `UUID`.
-    /// - Throws: `invalidArgument` for a condition that can't be read, or that doesn't fit the columns. The message names
-    ///   the character at which that begins.
+    ///   - condition: Comparisons of columns and values, combined with `and`, `or` and `not`.
+    ///     `docs/reference/conditions.md` has the full syntax.
+    ///   - parameters: The values for the condition's `?` placeholders: booleans, numbers, strings,
+    ///     dates, `Data` or `UUID`.
+    /// - Throws: `invalidArgument` if the condition cannot be parsed or does not match the columns.
+    ///   The message reports the character position of the error.
     public func filter(
         where condition: String, _ parameters: [any Encodable & Sendable] = []
     ) throws(ArrowError) -> ArrowRecordBatch {

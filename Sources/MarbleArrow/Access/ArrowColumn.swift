@@ -1,14 +1,15 @@
-/// A column's values as those of a Swift type, nil where they are null.
+/// A typed view of a column, in which nulls are `nil`.
 ///
 /// ```swift
 /// for price in try batch["price", as: Double.self] { total += price ?? 0 }
 /// ```
 public struct ArrowColumn<Value: ArrowElement>: RandomAccessCollection {
-    /// The values as Arrow has them.
+    /// The underlying Arrow array.
     public let array: ArrowArray
     private let standsForOthers: Bool
 
-    /// Reads an array. Throws `invalidArgument` if its values are not of the Swift type.
+    /// Creates a typed view of an array. Throws `invalidArgument` if its values cannot be read as
+    /// the Swift type.
     public init(_ array: ArrowArray, as type: Value.Type = Value.self) throws(ArrowError) {
         guard Value.canRead(array.type.valueType) else {
             throw ArrowError(
@@ -49,7 +50,7 @@ public struct ArrowColumn<Value: ArrowElement>: RandomAccessCollection {
 }
 
 extension ArrowType {
-    /// The type of the values that a dictionary's numbers or runs stand for; else the type itself.
+    /// The value type of a dictionary-encoded or run-end encoded type; otherwise, the type itself.
     public var valueType: ArrowType {
         switch self {
         case .dictionary(_, let value, _): value.valueType
@@ -60,8 +61,8 @@ extension ArrowType {
 }
 
 extension ArrowRecordBatch {
-    /// The values of the first column with the name. Throws `invalidArgument` if there is none, or
-    /// if its values are not of the Swift type.
+    /// A typed view of the first column with the given name. Throws `invalidArgument` if the column
+    /// does not exist, or if its values cannot be read as the Swift type.
     public subscript<Value: ArrowElement>(
         name: String, as type: Value.Type = Value.self
     ) -> ArrowColumn<Value> {

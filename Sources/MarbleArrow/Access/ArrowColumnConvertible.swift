@@ -1,6 +1,7 @@
-/// What a batch's columns can be made of: arrays of Swift values (`ArrowConvertible`), and Arrow's own.
+/// A type that can become a column of a record batch: a Swift array of `ArrowConvertible` values,
+/// or an Arrow array.
 public protocol ArrowColumnConvertible {
-    /// The values, and the field of a column that has them.
+    /// Returns the values as an Arrow array, with a field that describes them.
     func arrowColumn(
         _ name: String
     ) throws(ArrowError) -> (field: ArrowField, values: ArrowArray)
@@ -27,7 +28,7 @@ extension ArrowColumn: ArrowColumnConvertible {
 }
 
 extension ArrowRecordBatch {
-    /// Makes a batch of columns, in the order in which they are written:
+    /// Creates a record batch from named columns, in the given order.
     ///
     /// ```swift
     /// let batch = try ArrowRecordBatch(["id": [1, 2, 3], "name": ["one", nil, "three"]])
@@ -44,17 +45,19 @@ extension ArrowRecordBatch {
     /// | arrays of these | lists |
     /// | optionals of these | a column that may hold nulls; others may not |
     ///
-    /// For a column of another type give an array: `"at": ArrowArray(dates, as: .date32)`.
+    /// To choose a different Arrow type, pass an Arrow array:
+    /// `"at": ArrowArray(dates, as: .date32)`.
     ///
-    /// Throws `invalidArgument`, naming the column, if it has more or fewer values than the others, or one that doesn't
-    /// fit its type.
+    /// Throws `invalidArgument`, naming the column, if its length differs from the other columns or
+    /// a value does not fit its type.
     public init(
         _ columns: KeyValuePairs<String, any ArrowColumnConvertible>, metadata: ArrowMetadata = [:]
     ) throws(ArrowError) {
         try self.init(columns.map { (name: $0.key, values: $0.value) }, metadata: metadata)
     }
 
-    /// Makes a batch of columns whose names are known only when running. Else as the other initializer.
+    /// Creates a record batch from columns whose names are determined at run time. Otherwise
+    /// behaves like the initializer that takes a dictionary literal.
     public init(
         _ columns: [(name: String, values: any ArrowColumnConvertible)],
         metadata: ArrowMetadata = [:]

@@ -1,29 +1,34 @@
-/// A Swift type that columns can be made of, and read as: numbers, `Bool`, `String`, `[UInt8]`, Foundation's `Date`,
-/// `Decimal`, `UUID` and `Data`, `Duration`, optionals of these for nulls, and arrays of these for lists.
+/// A Swift type that converts to and from the values of a column.
+///
+/// Conforming types include numbers, `Bool`, `String`, `[UInt8]`, `Duration`, and Foundation's
+/// `Date`, `Decimal`, `UUID` and `Data`. Optionals of these types represent nulls, and arrays
+/// represent lists.
 ///
 /// ```swift
 /// let batch = try ArrowRecordBatch(["id": [1, 2], "name": ["one", nil]])
 /// ```
 public protocol ArrowConvertible: ArrowElement {
-    /// What a column of such values is: its type, and whether it may hold nulls.
+    /// Returns the field, with its Arrow type and nullability, for a column of this Swift type.
     static func arrowField(_ name: String) -> ArrowField
 
-    /// Appends the value to a column. One that the column can't hold is a mistake that the column's `makeArray` throws.
+    /// Appends the value to a column. If the column cannot hold the value, its `makeArray` throws.
     func append(to column: ArrowColumnBuilder)
 }
 
 extension ArrowField {
-    /// Makes the field of a column of Swift values: `ArrowField("id", of: Int.self)`. Only optionals may be null.
+    /// Creates a field for a Swift type: `ArrowField("id", of: Int.self)`. The field is nullable
+    /// only if the type is an optional.
     public init(_ name: String, of type: (some ArrowConvertible).Type) {
         self = type.arrowField(name)
     }
 }
 
 extension ArrowArray {
-    /// Makes an array of Swift values: `try ArrowArray([1, 2, nil])`.
+    /// Creates an array from Swift values: `try ArrowArray([1, 2, nil])`.
     ///
-    /// `type` is for a column of another type than the values' own, such as
-    /// `.timestamp(.second, timezone: nil)` for dates. Throws `invalidArgument`, naming the row, if a value doesn't fit.
+    /// Pass `type` to override the default Arrow type, for example
+    /// `.timestamp(.second, timezone: nil)` for dates. Throws `invalidArgument`, naming the row, if
+    /// a value does not fit.
     public init<Value: ArrowConvertible>(
         _ values: [Value], as type: ArrowType? = nil
     ) throws(ArrowError) {
@@ -45,7 +50,8 @@ extension ArrowArray {
 extension Array where Element: ArrowElement {
     /// Copies a column's values: `try [Int](column)`, or `try [Int?](column)` if there are nulls.
     ///
-    /// Throws `invalidArgument` if values are not of the Swift type, or if one is null and the type isn't optional.
+    /// Throws `invalidArgument` if the values cannot be read as the Swift type, or if a value is
+    /// null and the type is not optional.
     public init(_ array: ArrowArray) throws(ArrowError) {
         if array.nullCount == 0, array.type.isStored(as: Element.self) {
             let byteCount = array.length * MemoryLayout<Element>.size
@@ -73,9 +79,11 @@ extension Array where Element: ArrowElement {
 }
 
 extension ArrowRecordBatch {
-    /// Copies the values of the first column with the name: `let ids: [Int] = try batch.values("id")`. Optionals take nulls.
+    /// Copies the values of the first column with the given name:
+    /// `let ids: [Int] = try batch.values("id")`. Use an optional type to read nulls.
     ///
-    /// Throws as the subscript does, and `invalidArgument` if a value is null and the type isn't optional.
+    /// Throws the same errors as the subscript, and `invalidArgument` if a value is null and the
+    /// type is not optional.
     public func values<Value: ArrowElement>(
         _ name: String, as type: Value.Type = Value.self
     ) throws(ArrowError) -> [Value] {

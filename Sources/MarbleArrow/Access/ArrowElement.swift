@@ -1,13 +1,13 @@
 /// A Swift type that a column's values can be read as: see `ArrowColumn`.
 public protocol ArrowElement {
-    /// Whether every value of the Arrow type is one of this type. What stands for other values
-    /// (dictionaries, runs) is looked through before.
+    /// Returns whether this type can represent every value of the Arrow type. Dictionary and
+    /// run-end encodings are resolved to their value type before this call.
     static func canRead(_ type: ArrowType) -> Bool
 
-    /// The value of a row that isn't null, of an array whose type this one can read.
+    /// Reads a non-null value from an array whose type this type can read.
     static func read(_ array: ArrowArray, at row: Int) -> Self
 
-    /// What a null is read as; nil, as it is unless a type says otherwise, if the type has no value for it.
+    /// The value that represents a null, or nil (the default) if the type cannot represent nulls.
     static var arrowNull: Self? { get }
 }
 

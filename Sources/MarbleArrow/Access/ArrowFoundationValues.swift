@@ -14,13 +14,13 @@ extension ArrowColumnBuilder {
         }
     }
 
-    /// Appends a length of time to a column of durations, rounded to its unit.
+    /// Appends a duration to a duration column, rounded to the column's unit.
     public func append(_ value: Duration) { append(whole: value) }
 
-    /// Appends a number to a column of decimals or integers that hold it exactly.
+    /// Appends a number to a decimal or integer column, which must represent it exactly.
     public func append(_ value: Decimal) { append(whole: value) }
 
-    /// Appends an identifier to a column of text or binary.
+    /// Appends a UUID to a string or binary column.
     public func append(_ value: UUID) { append(whole: value) }
 
     /// Appends bytes as `append(bytes:)` does.

@@ -1,6 +1,6 @@
 extension ArrowArray {
-    /// How many bytes the values, offsets and the validity bitmap take in the format, those of
-    /// children and of a dictionary included.
+    /// The encoded size in bytes of the values, offsets and validity bitmap, including those of the
+    /// children and the dictionary.
     public var byteCount: Int {
         let bitmap =
             nullCount == 0 || !layout.hasValidity ? 0 : ArrowBitmap.byteCount(bits: length)

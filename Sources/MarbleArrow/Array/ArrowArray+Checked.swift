@@ -1,17 +1,19 @@
 extension ArrowArray {
-    /// Makes an array of any type after checking everything that the format demands.
+    /// Creates an array of any type from its buffers, and validates it against the Arrow format.
     ///
     /// - Parameters:
-    ///   - type: the values' type.
-    ///   - length: the number of values.
-    ///   - validity: one bit a value; nil if nothing is null. Unions, runs and nulls have none.
-    ///   - buffers: what `buffers` holds behind the validity, in the order of the format.
-    ///   - children: an array for each of the type's fields, in their order.
-    ///   - dictionary: the values of a dictionary type.
-    ///   - viewed: the buffers that views point to.
+    ///   - type: The type of the values.
+    ///   - length: The number of values.
+    ///   - validity: The validity bitmap, or nil if no value is null. Union, run-end encoded and
+    ///     null arrays have none.
+    ///   - buffers: The buffers after the validity bitmap, in the format's order.
+    ///   - children: One array for each of the type's fields, in order.
+    ///   - dictionary: The dictionary of a dictionary-encoded array.
+    ///   - viewed: The data buffers that views point to.
     ///
-    /// The number of nulls is counted. Throws `malformed` if they don't fit the type,
-    /// `invalidArgument` if there are too few or too many of them, or if children are of other types.
+    /// The null count is computed. Throws `malformed` if the buffers do not match the type, and
+    /// `invalidArgument` if there are too few or too many of them, or if the children have the
+    /// wrong types.
     public init(
         type: ArrowType, length: Int, validity: ArrowBuffer?, buffers: [ArrowBuffer],
         children: [ArrowArray] = [], dictionary: ArrowArray? = nil, viewed: [ArrowBuffer] = []

@@ -4,9 +4,9 @@ extension ArrowArray {
         ArrowColumnBuilder(type).finish()
     }
 
-    /// All values of several arrays of one type in one, copied into memory of its own. Throws
-    /// `invalidArgument` if there is no array or if types differ, `limitExceeded` if they are more
-    /// than an array can hold.
+    /// Concatenates arrays of the same type into newly allocated memory. Throws `invalidArgument`
+    /// if `arrays` is empty or the types differ, and `limitExceeded` if the result is too large for
+    /// one array.
     public static func concatenate(_ arrays: [ArrowArray]) throws(ArrowError) -> ArrowArray {
         guard let first = arrays.first else {
             throw ArrowError(.invalidArgument, "there is no array to concatenate")
@@ -29,8 +29,8 @@ extension ArrowArray {
         ).run(name: "\(first.type)")
     }
 
-    /// The values at these rows, in this order and as often as they are named, copied into memory
-    /// of their own. Traps if there is no such row; throws `limitExceeded` as `concatenate` does.
+    /// Copies the values at the given row indices into a new array, in order. Indices may repeat.
+    /// Traps if an index is out of bounds; throws `limitExceeded` as `concatenate` does.
     public func take(rows: some Sequence<Int>) throws(ArrowError) -> ArrowArray {
         var runs = ArrowRunList()
         for row in rows {

@@ -1,9 +1,9 @@
 extension ArrowRecordBatch {
-    /// The batch with every dictionary column, nested ones too, replaced by the values that its
-    /// numbers stand for. Other columns share the memory.
+    /// Returns the batch with every dictionary-encoded column decoded, including nested columns.
+    /// Other columns share their memory with this batch.
     ///
-    /// Throws `limitExceeded` if the values would take more than `byteCountMax` bytes: a few numbers
-    /// can stand for long values many times.
+    /// Throws `limitExceeded` if the decoded values would exceed `byteCountMax` bytes. A few
+    /// indices that refer to long values can expand to a much larger size.
     public func decodingDictionaries(
         byteCountMax: Int = Int.max
     ) throws(ArrowError) -> ArrowRecordBatch {

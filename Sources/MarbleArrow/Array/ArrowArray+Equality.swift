@@ -1,7 +1,7 @@
 extension ArrowArray: Equatable {
-    /// Whether both have the same type and the same values, nulls included. How the values lie in
-    /// memory doesn't matter, nor what lies behind a null, nor how runs are divided or values
-    /// numbered. Floats are compared bit by bit.
+    /// Returns whether two arrays have the same type, values and nulls. The comparison ignores the
+    /// memory layout, the contents of null slots, run boundaries and dictionary indices.
+    /// Floating-point values are compared by bit pattern.
     public static func == (left: ArrowArray, right: ArrowArray) -> Bool {
         guard left.type == right.type, left.length == right.length,
             left.nullCount == right.nullCount

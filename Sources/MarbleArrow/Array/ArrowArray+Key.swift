@@ -1,10 +1,10 @@
 extension ArrowArray {
-    /// Appends a value as bytes that compare (as unsigned bytes, left to right) as the values do.
+    /// Appends an order-preserving encoding of a value: comparing encodings lexicographically, as
+    /// unsigned bytes, is equivalent to comparing the values.
     ///
-    /// Keys of several columns are the columns' bytes one after another: no value's bytes are the
-    /// beginning of another's of the same type. Source: `docs/formats/keys.md`.
-    /// Traps if the row is null, if there is no such row, or if the type has no order
-    /// (`ArrowType.isOrdered`).
+    /// The encoding is prefix-free within a type, so a composite key is the concatenation of its
+    /// columns' encodings. See `docs/formats/keys.md`. Traps if the row is null or out of bounds,
+    /// or if the type is not ordered (`ArrowType.isOrdered`).
     public func appendKeyBytes(_ row: Int, to key: inout [UInt8]) {
         precondition(!isNull(row), "a key has no null values")
         switch physicalType {

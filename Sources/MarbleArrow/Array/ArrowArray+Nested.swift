@@ -1,15 +1,17 @@
 /// Reading values that consist of others, or stand for them. Each method traps if there is no such
 /// row, or if the column is of another type.
 extension ArrowArray {
-    /// The items of a list, or the entries of a map, sharing the memory. A null row's mean nothing.
+    /// Returns the items of a list or the entries of a map, without copying. The result is
+    /// unspecified for a null row.
     public func list(at row: Int) -> ArrowArray {
         checkRow(row)
         let range = itemRange(row)
         return parts.children[0].slice(offset: range.lowerBound, length: range.count)
     }
 
-    /// The values of a struct's or a sparse union's first field with the name, narrowed to this
-    /// array's rows; nil if there is none. Rows in which the struct is null mean nothing.
+    /// Returns the first field with the given name of a struct or sparse union, sliced to this
+    /// array's rows, or nil if there is none. Values are unspecified in rows where the struct is
+    /// null.
     public func field(_ name: String) -> ArrowArray? {
         guard layout == .structure || layout == .sparseUnion,
             let position = type.children.firstIndex(where: { $0.name.exact == name.exact })
@@ -17,8 +19,8 @@ extension ArrowArray {
         return parts.children[position].slice(offset: offset, length: length)
     }
 
-    /// Which of its `dictionary`'s values a dictionary column has in a row. A null row's number means
-    /// nothing.
+    /// Returns the index into `dictionary` for a row of a dictionary-encoded column. The result is
+    /// unspecified for a null row.
     public func dictionaryNumber(at row: Int) -> Int {
         checkRow(row)
         return dictionaryIndex(row)

@@ -71,7 +71,7 @@ extension ArrowArray {
             low: UInt128(littleEndian: base.loadUnaligned(as: UInt128.self)))
     }
 
-    /// The value of a column of intervals of any unit.
+    /// The value of an interval column of any unit.
     public func interval(at row: Int) -> ArrowInterval {
         checkRow(row)
         defer { withExtendedLifetime(owner) {} }
@@ -103,7 +103,8 @@ extension ArrowArray {
         return values.slice(offset: range.lowerBound, count: range.count)
     }
 
-    /// Lends the bytes of a text, binary or fixed-size binary value for the duration of the call.
+    /// Calls a closure with the bytes of a string, binary or fixed-size binary value. The pointer
+    /// is valid only during the call.
     @inline(__always)
     public func withBytes<Result, Failure: Error>(
         at row: Int, _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
@@ -116,7 +117,7 @@ extension ArrowArray {
             UnsafeRawBufferPointer(start: valuesBase + range.lowerBound, count: range.count))
     }
 
-    /// How many bytes a text, binary or fixed-size binary value has.
+    /// The size in bytes of a string, binary or fixed-size binary value.
     public func byteCount(at row: Int) -> Int {
         checkRow(row)
         if case .view = layout { return viewedBytes(row).count }

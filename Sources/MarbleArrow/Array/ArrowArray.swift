@@ -1,18 +1,18 @@
-/// The values of one column: a view of buffers, with nulls marked in a bitmap.
+/// The values of one column: a view of buffers, with nulls marked in a validity bitmap.
 ///
-/// Buffers are described in the columnar format's "Physical Memory Layout". Nested types have
-/// `children`, dictionary types a `dictionary`.
+/// "Physical Memory Layout" in the Arrow columnar format describes the buffers. Nested types have
+/// `children`, and dictionary types have a `dictionary`.
 public struct ArrowArray: @unchecked Sendable {
     // Unchecked: pointers make the struct non-sendable, but nobody writes to what they point to.
 
     /// The type of the values.
     public let type: ArrowType
-    /// How many values there are, nulls included.
+    /// The number of values, including nulls.
     public let length: Int
-    /// How many of the values are null. Unions and runs have no nulls of their own: those of their
-    /// values count. A dictionary column's are those of its numbers.
+    /// The number of null values. Union and run-end encoded arrays have no nulls of their own, and
+    /// count the nulls of their values. A dictionary-encoded array counts its null indices.
     public let nullCount: Int
-    /// Where the first value lies in the buffers, counted in values.
+    /// The position of the first value in the buffers, counted in values.
     public let offset: Int
 
     let layout: ArrowLayout
@@ -78,28 +78,28 @@ public struct ArrowArray: @unchecked Sendable {
         valuesByteCount = array.valuesByteCount
     }
 
-    /// One bit a value, set where there is one; nil if nothing is null, or if the type has no bitmap.
+    /// The validity bitmap, with a set bit for each non-null value; nil if no value is null or the
+    /// type has no bitmap.
     public var validity: ArrowBuffer? {
         nullCount == 0 || !layout.hasValidity
             ? nil : ArrowBuffer(owner: owner, base: validityBase, count: validityByteCount)
     }
 
-    /// Where the values of variable length, lists' items, or a dense union's values begin; empty for
-    /// other types.
+    /// The offsets buffer of a variable-length, list or dense union array; empty for other types.
     public var offsets: ArrowBuffer {
         ArrowBuffer(owner: owner, base: offsetsBase, count: offsetsByteCount)
     }
 
-    /// The values: bits, numbers of fixed width, the bytes that `offsets` point into, views, the sizes
-    /// of list views, a union's type numbers, or a dictionary column's numbers.
+    /// The values buffer. Depending on the type, it holds bits, fixed-width numbers, the bytes that
+    /// `offsets` point into, views, list view sizes, union type IDs or dictionary indices.
     public var values: ArrowBuffer {
         ArrowBuffer(owner: owner, base: valuesBase, count: valuesByteCount)
     }
 
-    /// Makes an array of buffers after checking them: sizes, offsets, and that text is UTF-8. For
-    /// flat types; nested ones are made with `init(type:length:validity:buffers:children:)`.
+    /// Creates an array of a flat type from its buffers, and validates sizes, offsets and UTF-8.
+    /// For nested types, use `init(type:length:validity:buffers:children:)`.
     ///
-    /// The number of nulls is counted. Throws `malformed` if the buffers don't fit the type.
+    /// The null count is computed. Throws `malformed` if the buffers do not match the type.
     public init(
         type: ArrowType, length: Int, validity: ArrowBuffer?, offsets: ArrowBuffer = .empty,
         values: ArrowBuffer
@@ -109,8 +109,8 @@ public struct ArrowArray: @unchecked Sendable {
             buffers: type.layout.bufferCount == 3 ? [offsets, values] : [values])
     }
 
-    /// The array's buffers in the order of the format: validity (empty if nil), then those that the
-    /// type has. What views point to and what children have is not among them.
+    /// The array's buffers in the format's order: the validity bitmap (empty if nil), then the
+    /// type's own buffers. Excludes the data buffers of views and the buffers of children.
     public var buffers: [ArrowBuffer] {
         switch layout {
         case .none, .runEndEncoded: []

@@ -78,18 +78,19 @@ extension ArrowArray {
         return unsafeDowncast(owner, to: ArrowArrayParts.self)
     }
 
-    /// The arrays of the type's fields: list items, a struct's or union's fields, a map's entries,
-    /// run ends and values. They aren't narrowed when this array is sliced: see `offset`.
+    /// The child arrays: list items, struct or union fields, map entries, or run ends and values.
+    /// Slicing this array does not slice its children; see `offset`.
     public var children: [ArrowArray] {
         layout.hasParts ? parts.children : []
     }
 
-    /// The values that the numbers of a dictionary column stand for; nil for other types.
+    /// The dictionary of a dictionary-encoded array; nil for other types.
     public var dictionary: ArrowArray? {
         layout.hasParts ? parts.dictionary : nil
     }
 
-    /// The buffers that a view column's values of more than 12 bytes lie in; none for other types.
+    /// The data buffers of a view array, which store values longer than 12 bytes; empty for other
+    /// types.
     public var viewedBuffers: [ArrowBuffer] {
         layout.hasParts ? parts.data : []
     }

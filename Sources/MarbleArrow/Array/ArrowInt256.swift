@@ -1,23 +1,23 @@
 /// A signed 256-bit integer: the unscaled value of a 256-bit decimal.
 public struct ArrowInt256: Sendable, Hashable, Comparable {
-    /// The upper half, which has the sign.
+    /// The upper 128 bits, including the sign.
     public var high: Int128
-    /// The lower half.
+    /// The lower 128 bits.
     public var low: UInt128
 
-    /// Makes an integer of its halves.
+    /// Creates an integer from its upper and lower halves.
     public init(high: Int128, low: UInt128) {
         self.high = high
         self.low = low
     }
 
-    /// Makes an integer of a smaller one.
+    /// Creates an integer from a 128-bit integer.
     public init(_ value: Int128) {
         high = value < 0 ? -1 : 0
         low = UInt128(truncatingIfNeeded: value)
     }
 
-    /// The value as a smaller integer, or nil if it doesn't fit.
+    /// The value as a 128-bit integer, or nil if it is out of range.
     public var int128: Int128? {
         let value = Int128(truncatingIfNeeded: low)
         return high == (value < 0 ? -1 : 0) ? value : nil

@@ -1,14 +1,14 @@
-/// A length of time by the calendar: months, days and nanoseconds are counted apart, as none of
-/// them is always as long as so many of another.
+/// A calendar interval. Months, days and nanoseconds are stored separately, because there is no
+/// fixed conversion between them.
 public struct ArrowInterval: Sendable, Hashable {
-    /// How many months; 12 are a year.
+    /// The number of months; a year is 12 months.
     public var months: Int32
-    /// How many days.
+    /// The number of days.
     public var days: Int32
-    /// How many nanoseconds.
+    /// The number of nanoseconds.
     public var nanoseconds: Int64
 
-    /// Makes an interval.
+    /// Creates an interval.
     public init(months: Int32 = 0, days: Int32 = 0, nanoseconds: Int64 = 0) {
         self.months = months
         self.days = days

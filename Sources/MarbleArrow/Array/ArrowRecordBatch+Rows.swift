@@ -1,7 +1,7 @@
 extension ArrowRecordBatch {
-    /// The rows at these positions, in this order and as often as they are named, copied into
-    /// memory of their own. Traps if there is no such row; throws `limitExceeded` if a column with
-    /// 32-bit offsets would exceed 2 GiB.
+    /// Copies the rows at the given indices into a new batch, in order. Indices may repeat. Traps
+    /// if an index is out of bounds; throws `limitExceeded` if a column with 32-bit offsets would
+    /// exceed 2 GiB.
     @inlinable
     public func take<Rows: Sequence>(
         rows: Rows
@@ -22,8 +22,8 @@ extension ArrowRecordBatch {
         return try gathering(runs)
     }
 
-    /// All rows of several batches in one, copied into memory of its own. Throws `invalidArgument`
-    /// if there is no batch or if types differ, `limitExceeded` as `take(rows:)` does.
+    /// Concatenates batches into newly allocated memory. Throws `invalidArgument` if `batches` is
+    /// empty or the types differ, and `limitExceeded` as `take(rows:)` does.
     public static func concatenate(
         _ batches: [ArrowRecordBatch]
     ) throws(ArrowError) -> ArrowRecordBatch {
@@ -38,8 +38,8 @@ extension ArrowRecordBatch {
         return try gather.finish()
     }
 
-    /// How many bytes the values, offsets and validity bitmaps of the rows take in the format,
-    /// without padding. Slices count only their own rows.
+    /// The encoded size in bytes of the values, offsets and validity bitmaps, without padding. A
+    /// slice counts only its own rows.
     public var byteCount: Int {
         columns.reduce(0) { $0 + $1.byteCount }
     }

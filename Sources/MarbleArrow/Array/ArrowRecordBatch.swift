@@ -1,8 +1,8 @@
-/// Rows of a schema: one array a column, all of the same length.
+/// An in-memory table: a schema and one array per column, all of the same length.
 public struct ArrowRecordBatch: Sendable {
     /// The columns' names and types.
     public let schema: ArrowSchema
-    /// How many rows there are.
+    /// The number of rows.
     public let rowCount: Int
     /// The columns' values, in the order of the schema's fields.
     public let columns: [ArrowArray]
@@ -14,8 +14,8 @@ public struct ArrowRecordBatch: Sendable {
         self.columns = columns
     }
 
-    /// Makes a batch of columns. Throws `invalidArgument` if the columns are not those of the
-    /// schema, are not of equal length, or hold nulls where the schema allows none.
+    /// Creates a batch from columns. Throws `invalidArgument` if the columns do not match the
+    /// schema, differ in length, or contain nulls in a non-nullable field.
     public init(schema: ArrowSchema, columns: [ArrowArray]) throws(ArrowError) {
         let fields = schema.fields
         guard fields.count == columns.count else {
@@ -44,7 +44,7 @@ public struct ArrowRecordBatch: Sendable {
         self.init(checked: schema, rowCount: rowCount, columns: columns)
     }
 
-    /// The batch without rows.
+    /// Returns a batch with no rows.
     public static func empty(_ schema: ArrowSchema) -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: schema)
         return builder.finish()
@@ -82,8 +82,8 @@ public struct ArrowRecordBatch: Sendable {
         return select(positions)
     }
 
-    /// The same columns under another schema with the same types, such as one with other metadata.
-    /// Throws `invalidArgument` if the types differ.
+    /// Returns the same columns with a different schema, for example to change the metadata. Throws
+    /// `invalidArgument` if the column types differ.
     public func with(schema other: ArrowSchema) throws(ArrowError) -> ArrowRecordBatch {
         guard !columns.isEmpty else {
             guard other.fields.isEmpty else {

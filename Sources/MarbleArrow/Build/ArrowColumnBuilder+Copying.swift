@@ -1,6 +1,6 @@
 extension ArrowColumnBuilder {
-    /// Appends a value, null or not, of an array of the same type.
-    /// Types that differ, and a row that isn't there, are mistakes like a value that doesn't fit.
+    /// Appends a value or null from an array of the same type. A type mismatch or an out-of-bounds
+    /// row is reported in the same way as a value that does not fit.
     public func append(from array: ArrowArray, row: Int) {
         guard array.type.matches(type) else { return refuse(kind: "\(array.type)") }
         guard row >= 0 && row < array.length else {

@@ -1,7 +1,7 @@
 /// Values that consist of others. A column of another type, and too much or too little that is appended to the
 /// builders passed on, are mistakes like a value that doesn't fit.
 extension ArrowColumnBuilder {
-    /// Appends a list, of the items that `body` appends to the builder of items.
+    /// Appends a list. `body` appends the list's items to the item builder.
     public func appendList<Failure: Error>(
         _ body: (_ items: ArrowColumnBuilder) throws(Failure) -> Void
     ) throws(Failure) {
@@ -15,7 +15,7 @@ extension ArrowColumnBuilder {
         close(from: start)
     }
 
-    /// Appends a map, of the entries whose keys and values `body` appends.
+    /// Appends a map. `body` appends the keys and values of its entries.
     public func appendMap<Failure: Error>(
         _ body: (
             _ keys: ArrowColumnBuilder, _ values: ArrowColumnBuilder
@@ -50,7 +50,8 @@ extension ArrowColumnBuilder {
         didAppend { _, _ in }
     }
 
-    /// Appends a union's value, which `body` appends to the builder of the field with this number.
+    /// Appends a union value. `body` appends the value to the builder of the field with the given
+    /// type ID.
     public func appendUnion<Failure: Error>(
         typeID: Int8, _ body: (_ field: ArrowColumnBuilder) throws(Failure) -> Void
     ) throws(Failure) {

@@ -1,17 +1,19 @@
-/// Collects the values of one column and makes an array of them.
+/// Builds an array from the values of one column.
 ///
-/// A value that is not of the column's type or doesn't fit into it leaves a null, and what makes an array or a
-/// batch of the column says which value it was. A builder belongs to one thread at a time.
+/// Appending a value of the wrong type, or one that does not fit, stores a null instead. The error
+/// is reported, and identifies the value, when you create the array or batch. A builder is not
+/// thread-safe.
 public final class ArrowColumnBuilder {
     /// The type of the values.
     public let type: ArrowType
-    /// How many values have been appended, nulls included.
+    /// The number of appended values, including nulls.
     public private(set) var count = 0
-    /// How many of them are null.
+    /// The number of appended nulls.
     public private(set) var nullCount = 0
 
-    /// The builders of the type's fields, in the order of `ArrowType.children`; a dictionary type has
-    /// one, of its values. The methods for nested values pass them on: append to them only there.
+    /// The builders of the type's fields, in the order of `ArrowType.children`. A dictionary type
+    /// has one child, for its values. Append to a child only inside the closure of a method that
+    /// appends a nested value.
     public let children: [ArrowColumnBuilder]
 
     let layout: ArrowLayout
@@ -26,8 +28,7 @@ public final class ArrowColumnBuilder {
     /// The first value that couldn't be taken.
     private(set) var mistake: ArrowBuilderMistake?
 
-    /// Makes a builder, with memory for `expectedCount` values from the beginning.
-    /// Traps if the type is not a valid one.
+    /// Creates a builder with capacity for `expectedCount` values. Traps if the type is invalid.
     public init(_ type: ArrowType, expectedCount: Int = 0) {
         if let flaw = type.flaw { preconditionFailure(flaw) }
         self.type = type
@@ -53,8 +54,8 @@ public final class ArrowColumnBuilder {
         didAppend()
     }
 
-    /// Appends an integer to a column of integers, dates, times, timestamps, durations or months, in
-    /// its unit, or to one of floats that hold it exactly.
+    /// Appends an integer to an integer, date, time, timestamp, duration or month column, in the
+    /// column's unit. A floating-point column accepts the integer if it can represent it exactly.
     @inlinable
     public func append<Number: BinaryInteger>(_ value: Number) {
         if Number.isSigned, let value = Int64(exactly: value) {
@@ -135,8 +136,8 @@ public final class ArrowColumnBuilder {
         appendNumber(value.high)
     }
 
-    /// Appends an interval. A column of months takes nothing but months, one of days and
-    /// milliseconds no months and no parts of milliseconds.
+    /// Appends an interval. A year-month column accepts only months. A day-time column accepts only
+    /// days and whole milliseconds.
     public func append(_ value: ArrowInterval) {
         switch (physicalType, type) {
         case (.int32, .interval):
@@ -162,7 +163,7 @@ public final class ArrowColumnBuilder {
         }
     }
 
-    /// Appends a number to a column of floats; it is rounded to what they can hold.
+    /// Appends a number to a floating-point column, rounded to the column's precision.
     public func append(_ value: Double) {
         switch physicalType {
         case .float64: appendNumber(value.bitPattern)
@@ -180,15 +181,15 @@ public final class ArrowColumnBuilder {
         appendNumber(bits)
     }
 
-    /// Appends text to a column of text or binary. A column with 32-bit offsets takes 2 GiB at
-    /// most.
+    /// Appends a string to a string or binary column. A column with 32-bit offsets holds at most 2
+    /// GiB.
     public func append(_ value: String) {
         var copy = value
         copy.withUTF8 { append(UnsafeRawBufferPointer($0), kind: "text") }
     }
 
-    /// Appends bytes to a column of text (they must be UTF-8), binary, or fixed-size binary. A
-    /// column with 32-bit offsets takes 2 GiB at most.
+    /// Appends bytes to a string, binary or fixed-size binary column. A string column requires
+    /// valid UTF-8. A column with 32-bit offsets holds at most 2 GiB.
     public func append(bytes: UnsafeRawBufferPointer) {
         append(bytes, kind: "bytes")
     }
@@ -221,7 +222,7 @@ public final class ArrowColumnBuilder {
         value.withUnsafeBytes { append(bytes: $0) }
     }
 
-    /// Appends a null. To a union it is one of its first field.
+    /// Appends a null. In a union, the null is appended to the first field.
     public func appendNull() {
         switch layout {
         case .none: break
@@ -259,8 +260,8 @@ public final class ArrowColumnBuilder {
         didAppend()
     }
 
-    /// The array of what has been appended. The builder begins anew.
-    /// Throws `invalidArgument`, naming the row, if a value couldn't be taken.
+    /// Returns the appended values as an array, and resets the builder. Throws `invalidArgument`,
+    /// naming the row, if a value was rejected.
     public func makeArray() throws(ArrowError) -> ArrowArray {
         if let mistake = close() {
             discard()
@@ -269,7 +270,7 @@ public final class ArrowColumnBuilder {
         return takeArray()
     }
 
-    /// The array of what has been appended, as `makeArray` gives it. Traps where that throws.
+    /// Returns the appended values as an array, like `makeArray`, but traps instead of throwing.
     public func finish() -> ArrowArray {
         do throws(ArrowError) {
             return try makeArray()

@@ -1,7 +1,7 @@
-/// Collects rows of many batches and copies them, column by column, into one batch.
+/// Gathers rows from many batches into one batch, copying column by column.
 ///
-/// Appending only notes which rows are wanted, as runs of neighbours; `finish` copies. So whole
-/// ranges cost one copy a column, and single rows a few nanoseconds each.
+/// Appending only records the selected rows, as contiguous ranges; `finish` copies them. A range
+/// costs one copy per column, and a single row costs a few nanoseconds.
 public struct ArrowGather {
     /// Neighbouring rows of one batch.
     package struct Run: Sendable {
@@ -18,13 +18,13 @@ public struct ArrowGather {
         }
     }
 
-    /// The schema of the batch that is made.
+    /// The schema of the resulting batch.
     public let schema: ArrowSchema
-    /// How many rows have been appended.
+    /// The number of appended rows.
     public private(set) var rowCount = 0
-    /// About how many bytes the values of the appended rows take, bitmaps not counted.
+    /// The approximate size in bytes of the appended values, excluding bitmaps.
     public private(set) var byteCount = 0
-    /// Whether one of the limits has been reached: time to call `finish`.
+    /// Whether the row or byte limit has been reached, so that you should call `finish`.
     public var isFull: Bool {
         rowCount >= rowCountMax || byteCount >= byteCountMax
     }
@@ -41,13 +41,13 @@ public struct ArrowGather {
     private var sources: [ArrowRecordBatch] = []
     private var runs: [Run] = []
 
-    /// Makes a gatherer for batches of a schema.
+    /// Creates a gatherer for batches of a schema.
     ///
     /// - Parameters:
-    ///   - schema: What the sources look like.
-    ///   - columns: The positions of the columns to keep, in the order wanted; nil for all.
-    ///   - rowCountMax: `isFull` from so many rows on.
-    ///   - byteCountMax: `isFull` from so many bytes of values on.
+    ///   - schema: The schema of the source batches.
+    ///   - columns: The indices of the columns to keep, in output order; nil for all columns.
+    ///   - rowCountMax: The number of rows at which `isFull` becomes true.
+    ///   - byteCountMax: The size of the values, in bytes, at which `isFull` becomes true.
     public init(
         schema: ArrowSchema, columns: [Int]? = nil, rowCountMax: Int = ArrowLimits.rowCountMax,
         byteCountMax: Int = Int.max
@@ -70,8 +70,8 @@ public struct ArrowGather {
         measuredPositions = measured
     }
 
-    /// Adds a batch to take rows of, and returns the number that stands for it until `finish` or
-    /// `removeSources` is called. Throws `invalidArgument` if its columns are of other types.
+    /// Adds a source batch and returns its index, which identifies it until `removeSources` is
+    /// called. Throws `invalidArgument` if its column types do not match.
     public mutating func addSource(_ batch: ArrowRecordBatch) throws(ArrowError) -> Int {
         guard batch.schema.hasSameTypes(as: sourceSchema) else {
             throw ArrowError(
@@ -90,8 +90,8 @@ public struct ArrowGather {
         append(source: source, rows: row..<row + 1)
     }
 
-    /// Appends neighbouring rows of a source, whatever the limits say.
-    /// Traps if there is no such source or row.
+    /// Appends a contiguous range of a source's rows, regardless of the limits. Traps if the source
+    /// or a row does not exist.
     public mutating func append(source: Int, rows: Range<Int>) {
         precondition(
             rows.lowerBound >= 0 && rows.upperBound <= sources[source].rowCount,
@@ -175,11 +175,12 @@ public struct ArrowGather {
         }
     }
 
-    /// The batch of the rows appended since the last call. The sources stay, so that more of their
-    /// rows can follow. Throws `limitExceeded` if there are more than `ArrowLimits.rowCountMax`
-    /// rows, if a column with 32-bit offsets would exceed 2 GiB, or if dictionaries together have
-    /// more values than can be numbered, and `invalidArgument` if a
-    /// source has nulls where the schema allows none.
+    /// Returns a batch of the rows appended since the last call. The sources are retained, so you
+    /// can append more of their rows.
+    ///
+    /// Throws `limitExceeded` if there are more than `ArrowLimits.rowCountMax` rows, if a column
+    /// with 32-bit offsets would exceed 2 GiB, or if the combined dictionaries overflow the index
+    /// type. Throws `invalidArgument` if a source has nulls in a non-nullable field.
     public mutating func finish() throws(ArrowError) -> ArrowRecordBatch {
         defer {
             runs.removeAll(keepingCapacity: true)
@@ -209,8 +210,8 @@ public struct ArrowGather {
         return ArrowRecordBatch(checked: schema, rowCount: rowCount, columns: columns)
     }
 
-    /// Forgets the sources, whose numbers are then given anew. Traps if rows have been appended
-    /// that `finish` has not copied yet.
+    /// Removes all sources, so that their indices are reused. Traps if there are appended rows that
+    /// `finish` has not copied yet.
     public mutating func removeSources() {
         precondition(runs.isEmpty, "sources removed before finish")
         sources.removeAll(keepingCapacity: true)

@@ -1,6 +1,6 @@
-/// Collects rows and makes a record batch of them: append one value to each column, row by row.
+/// Builds a record batch row by row. For each row, append one value to each column.
 ///
-/// A copy has the same rows, and goes its own way from there.
+/// The builder has value semantics: a copy starts with the same rows, and is independent.
 public struct ArrowRecordBatchBuilder {
     /// What no two builders share once one of them is written to.
     private final class Identity {}
@@ -10,7 +10,7 @@ public struct ArrowRecordBatchBuilder {
     private var identity = Identity()
     private var builders: [ArrowColumnBuilder]
 
-    /// Makes a builder, with memory for `expectedRowCount` rows from the beginning.
+    /// Creates a builder with capacity for `expectedRowCount` rows.
     public init(schema: ArrowSchema, expectedRowCount: Int = 0) {
         self.schema = schema
         builders = schema.fields.map {
@@ -18,8 +18,8 @@ public struct ArrowRecordBatchBuilder {
         }
     }
 
-    /// One builder a column, in the order of the schema's fields. They are this builder's until it is copied: ask
-    /// for them again after that.
+    /// One builder per column, in the order of the schema's fields. Copying this builder
+    /// invalidates the column builders that you obtained earlier; read the property again.
     public var columns: [ArrowColumnBuilder] {
         mutating get {
             if !isKnownUniquelyReferenced(&identity) {
@@ -30,7 +30,7 @@ public struct ArrowRecordBatchBuilder {
         }
     }
 
-    /// How many rows have been appended.
+    /// The number of appended rows.
     public var rowCount: Int {
         builders.first?.count ?? 0
     }
@@ -48,10 +48,10 @@ public struct ArrowRecordBatchBuilder {
         }
     }
 
-    /// The batch of what has been appended. The builder begins anew.
+    /// Returns the appended rows as a batch, and resets the builder.
     ///
-    /// Throws `invalidArgument`, naming column and row, if a value couldn't be taken, if a column holds a null that
-    /// may hold none, or if the columns are not of equal length.
+    /// Throws `invalidArgument`, naming the column and row, if a value was rejected, if a
+    /// non-nullable column contains a null, or if the columns differ in length.
     public mutating func makeBatch() throws(ArrowError) -> ArrowRecordBatch {
         let columns = self.columns
         let rowCount = self.rowCount
@@ -79,8 +79,8 @@ public struct ArrowRecordBatchBuilder {
         return ArrowRecordBatch(checked: schema, rowCount: rowCount, columns: arrays)
     }
 
-    /// The batch of what has been appended, as `makeBatch` gives it. Traps where that throws: for rows that are known
-    /// to be right.
+    /// Returns the appended rows as a batch, like `makeBatch`, but traps instead of throwing. Use
+    /// it for rows that are known to be valid.
     public mutating func finish() -> ArrowRecordBatch {
         do throws(ArrowError) {
             return try makeBatch()

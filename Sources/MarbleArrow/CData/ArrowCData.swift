@@ -1,41 +1,42 @@
 internal import CMarbleArrowData
 
-/// Hands arrays to other libraries in the same process, and takes theirs, without a copy ("The Arrow C
-/// data interface", version 1.0 and later).
+/// Zero-copy exchange of arrays with other libraries in the same process ("The Arrow C data
+/// interface", version 1.0 and later).
 ///
-/// Places are given as addresses of the C structs `ArrowSchema` and `ArrowArray` of the specification,
-/// in whatever header of the other side they are declared. Exporting initializes the struct; the
-/// consumer calls its `release`. Importing an array moves it: its struct is marked as released, and its
-/// memory is released when nothing here uses it any more. Importing a schema copies it and leaves it to
-/// its owner.
+/// Each address points to one of the specification's C structs, `ArrowSchema` or `ArrowArray`,
+/// regardless of which header declares it. Exporting initializes the struct, and the consumer calls
+/// its `release` callback. Importing an array moves it: the struct is marked as released, and the
+/// memory is released when the last reference to it is gone. Importing a schema copies it, and the
+/// producer keeps ownership.
 ///
-/// The other side is trusted as far as its pointers go. Offsets, text and numbers of values are checked
-/// as if they came from a file.
+/// The producer's pointers are trusted. Offsets, strings and counts are validated as if they came
+/// from a file.
 public enum ArrowCData {
-    /// Describes a batch's columns, and their metadata, in the struct at `address`.
+    /// Exports a schema and its metadata to the struct at `address`.
     public static func export(_ schema: ArrowSchema, to address: UnsafeMutableRawPointer) {
         ArrowCSchemaExport.fill(
             address.assumingMemoryBound(to: MarbleCSchema.self),
             ArrowField("", .struct(schema.fields), nullable: false, metadata: schema.metadata))
     }
 
-    /// Describes a field in the struct at `address`.
+    /// Exports a field to the struct at `address`.
     public static func export(_ field: ArrowField, to address: UnsafeMutableRawPointer) {
         ArrowCSchemaExport.fill(address.assumingMemoryBound(to: MarbleCSchema.self), field)
     }
 
-    /// Hands out an array in the struct at `address`. Its memory stays alive until it is released.
+    /// Exports an array to the struct at `address`. Its memory remains valid until it is released.
     public static func export(_ array: ArrowArray, to address: UnsafeMutableRawPointer) {
         ArrowCArrayExport.fill(address.assumingMemoryBound(to: MarbleCArray.self), array)
     }
 
-    /// Hands out a batch, as an array of structs, in the struct at `address`.
+    /// Exports a batch, as a struct array, to the struct at `address`.
     public static func export(_ batch: ArrowRecordBatch, to address: UnsafeMutableRawPointer) {
         ArrowCArrayExport.fill(address.assumingMemoryBound(to: MarbleCArray.self), batch)
     }
 
-    /// Reads the description of a batch's columns. Throws `unsupportedType`, naming the column, for a
-    /// format that is unknown, and `invalidArgument` if it isn't a batch's or has been released.
+    /// Imports the schema of a batch. Throws `unsupportedType`, naming the column, for an unknown
+    /// format string, and `invalidArgument` if the struct does not describe a batch or has been
+    /// released.
     public static func importSchema(
         from address: UnsafeMutableRawPointer
     ) throws(ArrowError) -> ArrowSchema {
@@ -43,7 +44,7 @@ public enum ArrowCData {
             address.assumingMemoryBound(to: MarbleCSchema.self).pointee)
     }
 
-    /// Reads the description of a field. Throws as `importSchema` does.
+    /// Imports a field. Throws the same errors as `importSchema`.
     public static func importField(
         from address: UnsafeMutableRawPointer
     ) throws(ArrowError) -> ArrowField {
@@ -51,7 +52,8 @@ public enum ArrowCData {
             address.assumingMemoryBound(to: MarbleCSchema.self).pointee)
     }
 
-    /// Takes an array of a type. Throws `malformed` if it is not such an array; it is released then.
+    /// Imports an array of the given type. If the array does not match the type, releases it and
+    /// throws `malformed`.
     public static func importArray(
         from address: UnsafeMutableRawPointer, type: ArrowType
     ) throws(ArrowError) -> ArrowArray {
@@ -59,7 +61,7 @@ public enum ArrowCData {
             .imported(type: type)
     }
 
-    /// Takes a batch of a schema. Throws as `importArray` does.
+    /// Imports a batch with the given schema. Throws the same errors as `importArray`.
     public static func importRecordBatch(
         from address: UnsafeMutableRawPointer, schema: ArrowSchema
     ) throws(ArrowError) -> ArrowRecordBatch {

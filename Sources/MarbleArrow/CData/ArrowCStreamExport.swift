@@ -50,9 +50,9 @@ private final class ArrowCStreamSource {
 }
 
 extension ArrowCData {
-    /// Hands out a stream of batches in the C struct `ArrowArrayStream` at `address` ("The Arrow C
-    /// stream interface"). `next` is called for each batch, by the thread that asks for it, until it
-    /// returns nil; what it throws is told to the consumer.
+    /// Exports a stream of batches to the C struct `ArrowArrayStream` at `address` ("The Arrow C
+    /// stream interface"). `next` is called on the consumer's thread for each batch, until it
+    /// returns nil. Errors that it throws are reported to the consumer.
     public static func export(
         schema: ArrowSchema, to address: UnsafeMutableRawPointer,
         next: @escaping () throws -> ArrowRecordBatch?

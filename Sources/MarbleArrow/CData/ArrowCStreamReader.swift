@@ -1,15 +1,15 @@
 internal import CMarbleArrowData
 
-/// Takes batches from another library's stream ("The Arrow C stream interface"). Use it from one
-/// thread at a time.
+/// Reads batches from another library's stream ("The Arrow C stream interface"). A reader is not
+/// thread-safe.
 public final class ArrowCStreamReader {
-    /// The columns of every batch.
+    /// The schema of every batch.
     public let schema: ArrowSchema
     private let stream: UnsafeMutablePointer<MarbleCStream>
 
-    /// Takes the C struct `ArrowArrayStream` at `address`: it is marked as released, and the stream is
-    /// released with the reader. Throws what the stream says about itself, and `invalidArgument` if it
-    /// has been released.
+    /// Moves the C struct `ArrowArrayStream` at `address` into a reader, and marks the struct as
+    /// released. The stream is released when the reader is deinitialized. Throws any error that the
+    /// stream reports, and `invalidArgument` if it has already been released.
     public init(from address: UnsafeMutableRawPointer) throws(ArrowError) {
         let source = address.assumingMemoryBound(to: MarbleCStream.self)
         guard source.pointee.release != nil else {
@@ -36,8 +36,8 @@ public final class ArrowCStreamReader {
         stream.deallocate()
     }
 
-    /// The next batch, or nil at the end. Throws what the stream says, as `inputOutput`, and what
-    /// `ArrowCData.importRecordBatch` throws.
+    /// Returns the next batch, or nil at the end of the stream. Throws the stream's errors as
+    /// `inputOutput`, and the errors of `ArrowCData.importRecordBatch`.
     public func next() throws(ArrowError) -> ArrowRecordBatch? {
         var array = MarbleCArray()
         let code = stream.pointee.get_next?(stream, &array) ?? -1

@@ -1,29 +1,31 @@
-/// How a CSV text is written: what separates values, and what stands for nulls.
+/// A CSV dialect, including the delimiter and the representation of nulls.
 public struct ArrowCSVFormat: Sendable, Hashable {
-    /// What stands between values, an ASCII character. Nil lets a reader find out which of comma, semicolon, tab and
-    /// vertical bar it is; a writer takes a comma.
+    /// The delimiter between values, an ASCII character. If nil, a reader detects a comma,
+    /// semicolon, tab or vertical bar, and a writer uses a comma.
     public var separator: Character?
-    /// What values with separators, line breaks or quotes in them stand in, an ASCII character.
+    /// The ASCII character that encloses values containing delimiters, line breaks or quotes.
     public var quote: Character = "\""
-    /// Whether the first row has the columns' names. Without, they are `column1`, `column2` and so on.
+    /// Whether the first row contains the column names. Without a header, the names are `column1`,
+    /// `column2` and so on.
     public var hasHeader = true
-    /// What stands for a null where it isn't in quotes; a writer takes the first.
+    /// The unquoted strings that represent a null. A writer uses the first one.
     ///
-    /// Nil stands for an empty value, and, in columns that aren't text, also for `NA`, `N/A`, `n/a`, `#N/A`,
-    /// `NULL`, `null` and `None`.
+    /// If nil, an empty value is null. In non-string columns, `NA`, `N/A`, `n/a`, `#N/A`, `NULL`,
+    /// `null` and `None` are then null too.
     public var nullTexts: [String]?
-    /// What stands in front of the digits of a fraction, an ASCII character.
+    /// The decimal separator, an ASCII character.
     ///
-    /// Nil lets a reader find out whether it is a comma where semicolons separate values, as spreadsheets have it in many
-    /// countries; else it is a point.
+    /// If nil, the separator is a point, except that a reader detects a decimal comma in
+    /// semicolon-delimited files, which spreadsheets produce in many locales.
     public var decimalPoint: Character?
-    /// Whether the day or the month comes first in dates such as `01/02/2026`. Nil leaves them text, as nobody can tell;
-    /// `2026-02-01`, `2026/02/01` and `1.2.2026` are dates anyway. A writer takes the first of these.
+    /// The order of day and month in ambiguous dates such as `01/02/2026`. If nil, such values
+    /// remain strings. `2026-02-01`, `2026/02/01` and `1.2.2026` are always recognized as dates. A
+    /// writer uses the first of these formats.
     public var dateOrder: DateOrder?
-    /// How many lines stand above the table, such as a title. A writer takes no notice.
+    /// The number of lines to skip before the table, such as a title. Writers ignore it.
     public var skippedLineCount = 0
 
-    /// The order of day and month in front of a year.
+    /// The order of day and month in dates that end with the year.
     public enum DateOrder: Sendable, Hashable {
         /// 31/01/2026.
         case dayFirst
@@ -31,7 +33,7 @@ public struct ArrowCSVFormat: Sendable, Hashable {
         case monthFirst
     }
 
-    /// Makes a format.
+    /// Creates a format.
     public init(
         separator: Character? = nil, hasHeader: Bool = true, nullTexts: [String]? = nil,
         decimalPoint: Character? = nil, dateOrder: DateOrder? = nil, skippedLineCount: Int = 0

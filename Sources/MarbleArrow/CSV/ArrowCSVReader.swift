@@ -1,19 +1,22 @@
-/// Reads CSV as record batches, a block at a time: memory follows the size of a block, not of the text.
+/// A streaming CSV reader that produces record batches. Memory use depends on the block size, not
+/// on the size of the input.
 ///
 /// ```swift
 /// var reader = try ArrowCSVReader(path: "large.csv")
 /// while let batch = try reader.next() { print(batch.rowCount) }
 /// ```
 ///
-/// For bytes that arrive in pieces, divided anywhere, `append` them, and call `next` until it returns nil; at the end call
-/// `finish`, and `next` again. `ArrowRecordBatch.init(csvFile:format:types:)` reads a file as a whole.
+/// To read incrementally, `append` chunks of any size, and call `next` until it returns nil. At the
+/// end of the input, call `finish` and then `next` again. To read a whole file, use
+/// `ArrowRecordBatch.init(csvFile:format:types:)`.
 ///
-/// Types are inferred from the first block, unless a schema says them: bool, int64, float64, date32, time64, timestamps and
-/// text. Numbers that would lose something, such as a zip code that begins with zero, are text.
+/// Unless you provide a schema, types are inferred from the first block: bool, int64, float64,
+/// date32, time64, timestamp or string. Values that would lose information as numbers, such as zip
+/// codes with leading zeros, are read as strings.
 ///
-/// Errors name the line and the column. After one, nothing more can be read.
+/// Errors report the line and column. The reader cannot continue after an error.
 public struct ArrowCSVReader {
-    /// The columns, once they are known.
+    /// The schema, once it is known.
     public private(set) var schema: ArrowSchema?
 
     private let format: ArrowCSVFormat
@@ -23,14 +26,14 @@ public struct ArrowCSVReader {
     private var input = TextInput()
     private var table: CSVTable?
 
-    /// Begins to read.
+    /// Creates a reader for incremental input.
     ///
     /// - Parameters:
-    ///   - format: how the text is written.
-    ///   - schema: the columns to read, found by their names, or by their places if there is no header; others are left
-    ///     out. Nil for all, with inferred types.
-    ///   - types: the types of some columns by their names, in place of inferred ones.
-    ///   - blockByteCount: about how many bytes of text become a batch.
+    ///   - format: The CSV dialect.
+    ///   - schema: The columns to read, matched by name, or by position if there is no header.
+    ///     Other columns are skipped. If nil, all columns are read, with inferred types.
+    ///   - types: Types by column name, which override the inferred types.
+    ///   - blockByteCount: The approximate number of input bytes per batch.
     public init(
         format: ArrowCSVFormat = ArrowCSVFormat(), schema: ArrowSchema? = nil,
         types: [String: ArrowType] = [:], blockByteCount: Int = 4 << 20
@@ -42,7 +45,7 @@ public struct ArrowCSVReader {
         nulls = CSVNulls(format.nullTexts)
     }
 
-    /// Begins to read a file, which is mapped into memory: see `ArrowBuffer(mappingFileAt:)`.
+    /// Creates a reader for a memory-mapped file. See `ArrowBuffer(mappingFileAt:)`.
     public init(
         path: String, format: ArrowCSVFormat = ArrowCSVFormat(), schema: ArrowSchema? = nil,
         types: [String: ArrowType] = [:], blockByteCount: Int = 4 << 20
@@ -53,16 +56,16 @@ public struct ArrowCSVReader {
         finish()
     }
 
-    /// Takes bytes that have arrived.
+    /// Appends a chunk of input.
     public mutating func append(_ bytes: ArrowBuffer) { input.append(bytes) }
 
-    /// Says that no more bytes will come.
+    /// Signals the end of the input.
     public mutating func finish() { input.finish() }
 
-    /// The next rows; nil if more bytes are needed for them, or at the end.
+    /// Returns the next batch, or nil if more input is needed or the input has ended.
     ///
-    /// Throws `malformed` where the text is no CSV, or has a value that is none of its column's type, and
-    /// `invalidArgument` if a column of the schema isn't there.
+    /// Throws `malformed` if the input is not valid CSV or a value does not match its column's
+    /// type, and `invalidArgument` if a column of the schema is missing.
     public mutating func next() throws(ArrowError) -> ArrowRecordBatch? {
         while let rowCount = try readBlock() {
             if rowCount > 0 { return try table?.takeBatch() }

@@ -1,12 +1,13 @@
-/// Writes record batches as CSV: a header, and a line for each row.
+/// Writes record batches as CSV: a header, and one line per row.
 ///
-/// Bytes gather here until `takeBytes` hands them over; take them after each batch to keep little.
-/// `ArrowRecordBatch.write(csvFile:format:)` writes a batch to a file.
+/// Output is buffered until you call `takeBytes`. Call it after each batch to limit memory use. To
+/// write a batch to a file, use `ArrowRecordBatch.write(csvFile:format:)`.
 ///
-/// Dates and times are written as in ISO 8601, binary in hexadecimal digits, lists and other nested values in JSON. Text that
-/// is empty stands in quotes, as nothing stands for a null.
+/// Dates and times are written in ISO 8601 format, binary values in hexadecimal, and lists and
+/// other nested values as JSON. An empty string is quoted, because an unquoted empty value
+/// represents a null.
 public struct ArrowCSVWriter {
-    /// What every batch must look like.
+    /// The schema that every batch must match.
     public let schema: ArrowSchema
     private let separator: UInt8
     private let quote: UInt8
@@ -15,7 +16,8 @@ public struct ArrowCSVWriter {
     private let nulls: CSVNulls
     private var output = ArrowMemory(capacity: 0)
 
-    /// Begins with the header. Throws `invalidArgument` if the format's characters are not ASCII.
+    /// Creates a writer and writes the header. Throws `invalidArgument` if the format's characters
+    /// are not ASCII.
     public init(
         schema: ArrowSchema, format: ArrowCSVFormat = ArrowCSVFormat()
     ) throws(ArrowError) {
@@ -33,7 +35,8 @@ public struct ArrowCSVWriter {
         output.append(UInt8(ascii: "\n"))
     }
 
-    /// Appends the rows of a batch. Throws `invalidArgument` if its columns are not those of the schema.
+    /// Appends the rows of a batch. Throws `invalidArgument` if its columns do not match the
+    /// schema.
     public mutating func write(_ batch: ArrowRecordBatch) throws(ArrowError) {
         guard batch.schema.hasSameTypes(as: schema) else {
             throw ArrowError(
@@ -48,7 +51,7 @@ public struct ArrowCSVWriter {
         }
     }
 
-    /// Hands over what has been written since the last call.
+    /// Removes and returns the output buffered since the last call.
     public mutating func takeBytes() -> ArrowBuffer {
         defer { output = ArrowMemory(capacity: 0) }
         return output.buffer()

@@ -1,6 +1,7 @@
-/// What is made of the rows of a group: see `ArrowRecordBatch.grouped(by:aggregating:)`.
+/// An aggregate function over the rows of a group. See `ArrowRecordBatch.grouped(by:aggregating:)`.
 ///
-/// Nulls are left out, except by `count`. Where a group has no other values, the result is null; a count is 0.
+/// Nulls are ignored, except by `count`. If a group has no non-null values, the result is null, or
+/// 0 for a count.
 public struct ArrowAggregate: Sendable, Hashable {
     enum Kind: Sendable, Hashable {
         case rowCount, valueCount, distinctCount, sum, mean, min, max, first, last
@@ -10,36 +11,38 @@ public struct ArrowAggregate: Sendable, Hashable {
     /// The name of the column that is looked at; empty for `count`.
     let column: String
 
-    /// How many rows there are.
+    /// The number of rows.
     public static let count = ArrowAggregate(kind: .rowCount, column: "")
 
-    /// How many values a column has that are not null.
+    /// The number of non-null values in a column.
     public static func count(_ column: String) -> ArrowAggregate {
         ArrowAggregate(kind: .valueCount, column: column)
     }
 
-    /// How many different values a column has.
+    /// The number of distinct values in a column.
     public static func distinctCount(_ column: String) -> ArrowAggregate {
         ArrowAggregate(kind: .distinctCount, column: column)
     }
 
-    /// The sum of a column's values: int64 or uint64 of integers, float64 of floats, uint64 (how many are true) of
-    /// booleans, and of decimals and durations their own kind.
+    /// The sum of a column's values. The result is int64 or uint64 for integers, float64 for
+    /// floating-point numbers, and uint64 (the number of true values) for booleans. Decimals and
+    /// durations sum to the same kind of type.
     public static func sum(_ column: String) -> ArrowAggregate {
         ArrowAggregate(kind: .sum, column: column)
     }
 
-    /// The mean of a column's values, float64; of durations and timestamps one of them, rounded to their unit.
+    /// The mean of a column's values, as float64. For durations and timestamps, the result has the
+    /// column's type and is rounded to its unit.
     public static func mean(_ column: String) -> ArrowAggregate {
         ArrowAggregate(kind: .mean, column: column)
     }
 
-    /// The least of a column's values, of any type that can be sorted by. What is not a number counts only if there is no number.
+    /// The minimum of a column of any sortable type. NaN is ignored unless all values are NaN.
     public static func min(_ column: String) -> ArrowAggregate {
         ArrowAggregate(kind: .min, column: column)
     }
 
-    /// The greatest of a column's values. Else as `min`.
+    /// The maximum of a column. Otherwise behaves like `min`.
     public static func max(_ column: String) -> ArrowAggregate {
         ArrowAggregate(kind: .max, column: column)
     }
@@ -56,25 +59,26 @@ public struct ArrowAggregate: Sendable, Hashable {
 }
 
 extension ArrowRecordBatch {
-    /// One row for each group of rows that are equal in some columns: the values of these, and what is made of the others:
+    /// Groups the rows by the key columns, and returns one row per group with its keys and
+    /// aggregates.
     ///
     /// ```swift
     /// let cities = try orders.grouped(
     ///     by: "city", aggregating: ["orders": .count, "revenue": .sum("amount"), "largest": .max("amount")])
     /// ```
     ///
-    /// Groups are in the order in which they first appear. Nulls are equal to each other.
+    /// Groups are returned in order of first appearance. Null keys are equal to each other.
     ///
-    /// Throws `invalidArgument` if there is no such column, or if its values can't be summed or compared, and
-    /// `limitExceeded` if a sum doesn't fit its type.
+    /// Throws `invalidArgument` if a column does not exist or its values cannot be summed or
+    /// compared, and `limitExceeded` if a sum overflows its type.
     public func grouped(
         by keys: String..., aggregating aggregates: KeyValuePairs<String, ArrowAggregate>
     ) throws(ArrowError) -> ArrowRecordBatch {
         try grouped(by: keys, aggregating: aggregates.map { (name: $0.key, aggregate: $0.value) })
     }
 
-    /// As the other method, for columns that are known only when running. Without keys all rows are one group, even if
-    /// there are none.
+    /// Groups and aggregates by columns that are determined at run time. If `keys` is empty, all
+    /// rows form one group, even if the batch is empty.
     public func grouped(
         by keys: [String], aggregating aggregates: [(name: String, aggregate: ArrowAggregate)]
     ) throws(ArrowError) -> ArrowRecordBatch {
@@ -103,7 +107,8 @@ extension ArrowRecordBatch {
             checked: ArrowSchema(fields, metadata: [:]), rowCount: groups.count, columns: made)
     }
 
-    /// One row with what is made of all rows: `try orders.aggregated(["revenue": .sum("amount")])`. Else as `grouped`.
+    /// Aggregates all rows into one row: `try orders.aggregated(["revenue": .sum("amount")])`.
+    /// Otherwise behaves like `grouped`.
     public func aggregated(
         _ aggregates: KeyValuePairs<String, ArrowAggregate>
     ) throws(ArrowError) -> ArrowRecordBatch {

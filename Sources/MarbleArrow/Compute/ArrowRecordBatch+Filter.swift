@@ -1,11 +1,11 @@
 extension ArrowRecordBatch {
-    /// The rows in which a column of booleans is true; where it is null, the row is left out.
+    /// Returns the rows for which a boolean mask is true. Rows with a null mask value are excluded.
     ///
     /// ```swift
     /// let open = try orders.filter(by: orders.column("isOpen")!)
     /// ```
     ///
-    /// Throws `invalidArgument` if the column isn't of booleans, or not as long as the batch.
+    /// Throws `invalidArgument` if the mask is not boolean, or its length differs from the batch's.
     public func filter(by mask: ArrowArray) throws(ArrowError) -> ArrowRecordBatch {
         guard mask.length == rowCount else {
             throw ArrowError(
@@ -15,14 +15,15 @@ extension ArrowRecordBatch {
         return try selecting(mask.trueRows())
     }
 
-    /// The rows whose value in a column meets a condition:
+    /// Returns the rows whose value in a column satisfies a predicate.
     ///
     /// ```swift
     /// let large = try orders.filter("amount") { (amount: Double) in amount > 100 }
     /// ```
     ///
-    /// Rows where the value is null are left out, unless the closure takes optionals.
-    /// Throws `invalidArgument` if there is no such column, or if its values are not of the Swift type.
+    /// Rows with a null value are excluded, unless the closure takes an optional. Throws
+    /// `invalidArgument` if the column does not exist, or if its values cannot be read as the Swift
+    /// type.
     public func filter<Value: ArrowElement>(
         _ name: String, as type: Value.Type = Value.self, _ isIncluded: (Value) -> Bool
     ) throws(ArrowError) -> ArrowRecordBatch {
@@ -39,7 +40,8 @@ extension ArrowRecordBatch {
         }
     }
 
-    /// The rows whose number, counted from 0, meets a condition: for conditions on several columns.
+    /// Returns the rows whose zero-based index satisfies a predicate. Use this method to filter on
+    /// several columns.
     ///
     /// ```swift
     /// let (city, amount) = (try orders["city", as: String.self], try orders["amount", as: Double.self])
@@ -75,7 +77,8 @@ extension ArrowRecordBatch {
 }
 
 extension ArrowArray {
-    /// The values whose row is true in an array of booleans. Else as `ArrowRecordBatch.filter(by:)`.
+    /// Returns the values for which a boolean mask is true. Otherwise behaves like
+    /// `ArrowRecordBatch.filter(by:)`.
     public func filter(by mask: ArrowArray) throws(ArrowError) -> ArrowArray {
         guard mask.length == length else {
             throw ArrowError(

@@ -1,28 +1,28 @@
-/// Where nulls stand in what is sorted.
+/// The position of nulls in a sort order.
 public enum ArrowNullPlacement: Sendable, Hashable {
     /// Before all values.
     case first
-    /// Behind all values.
+    /// After all values.
     case last
 }
 
-/// A column to sort by, and in which direction: its name alone, or `.descending("name")`.
+/// A sort column and direction: a column name alone, or `.descending("name")`.
 public struct ArrowSortKey: Sendable, Hashable, ExpressibleByStringLiteral {
     /// The column's name.
     public var column: String
     /// Whether the greatest value comes first.
     public var isDescending: Bool
-    /// Where nulls stand, whatever the direction.
+    /// The position of nulls, regardless of the direction.
     public var nulls: ArrowNullPlacement
 
-    /// The least value comes first.
+    /// Sorts a column in ascending order.
     public static func ascending(
         _ column: String, nulls: ArrowNullPlacement = .last
     ) -> ArrowSortKey {
         ArrowSortKey(column: column, isDescending: false, nulls: nulls)
     }
 
-    /// The greatest value comes first.
+    /// Sorts a column in descending order.
     public static func descending(
         _ column: String, nulls: ArrowNullPlacement = .last
     ) -> ArrowSortKey {
@@ -39,19 +39,20 @@ public struct ArrowSortKey: Sendable, Hashable, ExpressibleByStringLiteral {
 }
 
 extension ArrowRecordBatch {
-    /// The rows in the order of a column's values; where they are equal, of the next column's:
+    /// Returns the rows sorted by the given keys. Later keys break ties.
     ///
     /// ```swift
     /// let ranking = try results.sorted(by: .descending("points"), "name")
     /// ```
     ///
-    /// Rows that are equal in all of them keep their order. Text is compared by its UTF-8 bytes; not-a-number comes
-    /// behind all numbers. Throws `invalidArgument` if there is no such column, or if its values have no order, as lists.
+    /// The sort is stable. Strings are compared by their UTF-8 bytes, and NaN sorts after all
+    /// numbers. Throws `invalidArgument` if a column does not exist or has an unordered type, such
+    /// as a list.
     public func sorted(by keys: ArrowSortKey...) throws(ArrowError) -> ArrowRecordBatch {
         try sorted(by: keys)
     }
 
-    /// As the other method, for keys that are known only when running.
+    /// Returns the rows sorted by keys that are determined at run time.
     public func sorted(by keys: [ArrowSortKey]) throws(ArrowError) -> ArrowRecordBatch {
         var columns: [ArrowRowSort.Column] = []
         for key in keys {
@@ -69,7 +70,7 @@ extension ArrowRecordBatch {
 }
 
 extension ArrowArray {
-    /// The values in their order. Else as `ArrowRecordBatch.sorted(by:)`.
+    /// Returns the sorted values. Otherwise behaves like `ArrowRecordBatch.sorted(by:)`.
     public func sorted(
         descending: Bool = false, nulls: ArrowNullPlacement = .last
     ) throws(ArrowError) -> ArrowArray {

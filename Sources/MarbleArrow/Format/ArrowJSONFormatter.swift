@@ -1,17 +1,17 @@
-/// Writes rows as JSON, one object a line ("JSON Lines"), the keys being the columns' names.
+/// Formats rows as JSON Lines: one object per line, with the column names as keys.
 ///
-/// Numbers stay numbers, but for those that JSON doesn't have (infinity, not-a-number), which become
-/// null. Decimals, dates, times, durations and intervals are strings as people write them; binary is a
-/// string of hexadecimal digits; maps are arrays of objects with `key` and `value`.
+/// Numbers are written as JSON numbers, except that infinity and NaN become null. Decimals, dates,
+/// times, durations and intervals are human-readable strings. Binary values are hexadecimal
+/// strings, and maps are arrays of objects with `key` and `value`.
 public struct ArrowJSONFormatter: Sendable {
     private let keys: [String]
 
-    /// Begins with a schema's columns.
+    /// Creates a formatter for a schema.
     public init(schema: ArrowSchema) {
         keys = schema.fields.map { Self.quoted($0.name) + ":" }
     }
 
-    /// A line for each row of a batch, each with its newline.
+    /// Returns one newline-terminated line for each row of a batch.
     public func lines(of batch: ArrowRecordBatch) -> String {
         var text = ""
         for row in 0..<batch.rowCount {

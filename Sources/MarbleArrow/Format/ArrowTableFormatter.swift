@@ -1,7 +1,8 @@
-/// Writes record batches as a table for people: a column each, numbers to the right, and long values
-/// shortened.
+/// Formats record batches as a human-readable table, with numbers right-aligned and long values
+/// truncated.
 ///
-/// The first batch decides how wide columns are; rows of later batches that don't fit stick out.
+/// The first batch determines the column widths. Wider values in later batches overflow their
+/// columns.
 public struct ArrowTableFormatter {
     private enum Alignment {
         case left, right
@@ -12,14 +13,14 @@ public struct ArrowTableFormatter {
     private let alignments: [Alignment]
     private var widths: [Int]?
 
-    /// Begins a table. Values are shortened to `valueWidthMax` characters.
+    /// Creates a formatter that truncates values to `valueWidthMax` characters.
     public init(schema: ArrowSchema, valueWidthMax: Int = 40) {
         self.schema = schema
         self.valueWidthMax = max(valueWidthMax, 1)
         alignments = schema.fields.map { $0.type.isNumeric ? .right : .left }
     }
 
-    /// The lines of a batch, each with its newline; before the first batch those of the head.
+    /// Returns the newline-terminated lines of a batch. The first call also returns the header.
     public mutating func lines(of batch: ArrowRecordBatch) -> String {
         let names = schema.fields.map { shortened($0.name) }
         let types = schema.fields.map { shortened("\($0.type)") }
@@ -95,7 +96,7 @@ extension ArrowType {
 }
 
 extension ArrowRecordBatch: CustomStringConvertible {
-    /// How many rows there are, and the first ten of them as a table.
+    /// The number of rows, and a table of the first ten rows.
     public var description: String {
         var formatter = ArrowTableFormatter(schema: schema)
         let shown = slice(offset: 0, length: min(rowCount, 10))
@@ -106,7 +107,7 @@ extension ArrowRecordBatch: CustomStringConvertible {
 }
 
 extension ArrowArray: CustomStringConvertible {
-    /// The type, how many values there are, and the first ten of them.
+    /// The type, the number of values, and the first ten values.
     public var description: String {
         let shown = (0..<min(length, 10)).map { ArrowValueText.text(value(at: $0), type) }
         let rest = length > shown.count ? [" …"] : []

@@ -1,22 +1,22 @@
-/// Turns the batches of one stream into messages: dictionaries come before the first batch that
-/// needs them, and again when they have changed.
+/// Encodes the batches of one stream as IPC messages. A dictionary is sent before the first batch
+/// that uses it, and again whenever it changes.
 public struct ArrowBatchEncoder: Sendable {
-    /// The stream's schema, its dictionaries numbered from 0: what its first message has to say.
+    /// The schema for the stream's first message, with dictionary IDs assigned from 0.
     public let schema: ArrowSchema
     /// How the messages' buffers are compressed.
     public let compression: ArrowCompression
     /// What was sent of each dictionary last.
     private var sent: [Int64: ArrowArray] = [:]
 
-    /// Begins a stream of batches of a schema.
+    /// Creates an encoder for a stream with the given schema.
     public init(schema: ArrowSchema, compression: ArrowCompression = .none) {
         self.schema = schema.numberingDictionaries
         self.compression = compression
     }
 
-    /// The messages of a batch, to be sent in order. The last one is the batch's own; those before
-    /// it are dictionary batches. A dictionary that has grown since is sent as what was added.
-    /// Traps if the batch has other columns than the schema.
+    /// Returns the messages for a batch, in sending order: any dictionary batches, then the record
+    /// batch. A dictionary that has grown is sent as a delta. Traps if the batch does not match the
+    /// schema.
     public mutating func encode(_ batch: ArrowRecordBatch) -> [ArrowEncodedRecordBatch] {
         let encoded = ArrowIPC.encodeRecordBatch(batch, compression: compression)
         guard schema.hasDictionaries else { return [encoded] }

@@ -1,4 +1,4 @@
-/// The dictionaries of a stream, as its dictionary batches have made them so far (Arrow columnar
+/// The current dictionaries of a stream, accumulated from its dictionary batches (Arrow columnar
 /// format, "Dictionary Messages").
 public struct ArrowDictionaries: Sendable {
     private struct Entry {
@@ -11,17 +11,17 @@ public struct ArrowDictionaries: Sendable {
     private var byteCount = 0
     private let byteCountMax: Int
 
-    /// Begins without any. Dictionaries that take more than `byteCountMax` bytes together are
-    /// refused with `limitExceeded`.
+    /// Creates an empty set of dictionaries. Dictionaries whose total size exceeds `byteCountMax`
+    /// bytes are rejected with `limitExceeded`.
     public init(byteCountMax: Int = Int.max) {
         self.byteCountMax = byteCountMax
     }
 
-    /// Takes the values of a dictionary batch: its columns are views of `body`, nothing is copied
-    /// unless it is compressed.
+    /// Reads a dictionary batch. Its values are views of `body`, and are copied only if they are
+    /// compressed.
     ///
-    /// Throws `malformed` if it doesn't keep to the format or if the schema has no such dictionary,
-    /// and `limitExceeded`.
+    /// Throws `malformed` if the batch violates the format or the schema has no such dictionary,
+    /// and `limitExceeded` if it exceeds a limit.
     public mutating func read(
         _ header: DictionaryBatchHeader, body: ArrowBuffer, schema: ArrowSchema,
         validation: ArrowValidation = .full,
@@ -73,11 +73,11 @@ public struct ArrowDictionaries: Sendable {
 }
 
 extension ArrowIPC {
-    /// Reads a record batch of a schema that may have dictionary columns, whose values have come in
-    /// dictionary batches before. Nothing is copied, unless a dictionary has grown.
+    /// Decodes a record batch that may have dictionary-encoded columns, using the dictionaries read
+    /// earlier. Nothing is copied unless a dictionary has grown.
     ///
-    /// Checks and throws as the method without `dictionaries`; an index that the dictionary doesn't
-    /// have is `malformed`.
+    /// Validates and throws like the overload without `dictionaries`. An out-of-range dictionary
+    /// index is `malformed`.
     public static func decodeRecordBatch(
         header: RecordBatchHeader, body: ArrowBuffer, schema: ArrowSchema,
         dictionaries: inout ArrowDictionaries, validation: ArrowValidation = .full,

@@ -1,8 +1,8 @@
 extension ArrowIPC {
-    /// Reads a record batch whose metadata is still to be decoded.
+    /// Decodes a record batch from its encoded metadata and its body.
     ///
-    /// Throws `malformed` if the message is another one, and whatever `decodeMessage` and the other
-    /// `decodeRecordBatch` throw.
+    /// Throws `malformed` if the message is not a record batch, and the errors of `decodeMessage`
+    /// and the other `decodeRecordBatch` overload.
     public static func decodeRecordBatch(
         header: ArrowBuffer, body: ArrowBuffer, schema: ArrowSchema,
         validation: ArrowValidation = .full,
@@ -18,13 +18,13 @@ extension ArrowIPC {
             uncompressedByteCountMax: uncompressedByteCountMax)
     }
 
-    /// Reads a record batch: its columns are views of `body`, nothing is copied, unless buffers are
-    /// compressed; then they are decompressed into memory of their own.
+    /// Decodes a record batch. Its columns are zero-copy views of `body`, except that compressed
+    /// buffers are decompressed into new memory.
     ///
-    /// Every count, length and buffer is checked before it is used, and with `.full` every value as
-    /// well. Throws `malformed`, naming the column, if the batch doesn't keep to the format or to
-    /// the schema, or if it has dictionary columns, for which see the method with `dictionaries`; and
-    /// whatever `decompress` throws.
+    /// Every count, length and buffer is validated before use; `.full` also validates every value.
+    /// Throws `malformed`, naming the column, if the batch violates the format or does not match
+    /// the schema. Dictionary-encoded columns are `malformed` too; use the overload with
+    /// `dictionaries` for them. Also throws the errors of `decompress`.
     public static func decodeRecordBatch(
         header: RecordBatchHeader, body: ArrowBuffer, schema: ArrowSchema,
         validation: ArrowValidation = .full,

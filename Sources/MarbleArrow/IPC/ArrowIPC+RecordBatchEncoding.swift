@@ -1,29 +1,29 @@
-/// A record batch, or a dictionary batch, in its form for the wire.
+/// An encoded record batch or dictionary batch.
 public struct ArrowEncodedRecordBatch: Sendable {
     /// The message's metadata, as `FlightData.data_header` carries it.
     public let header: [UInt8]
-    /// The message's body, in pieces that follow one another; padding is among them.
+    /// The message body, as consecutive segments that include the padding.
     public let segments: [ArrowBuffer]
-    /// How many bytes the segments have together.
+    /// The total size of the segments in bytes.
     public let bodyByteCount: Int
 }
 
 extension ArrowIPC {
-    /// The metadata and the body of a record batch. Buffers are not copied, except for slices that
-    /// don't begin at a byte's boundary or whose offsets have to begin at 0.
+    /// Encodes the metadata and body of a record batch. Buffers are not copied, except for slices
+    /// that are not byte-aligned or whose offsets must be rebased to 0.
     ///
-    /// With a compression other than `.none` each buffer is compressed into memory of its own.
+    /// With a compression other than `.none`, each buffer is compressed into new memory.
     public static func encodeRecordBatch(
         _ batch: ArrowRecordBatch, compression: ArrowCompression
     ) -> ArrowEncodedRecordBatch {
         encodeRecordBatch(batch).compressed(compression)
     }
 
-    /// The metadata and the body of a record batch, without compression. Buffers are not copied,
-    /// except for slices that don't begin at a byte's boundary or whose offsets have to begin at 0.
+    /// Encodes the metadata and body of a record batch, without compression. Buffers are not
+    /// copied, except for slices that are not byte-aligned or whose offsets must be rebased to 0.
     ///
-    /// Dictionary columns are encoded as their numbers alone: the values have to be sent before, as
-    /// `ArrowBatchEncoder` does.
+    /// For dictionary-encoded columns, only the indices are encoded. Send the dictionaries first,
+    /// as `ArrowBatchEncoder` does.
     public static func encodeRecordBatch(_ batch: ArrowRecordBatch) -> ArrowEncodedRecordBatch {
         guard batch.schema.isFlat else { return encodeNested(batch) }
         let nodeCount = batch.columns.count

@@ -28,14 +28,14 @@ extension ArrowIPC {
         }
     }
 
-    /// A schema as an encapsulated message: what begins an IPC stream, and what Flight's
-    /// `FlightInfo.schema` and `SchemaResult.schema` hold.
+    /// Encodes a schema as an encapsulated message, the form used at the start of an IPC stream and
+    /// in Flight's `FlightInfo.schema` and `SchemaResult.schema`.
     public static func encodeEncapsulatedSchema(_ schema: ArrowSchema) -> [UInt8] {
         encapsulate(encodeSchema(schema))
     }
 
-    /// Reads a schema from an encapsulated message, the reverse of `encodeEncapsulatedSchema`.
-    /// Throws `malformed` if it is not one, and whatever `decodeMessage` throws.
+    /// Decodes a schema from an encapsulated message; the inverse of `encodeEncapsulatedSchema`.
+    /// Throws `malformed` if the bytes are not such a message, and the errors of `decodeMessage`.
     public static func decodeEncapsulatedSchema(
         _ bytes: ArrowBuffer
     ) throws(ArrowError) -> ArrowSchema {

@@ -4,12 +4,12 @@
 /// Metadata here is the bare FlatBuffer, as Flight carries it in `data_header`; in streams it is
 /// encapsulated: preceded by a continuation marker and its size, and padded.
 public enum ArrowIPC {
-    /// Reads the metadata of a message. Only a record batch's counts are looked at; the rest stays
-    /// in place until `decodeRecordBatch`.
+    /// Decodes the metadata of a message. For a record batch, only the counts are read;
+    /// `decodeRecordBatch` reads the rest in place.
     ///
-    /// Throws `malformed` for damaged bytes, `unsupportedType` for a column of a type that the format
-    /// doesn't have (the message names both), `unsupportedFeature` for tensors, unknown compression,
-    /// big-endian data and versions before V4, and `limitExceeded`.
+    /// Throws `malformed` for corrupt data, and `unsupportedType` for a column with an unknown type
+    /// (the message names both). Throws `unsupportedFeature` for tensors, unknown compression,
+    /// big-endian data and versions before V4, and `limitExceeded` if a limit is exceeded.
     public static func decodeMessage(header: ArrowBuffer) throws(ArrowError) -> ArrowMessage {
         defer { withExtendedLifetime(header.owner) {} }
         guard header.count <= ArrowLimits.metadataByteCountMax else {

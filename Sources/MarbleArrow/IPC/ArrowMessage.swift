@@ -1,16 +1,16 @@
-/// The metadata of an IPC message, as it stands in `FlightData.data_header` or in a stream.
+/// The metadata of an IPC message, from `FlightData.data_header` or from a stream.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum ArrowMessage: Sendable {
     /// The first message of a stream.
     case schema(ArrowSchema)
-    /// Rows; their values are in the message's body.
+    /// A record batch, whose values are in the message body.
     case recordBatch(RecordBatchHeader)
-    /// Values that later record batches number; they are in the message's body.
+    /// A dictionary for later record batches, whose values are in the message body.
     case dictionaryBatch(DictionaryBatchHeader)
 
-    /// How many bytes of body follow the metadata in a stream.
+    /// The size in bytes of the body that follows the metadata in a stream.
     public var bodyByteCount: Int {
         switch self {
         case .schema: 0
@@ -22,26 +22,26 @@ public enum ArrowMessage: Sendable {
 
 /// The metadata of a dictionary batch.
 public struct DictionaryBatchHeader: Sendable {
-    /// What the schema calls the dictionary.
+    /// The dictionary's ID in the schema.
     public let id: Int64
-    /// Whether the values are added to those that came before, rather than taking their place.
+    /// Whether the values extend the existing dictionary instead of replacing it.
     public let isDelta: Bool
     /// The values: a record batch of one column.
     public let values: RecordBatchHeader
 }
 
-/// The metadata of a record batch, read in place: where each column's buffers lie in the body.
+/// The metadata of a record batch, read in place. It locates each column's buffers in the body.
 public struct RecordBatchHeader: Sendable {
-    /// How many rows the batch claims to have, from 0 to `ArrowLimits.rowCountMax`.
+    /// The declared number of rows, from 0 to `ArrowLimits.rowCountMax`.
     public let rowCount: Int
-    /// How many bytes the body claims to have, at least 0.
+    /// The declared size of the body in bytes, at least 0.
     public let bodyByteCount: Int
-    /// How many columns the batch has, nested ones included.
+    /// The number of columns, including nested columns.
     public let nodeCount: Int
-    /// How many buffers the batch has.
+    /// The number of buffers.
     public let bufferCount: Int
 
-    /// What each of the buffers is compressed with; nil if they are not.
+    /// The compression codec of the buffers, or nil if they are uncompressed.
     public let compression: ArrowCompressionCodec?
 
     /// The message's metadata, as it was read.

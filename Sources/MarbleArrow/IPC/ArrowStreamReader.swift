@@ -1,18 +1,19 @@
-/// Reads the IPC stream format from bytes that arrive in pieces, divided anywhere.
+/// An incremental reader for the IPC stream format that accepts chunks of any size.
 ///
-/// Append what arrives, then call `next` until it returns nil. Memory follows what has arrived, not
-/// what messages claim. A body that arrives in one piece is not copied.
+/// Append each chunk, then call `next` until it returns nil. Memory use depends on the bytes
+/// received, not on the sizes that messages declare. A body that arrives in one chunk is not
+/// copied.
 public struct ArrowStreamReader {
-    /// What a stream consists of.
+    /// An element of a stream.
     #if hasAttribute(nonexhaustive)
         @nonexhaustive(warn)
     #endif
     public enum Event: Sendable {
-        /// Comes first, once.
+        /// The schema, which is always the first event and occurs once.
         case schema(ArrowSchema)
-        /// Rows of that schema.
+        /// A record batch with the stream's schema.
         case recordBatch(ArrowRecordBatch)
-        /// The stream has ended; what comes behind it isn't looked at before `beginNextStream`.
+        /// The end of the stream. Subsequent bytes are not read until you call `beginNextStream`.
         case end
     }
 
@@ -33,27 +34,27 @@ public struct ArrowStreamReader {
     private var input = ArrowInputQueue()
     private var dictionaries: ArrowDictionaries
 
-    /// Begins to read a stream.
+    /// Creates a reader.
     ///
     /// - Parameters:
-    ///   - bodyByteCountMax: A message with a larger body is refused with `limitExceeded`, and so is one
-    ///     whose body would be larger when it is decompressed; so are dictionaries that are larger
-    ///     together.
-    ///   - validation: How closely batches are looked at.
+    ///   - bodyByteCountMax: The maximum size of a message body, before and after decompression,
+    ///     and the maximum total size of the dictionaries. Larger input is rejected with
+    ///     `limitExceeded`.
+    ///   - validation: The level of validation for batches.
     public init(bodyByteCountMax: Int = 1 << 30, validation: ArrowValidation = .full) {
         self.bodyByteCountMax = bodyByteCountMax
         self.validation = validation
         dictionaries = ArrowDictionaries(byteCountMax: bodyByteCountMax)
     }
 
-    /// Takes bytes that have arrived.
+    /// Appends a chunk of input.
     public mutating func append(_ bytes: ArrowBuffer) {
         if case .ended = state { return }
         input.append(bytes)
     }
 
-    /// Reads what comes behind the stream's end as another one, with a schema of its own: streams may lie behind
-    /// each other, as in files that were joined. Traps if the stream hasn't ended.
+    /// Continues with the next stream, which has its own schema. Use this method to read
+    /// concatenated streams. Traps if the current stream has not ended.
     public mutating func beginNextStream() {
         guard case .ended = state else { preconditionFailure("the stream hasn't ended") }
         state = .prefix
@@ -62,7 +63,7 @@ public struct ArrowStreamReader {
         dictionaries = ArrowDictionaries(byteCountMax: bodyByteCountMax)
     }
 
-    /// Whether the stream may break off here: between two messages, or after its end.
+    /// Whether the input may end here: between two messages, or after the end of the stream.
     public var isAtMessageBoundary: Bool {
         switch state {
         case .ended: true
@@ -71,8 +72,8 @@ public struct ArrowStreamReader {
         }
     }
 
-    /// What comes next, or nil if more bytes are needed for it. After an error the stream can't be
-    /// read any further. Throws as `ArrowIPC.decodeMessage` and `decodeRecordBatch` do.
+    /// Returns the next event, or nil if more input is needed. The reader cannot continue after an
+    /// error. Throws the errors of `ArrowIPC.decodeMessage` and `decodeRecordBatch`.
     public mutating func next() throws(ArrowError) -> Event? {
         while true {
             switch state {

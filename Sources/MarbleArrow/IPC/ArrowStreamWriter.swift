@@ -1,16 +1,17 @@
-/// Writes record batches in the IPC stream format: the schema, the batches, and the end.
+/// Writes record batches in the IPC stream format: the schema, the batches, and the end-of-stream
+/// marker.
 ///
-/// Bytes gather here until `takeBytes` hands them over; take them after each batch to keep little.
-/// Until then a batch's large buffers are kept, not copied.
+/// Output is buffered until you call `takeBytes`. Call it after each batch to limit memory use.
+/// Until then, a batch's large buffers are retained, not copied.
 public struct ArrowStreamWriter {
     private var writer: ArrowMessageWriter
 
-    /// Begins a stream.
+    /// Creates a writer for a stream with the given schema.
     public init(schema: ArrowSchema, compression: ArrowCompression = .none) {
         writer = ArrowMessageWriter(schema: schema, compression: compression)
     }
 
-    /// What every batch must look like.
+    /// The schema that every batch must match.
     public var schema: ArrowSchema {
         writer.schema
     }
@@ -20,18 +21,18 @@ public struct ArrowStreamWriter {
         writer.compression
     }
 
-    /// Appends a batch, and before it the dictionaries that are new in it. Throws `invalidArgument`
-    /// if its columns are not those of the stream's schema.
+    /// Appends a batch, preceded by any new dictionaries. Throws `invalidArgument` if its columns
+    /// do not match the stream's schema.
     public mutating func write(_ batch: ArrowRecordBatch) throws(ArrowError) {
         for message in try writer.messages(of: batch) { writer.append(message) }
     }
 
-    /// Appends the mark of the stream's end.
+    /// Appends the end-of-stream marker.
     public mutating func finish() {
         writer.appendEnd()
     }
 
-    /// Hands over what has been written since the last call.
+    /// Removes and returns the output buffered since the last call.
     public mutating func takeBytes() -> ArrowBuffer {
         writer.takeBytes()
     }

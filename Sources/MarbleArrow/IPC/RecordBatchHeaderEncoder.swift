@@ -1,9 +1,9 @@
-/// Writes the metadata of a record batch into memory of the caller, without an allocation.
+/// Encodes the metadata of a record batch into caller-provided memory, without allocating.
 ///
-/// Append a node for each column and the size of each buffer, in the order of the schema, then call
-/// `finish`. Buffers lie in the body one after the other, each padded to 8 bytes; a column's are
-/// its validity bitmap (0 bytes if nothing is null), its offsets if it has them, its values.
-/// The layout, byte by byte, is in `docs/formats/arrow.md`.
+/// Append a node for each column and the size of each buffer, in schema order, then call `finish`.
+/// Buffers are stored consecutively in the body, each padded to 8 bytes. A column's buffers are its
+/// validity bitmap (0 bytes if it has no nulls), its offsets if it has any, and its values.
+/// `docs/formats/arrow.md` specifies the byte layout.
 public struct RecordBatchHeaderEncoder {
     private static let messageTable = 16
     private static let bodyLength = messageTable + 16
@@ -17,14 +17,14 @@ public struct RecordBatchHeaderEncoder {
     private var buffersWritten = 0
     private var bodyByteCount = 0
 
-    /// How many bytes the metadata takes: a multiple of 8.
+    /// The size of the metadata in bytes, which is a multiple of 8.
     @inlinable
     public static func byteCount(nodeCount: Int, bufferCount: Int) -> Int {
         88 + 16 * (nodeCount + bufferCount)
     }
 
-    /// Begins to write at the beginning of `target`.
-    /// Traps if it has less than `byteCount(nodeCount:bufferCount:)` bytes.
+    /// Creates an encoder that writes to the start of `target`. Traps if `target` is smaller than
+    /// `byteCount(nodeCount:bufferCount:)` bytes.
     public init(
         into target: UnsafeMutableRawBufferPointer, rowCount: Int, nodeCount: Int, bufferCount: Int
     ) {
@@ -64,7 +64,7 @@ public struct RecordBatchHeaderEncoder {
         store(UInt32(bufferCount), at: bufferVector)
     }
 
-    /// Says how many values the next column has, and how many of them are null.
+    /// Appends the length and null count of the next column.
     public mutating func appendNode(length: Int, nullCount: Int) {
         precondition(nodesWritten < nodeCount, "more columns than announced")
         let position = Self.nodeVector + 4 + nodesWritten * ArrowFormat.nodeByteCount
@@ -73,8 +73,8 @@ public struct RecordBatchHeaderEncoder {
         nodesWritten += 1
     }
 
-    /// Says how many bytes the next buffer has, and returns where it begins in the body. The caller
-    /// writes it there, followed by zeroes up to the next multiple of 8.
+    /// Appends the size of the next buffer, and returns its offset in the body. The caller writes
+    /// the buffer at that offset, zero-padded to a multiple of 8 bytes.
     @discardableResult
     public mutating func appendBuffer(byteCount: Int) -> Int {
         precondition(buffersWritten < bufferCount, "more buffers than announced")
@@ -89,8 +89,8 @@ public struct RecordBatchHeaderEncoder {
         return offset
     }
 
-    /// Completes the metadata and returns how many bytes the body has, padding included.
-    /// Traps if columns or buffers are missing.
+    /// Completes the metadata and returns the size of the body in bytes, including padding. Traps
+    /// if columns or buffers are missing.
     public mutating func finish() -> Int {
         precondition(
             nodesWritten == nodeCount && buffersWritten == bufferCount,

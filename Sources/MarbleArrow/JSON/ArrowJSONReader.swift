@@ -1,20 +1,25 @@
-/// Reads JSON lines as record batches, a block at a time: memory follows the size of a block, not of the text.
+/// A streaming JSON Lines reader that produces record batches. Memory use depends on the block
+/// size, not on the size of the input.
 ///
 /// ```swift
 /// var reader = try ArrowJSONReader(path: "events.jsonl")
 /// while let batch = try reader.next() { print(batch.rowCount) }
 /// ```
 ///
-/// Each row is an object, whose keys name the columns; a key that is absent is a null. Objects may also have several lines, or
-/// stand in one array. For bytes that arrive in pieces, `append` them, and call `next` until it returns nil; at the end call
-/// `finish`, and `next` again. `ArrowRecordBatch.init(jsonFile:types:)` reads a file as a whole.
+/// Each row is an object whose keys are the column names. A missing key is a null. Objects may span
+/// several lines, or be the elements of one array.
 ///
-/// Columns and types are inferred from the first block, unless a schema says them: bool, int64, float64, date32, time64,
-/// timestamps, text, lists and structs. `ArrowJSONFormatter` writes what this reads.
+/// To read incrementally, `append` chunks of input, and call `next` until it returns nil. At the
+/// end of the input, call `finish` and then `next` again. To read a whole file, use
+/// `ArrowRecordBatch.init(jsonFile:types:)`.
 ///
-/// Errors name the line and the column. After one, nothing more can be read.
+/// Unless you provide a schema, columns and types are inferred from the first block: bool, int64,
+/// float64, date32, time64, timestamp, string, list or struct. `ArrowJSONFormatter` writes this
+/// format.
+///
+/// Errors report the line and column. The reader cannot continue after an error.
 public struct ArrowJSONReader {
-    /// The columns, once they are known.
+    /// The schema, once it is known.
     public private(set) var schema: ArrowSchema?
 
     private let types: [String: ArrowType]
@@ -25,12 +30,14 @@ public struct ArrowJSONReader {
     private var isInArray = false
     private var isAtStart = true
 
-    /// Begins to read.
+    /// Creates a reader for incremental input.
     ///
     /// - Parameters:
-    ///   - schema: the columns to read; other keys are left out. Nil for all, with inferred types.
-    ///   - types: the types of some columns by their names, in place of inferred ones; also of columns whose keys come late.
-    ///   - blockByteCount: about how many bytes of text become a batch.
+    ///   - schema: The columns to read. Other keys are skipped. If nil, all columns are read, with
+    ///     inferred types.
+    ///   - types: Types by column name, which override the inferred types. They can also declare
+    ///     columns whose keys first appear later in the input.
+    ///   - blockByteCount: The approximate number of input bytes per batch.
     public init(
         schema: ArrowSchema? = nil, types: [String: ArrowType] = [:], blockByteCount: Int = 4 << 20
     ) {
@@ -40,7 +47,7 @@ public struct ArrowJSONReader {
         isInferred = schema == nil
     }
 
-    /// Begins to read a file, which is mapped into memory: see `ArrowBuffer(mappingFileAt:)`.
+    /// Creates a reader for a memory-mapped file. See `ArrowBuffer(mappingFileAt:)`.
     public init(
         path: String, schema: ArrowSchema? = nil, types: [String: ArrowType] = [:],
         blockByteCount: Int = 4 << 20
@@ -50,15 +57,16 @@ public struct ArrowJSONReader {
         finish()
     }
 
-    /// Takes bytes that have arrived.
+    /// Appends a chunk of input.
     public mutating func append(_ bytes: ArrowBuffer) { input.append(bytes) }
 
-    /// Says that no more bytes will come.
+    /// Signals the end of the input.
     public mutating func finish() { input.finish() }
 
-    /// The next rows; nil if more bytes are needed for them, or at the end.
+    /// Returns the next batch, or nil if more input is needed or the input has ended.
     ///
-    /// Throws `malformed` where the text is no JSON, or has a value that is none of its column's type.
+    /// Throws `malformed` if the input is not valid JSON or a value does not match its column's
+    /// type.
     public mutating func next() throws(ArrowError) -> ArrowRecordBatch? {
         while let rowCount = try readBlock() {
             if rowCount > 0 { return try takeBatch() }

@@ -1,20 +1,21 @@
-/// Immutable bytes: an address, a count, and the object that keeps the memory alive.
+/// An immutable byte buffer: an address, a length, and an owner that keeps the memory alive.
 ///
-/// Slices share the memory. The bytes may lie at any address, so every load is an unaligned one;
-/// numbers are little-endian, as in Arrow's columnar format.
+/// Slices share the memory. The address may have any alignment, so all loads are unaligned. Numbers
+/// are little-endian, as in the Arrow columnar format.
 public struct ArrowBuffer: @unchecked Sendable {
     // Unchecked: the pointer makes the struct non-sendable, but nobody writes to the memory
     // while a buffer exists, which is what every initializer demands.
     @usableFromInline let owner: AnyObject?
     @usableFromInline let base: UnsafeRawPointer
 
-    /// How many bytes there are.
+    /// The number of bytes.
     public let count: Int
 
-    /// Wraps memory that `owner` keeps alive, without a copy.
+    /// Wraps memory that `owner` keeps alive, without copying it.
     ///
-    /// Nobody may change the bytes as long as `owner` is referenced from here. The storage object
-    /// of a copy-on-write byte buffer does: holding it makes a writer copy first.
+    /// The bytes must not change while this buffer retains `owner`. The storage object of a
+    /// copy-on-write byte buffer guarantees this, because retaining it forces a writer to copy
+    /// first.
     @inlinable
     public init(owner: AnyObject, bytes: UnsafeRawBufferPointer) {
         if let base = bytes.baseAddress, bytes.count > 0 {
@@ -24,7 +25,7 @@ public struct ArrowBuffer: @unchecked Sendable {
         }
     }
 
-    /// Copies bytes into memory of its own.
+    /// Copies bytes into a new buffer.
     public init(copying bytes: UnsafeRawBufferPointer) {
         guard let source = bytes.baseAddress, bytes.count > 0 else {
             self = .empty
@@ -35,7 +36,7 @@ public struct ArrowBuffer: @unchecked Sendable {
         self = memory.buffer()
     }
 
-    /// Copies an array's bytes into memory of its own.
+    /// Copies an array's bytes into a new buffer.
     public init(_ array: [UInt8]) {
         self = array.withUnsafeBytes { ArrowBuffer(copying: $0) }
     }
@@ -47,7 +48,7 @@ public struct ArrowBuffer: @unchecked Sendable {
         self.count = count
     }
 
-    /// The buffer without bytes.
+    /// The empty buffer.
     public static let empty = ArrowBuffer(owner: nil, base: ArrowMemory.zeroes, count: 0)
 
     /// `count` zero bytes of padding; at most `ArrowMemory.zeroCount`.
@@ -56,7 +57,7 @@ public struct ArrowBuffer: @unchecked Sendable {
         return ArrowBuffer(owner: nil, base: ArrowMemory.zeroes, count: count)
     }
 
-    /// The same memory, narrowed. Traps if the range is not inside this buffer.
+    /// Returns a slice that shares this buffer's memory. Traps if the range is out of bounds.
     @inlinable
     public func slice(offset: Int, count: Int) -> ArrowBuffer {
         precondition(
@@ -65,7 +66,7 @@ public struct ArrowBuffer: @unchecked Sendable {
         return ArrowBuffer(owner: owner, base: base + offset, count: count)
     }
 
-    /// Lends the bytes for the duration of the call.
+    /// Calls a closure with the buffer's bytes. The pointer is valid only during the call.
     @inlinable
     public func withUnsafeBytes<Result: ~Copyable, Failure: Error>(
         _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
@@ -74,8 +75,8 @@ public struct ArrowBuffer: @unchecked Sendable {
         return try body(UnsafeRawBufferPointer(start: base, count: count))
     }
 
-    /// The `index`-th number of type `Number`, counted in numbers, not in bytes.
-    /// Traps if it is not inside this buffer.
+    /// Loads the element of type `Number` at `index`, which counts elements, not bytes. Traps if
+    /// the index is out of bounds.
     @inlinable
     public func load<Number: FixedWidthInteger & BitwiseCopyable>(
         _ type: Number.Type, at index: Int

@@ -47,9 +47,10 @@ final class ArrowMappedFile: @unchecked Sendable {
 }
 
 extension ArrowBuffer {
-    /// The bytes of a file, mapped into memory: nothing is read until it is looked at, and nothing
-    /// is copied. Nobody may shorten the file meanwhile: looking at bytes that are gone ends the
-    /// process. Throws `inputOutput` if the file can't be opened or isn't a regular one.
+    /// Maps a file into memory. Pages are read on first access, and nothing is copied.
+    ///
+    /// The file must not be truncated while it is mapped: accessing removed bytes crashes the
+    /// process. Throws `inputOutput` if the file cannot be opened or is not a regular file.
     public init(mappingFileAt path: String) throws(ArrowError) {
         self = try ArrowMappedFile(path: path).buffer
     }

@@ -1,16 +1,18 @@
-/// Makes `Decodable` values of the rows of record batches, the reverse of `ArrowRowEncoder`.
+/// Decodes the rows of record batches as `Decodable` values; the inverse of `ArrowRowEncoder`.
 public struct ArrowRowDecoder: Sendable {
-    /// Makes a decoder.
+    /// Creates a decoder.
     public init() {}
 
-    /// The rows of a batch. A property is read from the column with the name of its key; columns that
-    /// nothing asks for are not looked at. Integers are also read from columns of other integer types,
-    /// dates, times, timestamps, durations and months, if they fit, and floats from integers that they
-    /// hold exactly. Of a union the value is read. No property can be read from columns of intervals of
-    /// more than months; `ArrowColumn` reads those.
+    /// Decodes the rows of a batch. Each property is read from the column named by its coding key,
+    /// and other columns are ignored.
     ///
-    /// Throws `invalidArgument`, naming row and column, where a column is missing or a value doesn't
-    /// fit the property.
+    /// An integer property can also be read from any other integer, date, time, timestamp, duration
+    /// or month column, if the value fits. A floating-point property can be read from integers that
+    /// it represents exactly. A union is decoded as its selected value. Intervals other than
+    /// year-month cannot be decoded; read them with `ArrowColumn`.
+    ///
+    /// Throws `invalidArgument`, naming the row and column, if a column is missing or a value does
+    /// not fit its property.
     public func decode<Row: Decodable>(
         _ type: Row.Type = Row.self, from batch: ArrowRecordBatch
     ) throws(ArrowError) -> [Row] {

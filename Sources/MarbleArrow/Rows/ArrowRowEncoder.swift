@@ -1,35 +1,39 @@
-/// Makes record batches of `Encodable` values: a row each, a column a property.
+/// Encodes `Encodable` values as a record batch, with one row per value and one column per
+/// property.
 ///
-/// For small numbers of rows, such as settings, results and tests: each value goes through `Codable`.
-/// `ArrowRecordBatchBuilder` is for bulk. What becomes of which Swift type stands at
-/// `ArrowSchema.init(inferredFrom:)`.
+/// Every value passes through `Codable`, so the encoder suits small numbers of rows, such as
+/// settings, results and tests. For bulk data, use `ArrowRecordBatchBuilder`.
+/// `ArrowSchema.init(inferredFrom:)` lists the mapping of Swift types to Arrow types.
 public struct ArrowRowEncoder: Sendable {
     private let schema: ArrowSchema?
 
-    /// Encodes rows of a schema that is inferred from their type.
+    /// Creates an encoder that infers the schema from the row type.
     public init() {
         schema = nil
     }
 
-    /// Encodes rows of a schema. A property goes to the column with the name of its key; a column
-    /// without a property gets nulls. Integers also go to columns of floats that hold them exactly, and,
-    /// as counts of their unit, to columns of dates, times, timestamps, durations and months.
+    /// Creates an encoder with an explicit schema. Each property is written to the column named by
+    /// its coding key, and columns without a property are null.
     ///
-    /// Columns of unions and of intervals of more than months take nulls only; `ArrowRecordBatchBuilder` fills
-    /// those. An enum whose cases have values goes to a struct with a field for each case, each of which may be null.
+    /// Integers can also be written to floating-point columns that represent them exactly and, in
+    /// the column's unit, to date, time, timestamp, duration and month columns. An enum with
+    /// associated values is written to a struct with one nullable field per case.
+    ///
+    /// Union columns, and interval columns other than year-month, accept only nulls. Use
+    /// `ArrowRecordBatchBuilder` to fill them.
     public init(schema: ArrowSchema) {
         self.schema = schema
     }
 
-    /// The batch of some rows. Throws `invalidArgument`, naming row and column, if a value doesn't fit
-    /// its column or has none, and `unsupportedType` where no schema can be inferred.
+    /// Encodes rows as a batch. Throws `invalidArgument`, naming the row and column, if a value has
+    /// no column or does not fit it, and `unsupportedType` if no schema can be inferred.
     public func encode<Row: Codable>(_ rows: [Row]) throws(ArrowError) -> ArrowRecordBatch {
         if let schema { return try encode(rows, as: schema) }
         return try encode(rows, as: ArrowSchema(inferredFrom: Row.self))
     }
 
-    /// The batch of some rows of a type that can't be decoded, so that a schema must have been given.
-    /// Throws as the other method, and `invalidArgument` if there is no schema.
+    /// Encodes rows of a type that is not decodable, which requires an explicit schema. Throws the
+    /// same errors as the other overload, and `invalidArgument` if the encoder has no schema.
     @_disfavoredOverload
     public func encode<Row: Encodable>(_ rows: [Row]) throws(ArrowError) -> ArrowRecordBatch {
         guard let schema else {

@@ -1,5 +1,5 @@
 extension ArrowSchema {
-    /// The columns for rows of a type, found by decoding it from nothing.
+    /// Infers a schema from a row type, by running its decoding logic without input data.
     ///
     /// | Swift | Arrow |
     /// |---|---|
@@ -15,8 +15,8 @@ extension ArrowSchema {
     /// | `Array`, a struct, a dictionary with keys of `String` or `Int` | list, struct, map |
     /// | an enum with a raw value, if it is `CaseIterable` | its raw value's |
     ///
-    /// Throws `unsupportedType`, naming the property, for a type that this doesn't work for: one that
-    /// decodes itself depending on what it reads, or that contains itself. Give a schema for those.
+    /// Throws `unsupportedType`, naming the property, if a type is recursive or its decoding
+    /// depends on the values that it reads. Provide an explicit schema for such types.
     public init<Row: Decodable>(inferredFrom type: Row.Type) throws(ArrowError) {
         let shape = RowShape()
         do {

@@ -6,10 +6,10 @@ public struct ArrowField: Sendable, Hashable {
     public var type: ArrowType
     /// Whether the column may hold nulls.
     public var nullable: Bool
-    /// Keys and values that accompany the column.
+    /// The column's custom metadata.
     public var metadata: ArrowMetadata
 
-    /// Makes a field.
+    /// Creates a field.
     public init(
         _ name: String, _ type: ArrowType, nullable: Bool = true, metadata: ArrowMetadata = [:]
     ) {
@@ -19,7 +19,7 @@ public struct ArrowField: Sendable, Hashable {
         self.metadata = metadata
     }
 
-    /// Whether everything is the same, names by their UTF-8 bytes.
+    /// Returns whether all properties are equal. Names are compared by their UTF-8 bytes.
     public static func == (left: ArrowField, right: ArrowField) -> Bool {
         left.name.exact == right.name.exact && left.type == right.type
             && left.nullable == right.nullable && left.metadata == right.metadata
@@ -27,14 +27,14 @@ public struct ArrowField: Sendable, Hashable {
 }
 
 extension ArrowField {
-    /// The name of the extension type that the column's values have (Arrow columnar format,
-    /// "Extension Types"), or nil. Values are those of `type`; the name is kept in the metadata.
+    /// The name of the column's extension type (Arrow columnar format, "Extension Types"), or nil.
+    /// `type` is the storage type, and the name is stored in the metadata.
     public var extensionName: String? {
         get { metadata["ARROW:extension:name"] }
         set { metadata["ARROW:extension:name"] = newValue }
     }
 
-    /// What the extension type needs to know besides its name, or nil.
+    /// The serialized parameters of the extension type, or nil.
     public var extensionMetadata: String? {
         get { metadata["ARROW:extension:metadata"] }
         set { metadata["ARROW:extension:metadata"] = newValue }

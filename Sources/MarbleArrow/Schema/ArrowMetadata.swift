@@ -1,6 +1,6 @@
-/// Keys and values that accompany a schema or a field, in the order in which they were given.
+/// The custom key-value metadata of a schema or a field, in insertion order.
 ///
-/// Keys may repeat, as the format allows; `subscript` finds the first.
+/// The format allows duplicate keys; `subscript` returns the first match.
 public struct ArrowMetadata: Sendable, Hashable, ExpressibleByDictionaryLiteral {
     /// One key with its value.
     public struct Entry: Sendable, Hashable {
@@ -9,7 +9,7 @@ public struct ArrowMetadata: Sendable, Hashable, ExpressibleByDictionaryLiteral 
         /// The value.
         public var value: String
 
-        /// Makes an entry.
+        /// Creates an entry.
         public init(key: String, value: String) {
             self.key = key
             self.value = value
@@ -19,7 +19,7 @@ public struct ArrowMetadata: Sendable, Hashable, ExpressibleByDictionaryLiteral 
     /// The entries in order.
     public var entries: [Entry]
 
-    /// Makes metadata of entries.
+    /// Creates metadata from entries.
     public init(_ entries: [Entry] = []) {
         self.entries = entries
     }
@@ -28,7 +28,7 @@ public struct ArrowMetadata: Sendable, Hashable, ExpressibleByDictionaryLiteral 
         entries = elements.map { Entry(key: $0.0, value: $0.1) }
     }
 
-    /// Whether there is nothing.
+    /// Whether there are no entries.
     public var isEmpty: Bool {
         entries.isEmpty
     }

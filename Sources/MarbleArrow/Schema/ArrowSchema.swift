@@ -62,7 +62,7 @@ public struct ArrowSchema: Sendable {
 
     private let storage: Storage
 
-    /// Makes a schema. Traps if a field's type is not a valid one, such as a decimal of 50 digits.
+    /// Creates a schema. Traps if a field's type is invalid, such as a decimal of 50 digits.
     public init(_ fields: [ArrowField], metadata: ArrowMetadata = [:]) {
         for field in fields {
             if let flaw = field.type.flaw { preconditionFailure("column \(field.name): \(flaw)") }
@@ -80,7 +80,7 @@ public struct ArrowSchema: Sendable {
         storage.fields
     }
 
-    /// Keys and values that accompany the schema.
+    /// The schema's custom metadata.
     public var metadata: ArrowMetadata {
         storage.metadata
     }
@@ -90,7 +90,7 @@ public struct ArrowSchema: Sendable {
         storage.bufferCount
     }
 
-    /// How many columns a record batch has, nested ones included.
+    /// The number of columns, including nested columns.
     public var nestedColumnCount: Int {
         storage.nestedColumnCount
     }
@@ -110,7 +110,7 @@ public struct ArrowSchema: Sendable {
         ArrowSchema(checked: fields, metadata: metadata, dictionaryIDs: nil)
     }
 
-    /// Whether values are sent once and numbered in batches, in some column.
+    /// Whether any column is dictionary-encoded.
     public var hasDictionaries: Bool {
         !storage.dictionaries.isEmpty
     }

@@ -1,6 +1,6 @@
 extension ArrowType {
-    /// Why no column can have this type, or nil if it is a valid one. Check it before a schema is
-    /// made of a type from outside.
+    /// The reason why this type is invalid, or nil if it is valid. Check it before you create a
+    /// schema from an untrusted type.
     public var flaw: String? {
         flaw(depth: 1)
     }

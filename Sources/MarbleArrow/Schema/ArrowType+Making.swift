@@ -35,12 +35,12 @@ extension ArrowType {
         return .map(entries: ArrowField("entries", entry, nullable: false), keysSorted: keysSorted)
     }
 
-    /// A dictionary of values of a type, numbered by 32-bit integers unless told otherwise.
+    /// A dictionary-encoded type, with 32-bit indices by default.
     public static func dictionary(of value: ArrowType, index: ArrowType = .int32) -> ArrowType {
         .dictionary(index: index, value: value, isOrdered: false)
     }
 
-    /// Runs of equal values of a type, their ends of 32 bits unless told otherwise.
+    /// A run-end encoded type, with 32-bit run ends by default.
     public static func runEndEncoded(
         of values: ArrowType, runEnds: ArrowType = .int32
     ) -> ArrowType {

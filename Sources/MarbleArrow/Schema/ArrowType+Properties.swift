@@ -15,7 +15,7 @@ extension ArrowType {
         }
     }
 
-    /// Whether the type has fields of its own, a dictionary, or runs.
+    /// Whether the type has child fields, or is dictionary-encoded or run-end encoded.
     public var isNested: Bool {
         switch layout {
         case .none, .bit, .fixedWidth, .variable32, .variable64, .view: false
@@ -23,13 +23,13 @@ extension ArrowType {
         }
     }
 
-    /// How many bytes a value takes, or nil if it is a bit, of variable length, or nested.
+    /// The size of a value in bytes, or nil for bit-packed, variable-length and nested types.
     public var byteWidth: Int? {
         if case .fixedWidth(let width) = layout { width } else { nil }
     }
 
-    /// Whether one value of the type can be said to come before another: whether
-    /// `ArrowArray.appendKeyBytes` takes them.
+    /// Whether the type's values have an order, and are therefore supported by
+    /// `ArrowArray.appendKeyBytes`.
     public var isOrdered: Bool {
         switch (self, physicalType) {
         // A month isn't always as long as so many days.
@@ -38,8 +38,8 @@ extension ArrowType {
         }
     }
 
-    /// Whether values can be keys of tables: all that have an order, but for those of views, which tables keep as plain
-    /// text and binary.
+    /// Whether the type can be used in a table's primary key. This is true for all ordered types
+    /// except views, which tables store as plain strings and binary values.
     public var canBeKey: Bool {
         switch self {
         case .utf8View, .binaryView: false
@@ -61,14 +61,14 @@ extension ArrowType {
         }
     }
 
-    /// Whether values of both types are the same: names and metadata of nested fields don't matter,
-    /// except for the names of a struct's and a union's fields.
+    /// Returns whether two types describe the same values. The names and metadata of nested fields
+    /// are ignored, except for the names of struct and union fields.
     public func matches(_ other: ArrowType) -> Bool {
         matches(other, by: .all)
     }
 
-    /// As `matches(_:)`, but whether nested fields may hold nulls doesn't matter: for those who check
-    /// the values themselves.
+    /// Like `matches(_:)`, but also ignores the nullability of nested fields. Use it if you
+    /// validate the values yourself.
     public func hasSameValues(as other: ArrowType) -> Bool {
         matches(other, by: .zones)
     }

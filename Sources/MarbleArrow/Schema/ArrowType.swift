@@ -10,7 +10,7 @@ public enum ArrowTimeUnit: UInt8, Sendable, Hashable, CaseIterable {
     case nanosecond
 }
 
-/// What a calendar interval counts.
+/// The unit of a calendar interval.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
@@ -25,8 +25,8 @@ public enum ArrowIntervalUnit: UInt8, Sendable, Hashable, CaseIterable {
 
 /// The logical type of a column (Arrow columnar format 1.5, "Data Types"; Schema.fbs).
 ///
-/// Names and metadata of nested fields are part of the type: `==` compares them. What matters for
-/// values alone is compared by `matches(_:)`.
+/// The names and metadata of nested fields are part of the type, and `==` compares them. To compare
+/// only what affects the values, use `matches(_:)`.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
@@ -45,7 +45,7 @@ public enum ArrowType: Sendable, Hashable {
     case utf8, binary
     /// Text and bytes with 64-bit offsets.
     case largeUtf8, largeBinary
-    /// Text and bytes behind views of 16 bytes, which hold values of up to 12 bytes themselves.
+    /// Strings and binary values as 16-byte views, which store values of up to 12 bytes inline.
     case utf8View, binaryView
     /// Values of `byteWidth` bytes each, at least 1.
     case fixedSizeBinary(byteWidth: Int)
@@ -57,11 +57,12 @@ public enum ArrowType: Sendable, Hashable {
     case time32(ArrowTimeUnit)
     /// Time since midnight, in microseconds or nanoseconds.
     case time64(ArrowTimeUnit)
-    /// Time since 1970-01-01T00:00:00, in UTC if there is a time zone, else of no known zone.
+    /// Time since 1970-01-01T00:00:00: in UTC if the type has a time zone, and in an unspecified
+    /// zone otherwise.
     case timestamp(ArrowTimeUnit, timezone: String?)
-    /// A length of time, without regard to the calendar.
+    /// An elapsed time, independent of the calendar.
     case duration(ArrowTimeUnit)
-    /// A length of time by the calendar.
+    /// A calendar interval.
     case interval(ArrowIntervalUnit)
     /// An exact number: a 32-bit integer divided by 10 to the power of `scale`.
     case decimal32(precision: Int, scale: Int)
@@ -71,53 +72,53 @@ public enum ArrowType: Sendable, Hashable {
     case decimal128(precision: Int, scale: Int)
     /// An exact number: a 256-bit integer divided by 10 to the power of `scale`.
     case decimal256(precision: Int, scale: Int)
-    /// Values of one field, any number of them, behind 32-bit offsets.
+    /// A variable-length list with 32-bit offsets.
     indirect case list(ArrowField)
-    /// Values of one field, any number of them, behind 64-bit offsets.
+    /// A variable-length list with 64-bit offsets.
     indirect case largeList(ArrowField)
-    /// Values of one field, each list at a 32-bit offset and with a size of its own.
+    /// A list view, in which each list has a 32-bit offset and its own size.
     indirect case listView(ArrowField)
-    /// Values of one field, each list at a 64-bit offset and with a size of its own.
+    /// A list view, in which each list has a 64-bit offset and its own size.
     indirect case largeListView(ArrowField)
-    /// Exactly `size` values of one field.
+    /// A list of exactly `size` values.
     indirect case fixedSizeList(ArrowField, size: Int)
     /// One value of each field.
     case `struct`([ArrowField])
-    /// Keys and values. `entries` is a struct of two fields, the first one the key, without nulls.
+    /// A map. `entries` is a struct of two fields, of which the first is the non-nullable key.
     indirect case map(entries: ArrowField, keysSorted: Bool)
     /// A value of one of several fields.
     indirect case union(ArrowUnionType)
-    /// Numbers of values in a dictionary that accompanies the column. `index` is an integer type.
+    /// Dictionary-encoded values: indices into a dictionary. `index` is an integer type.
     indirect case dictionary(index: ArrowType, value: ArrowType, isOrdered: Bool)
-    /// Each value once for a run of equal ones. `runEnds` is of 16, 32 or 64 bits, without nulls.
+    /// Run-end encoded values. `runEnds` is a non-nullable integer of 16, 32 or 64 bits.
     indirect case runEndEncoded(runEnds: ArrowField, values: ArrowField)
 }
 
-/// A union's fields, and how its values find theirs.
+/// The fields, layout and type IDs of a union.
 public struct ArrowUnionType: Sendable, Hashable {
-    /// Where the values of a union lie.
+    /// The memory layout of a union.
     public enum Mode: UInt8, Sendable, Hashable {
         /// Each field has as many values as the union.
         case sparse
-        /// Each field has only its own values; the union has their positions.
+        /// Each field stores only its own values, and the union stores offsets into them.
         case dense
     }
 
-    /// Where the values lie.
+    /// The memory layout.
     public var mode: Mode
-    /// What values can be of.
+    /// The union's alternatives.
     public var fields: [ArrowField]
-    /// The number of each field in the array of type numbers, from 0 to 127.
+    /// The type ID of each field, from 0 to 127.
     public var typeIDs: [Int8]
 
-    /// Makes a union type. Without numbers fields count from 0.
+    /// Creates a union type. By default, type IDs are assigned in field order from 0.
     public init(_ mode: Mode, _ fields: [ArrowField], typeIDs: [Int8]? = nil) {
         self.mode = mode
         self.fields = fields
         self.typeIDs = typeIDs ?? (0..<fields.count).map { Int8(clamping: $0) }
     }
 
-    /// The position of the field of a type number, or nil if there is none.
+    /// The index of the field with the given type ID, or nil if there is none.
     public func position(ofTypeID typeID: Int8) -> Int? {
         typeIDs.firstIndex(of: typeID)
     }

@@ -1,8 +1,9 @@
 extension ArrowRecordBatch {
     /// Reads a CSV file as one batch: `try ArrowRecordBatch(csvFile: "orders.csv")`.
     ///
-    /// `types` has the types of some columns by their names; those of the others are inferred from all of their values, as
-    /// `ArrowCSVReader` does from the first ones. That reads files that are larger than memory. Throws as it does.
+    /// `types` specifies types by column name. The other types are inferred from all values,
+    /// whereas `ArrowCSVReader` infers them from the first block. Use that reader for files larger
+    /// than memory. Throws the same errors as the reader.
     public init(
         csvFile path: String, format: ArrowCSVFormat = ArrowCSVFormat(),
         types: [String: ArrowType] = [:]
@@ -10,7 +11,7 @@ extension ArrowRecordBatch {
         try self.init(csv: ArrowBuffer(mappingFileAt: path), format: format, types: types)
     }
 
-    /// Reads CSV in memory as one batch. Else as `init(csvFile:format:types:)`.
+    /// Reads in-memory CSV as one batch. Otherwise behaves like `init(csvFile:format:types:)`.
     public init(
         csv bytes: ArrowBuffer, format: ArrowCSVFormat = ArrowCSVFormat(),
         types: [String: ArrowType] = [:]
@@ -35,17 +36,18 @@ extension ArrowRecordBatch {
 }
 
 extension ArrowRecordBatch {
-    /// Reads a file of JSON lines as one batch: `try ArrowRecordBatch(jsonFile: "events.jsonl")`.
+    /// Reads a JSON Lines file as one batch: `try ArrowRecordBatch(jsonFile: "events.jsonl")`.
     ///
-    /// `types` has the types of some columns by their names; those of the others are inferred from all of their values, as
-    /// `ArrowJSONReader` does from the first ones. That reads files that are larger than memory. Throws as it does.
+    /// `types` specifies types by column name. The other types are inferred from all values,
+    /// whereas `ArrowJSONReader` infers them from the first block. Use that reader for files larger
+    /// than memory. Throws the same errors as the reader.
     public init(
         jsonFile path: String, types: [String: ArrowType] = [:]
     ) throws(ArrowError) {
         try self.init(json: ArrowBuffer(mappingFileAt: path), types: types)
     }
 
-    /// Reads JSON lines in memory as one batch. Else as `init(jsonFile:types:)`.
+    /// Reads in-memory JSON Lines as one batch. Otherwise behaves like `init(jsonFile:types:)`.
     public init(
         json bytes: ArrowBuffer, types: [String: ArrowType] = [:]
     ) throws(ArrowError) {
@@ -66,10 +68,12 @@ extension ArrowRecordBatch {
         }
     }
 
-    /// Reads an Arrow IPC file (Feather) or stream as one batch: `try ArrowRecordBatch(arrowFile: "orders.arrow")`.
+    /// Reads an Arrow IPC file (Feather) or stream as one batch:
+    /// `try ArrowRecordBatch(arrowFile: "orders.arrow")`.
     ///
-    /// A file of one batch that isn't compressed is mapped into memory, not read: see `ArrowBuffer(mappingFileAt:)`. Throws
-    /// as `ArrowFileReader` and `ArrowStreamReader` do, and `limitExceeded` if the batches don't fit into one.
+    /// A file with a single uncompressed batch is memory-mapped; see `ArrowBuffer(mappingFileAt:)`.
+    /// Throws the errors of `ArrowFileReader` and `ArrowStreamReader`, and `limitExceeded` if the
+    /// rows do not fit in one batch.
     public init(arrowFile path: String) throws(ArrowError) {
         let bytes = try ArrowBuffer(mappingFileAt: path)
         var schema: ArrowSchema?
@@ -109,9 +113,10 @@ extension ArrowRecordBatch {
         }
     }
 
-    /// Writes the rows to a CSV file, in place of what it has: `try batch.write(csvFile: "orders.csv")`.
+    /// Writes the rows to a CSV file, replacing its contents:
+    /// `try batch.write(csvFile: "orders.csv")`.
     ///
-    /// `ArrowCSVWriter` says in which form. Throws `inputOutput` if the file can't be written.
+    /// `ArrowCSVWriter` describes the format. Throws `inputOutput` if the file cannot be written.
     public func write(
         csvFile path: String, format: ArrowCSVFormat = ArrowCSVFormat()
     ) throws(ArrowError) {
@@ -125,9 +130,11 @@ extension ArrowRecordBatch {
         try file.close()
     }
 
-    /// Writes the rows to a file of JSON lines, in place of what it has: `try batch.write(jsonFile: "orders.jsonl")`.
+    /// Writes the rows to a JSON Lines file, replacing its contents:
+    /// `try batch.write(jsonFile: "orders.jsonl")`.
     ///
-    /// `ArrowJSONFormatter` says in which form. Throws `inputOutput` if the file can't be written.
+    /// `ArrowJSONFormatter` describes the format. Throws `inputOutput` if the file cannot be
+    /// written.
     public func write(jsonFile path: String) throws(ArrowError) {
         let formatter = ArrowJSONFormatter(schema: schema)
         let file = try ArrowOutputFile(path: path)
@@ -138,9 +145,11 @@ extension ArrowRecordBatch {
         try file.close()
     }
 
-    /// Writes the rows to an Arrow IPC file, in place of what it has: `try batch.write(arrowFile: "orders.arrow")`.
+    /// Writes the rows to an Arrow IPC file, replacing its contents:
+    /// `try batch.write(arrowFile: "orders.arrow")`.
     ///
-    /// `pandas.read_feather`, `polars.read_ipc` and `pyarrow.feather` read it. Throws `inputOutput` if the file can't be written.
+    /// `pandas.read_feather`, `polars.read_ipc` and `pyarrow.feather` can read the file. Throws
+    /// `inputOutput` if the file cannot be written.
     public func write(
         arrowFile path: String, compression: ArrowCompression = .none
     ) throws(ArrowError) {

@@ -1,31 +1,32 @@
-/// How closely a record batch is looked at when it is decoded.
+/// The level of validation applied when a record batch is decoded.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum ArrowValidation: Sendable, Hashable {
-    /// Everything that the format demands of values, too: each offset, UTF-8, the number of nulls.
-    /// For bytes from outside.
+    /// Validates the structure and all values, including every offset, UTF-8 and the null counts.
+    /// Use this level for untrusted data.
     case full
-    /// Counts, that every buffer lies in the body and is large enough, and row by row what points into
-    /// items, fields, dictionaries and the buffers of views. Not the offsets of text and binary, UTF-8,
-    /// and bitmaps whose number of nulls is given. For bytes that have been checked in full before and
-    /// are protected by a checksum since. Nothing is ever read outside of the buffers, but reading text
-    /// or binary behind a bad offset traps.
+    /// Validates counts, the bounds and sizes of all buffers, and every reference into list items,
+    /// fields, dictionaries and view buffers. Skips string and binary offsets, UTF-8, and bitmaps
+    /// whose null count is given.
+    ///
+    /// Use this level for data that was fully validated earlier and has been protected by a
+    /// checksum since. No read ever leaves the buffers, but reading a string or binary value with
+    /// an invalid offset traps.
     case structure
 }
 
-/// Limits on what is accepted from outside.
+/// Limits on untrusted input.
 public enum ArrowLimits {
-    /// The most columns that a schema may have, nested ones included.
+    /// The maximum number of columns in a schema, including nested columns.
     public static let columnCountMax = 16_384
-    /// How deep types may be nested: a list of integers is two deep.
+    /// The maximum nesting depth of a type. A list of integers has depth 2.
     public static let nestingDepthMax = 64
-    /// The most rows that a record batch may have. Buffers are checked against their rows, but rows
-    /// of a batch without columns cost nothing to claim.
+    /// The maximum number of rows in a record batch. Row counts are validated against the buffers,
+    /// but a batch without columns could otherwise declare any number of rows.
     public static let rowCountMax = Int(Int32.max)
-    /// The most bytes that the metadata of a message may have.
+    /// The maximum size of a message's metadata in bytes.
     public static let metadataByteCountMax = 16 << 20
-    /// The most bytes that the body of a compressed message may have once it is decompressed, where
-    /// the caller says nothing else.
+    /// The default maximum size of a decompressed message body in bytes.
     public static let uncompressedByteCountMax = 1 << 30
 }

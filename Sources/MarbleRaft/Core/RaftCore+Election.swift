@@ -1,19 +1,24 @@
 extension RaftCore {
-    /// Lets this node vote, campaign and count in quorums. The driver calls it once enough peers have
-    /// answered and none of them knows of votes or entries that this node has lost.
+    /// Allows this node to vote, campaign and count toward quorums. The driver calls this method
+    /// once enough peers have responded and none of them knows of votes or entries that this node
+    /// has lost.
     public mutating func allowVoting() {
         mayVote = true
     }
 
-    /// Has a node that has just started ask for votes after one or two heartbeats, if no leader is heard by then,
-    /// instead of waiting for an election timeout: it asks first whether it could win, so it disturbs nobody.
+    /// Makes a newly started node campaign after one to two heartbeat intervals instead of an
+    /// election timeout, unless it hears from a leader first. The node begins with a pre-vote, so
+    /// it cannot disrupt a live leader.
     public mutating func hastenFirstElection(now: RaftInstant) {
         guard lastLeaderContact == nil else { return }
         hastenElection(now: now)
     }
 
-    /// The process of a peer seems to have ended: nothing listens where it was. If it led, this node asks for votes after one
-    /// or two heartbeats, instead of waiting for an election timeout, and gives its own, unless it hears from it again.
+    /// Reports that a peer's process appears to have exited, because nothing listens at its
+    /// address.
+    ///
+    /// If the peer was the leader, this node campaigns after one to two heartbeat intervals instead
+    /// of an election timeout, and grants votes to others, unless it hears from the peer again.
     public mutating func peerHasEnded(_ peer: RaftNodeID, now: RaftInstant) {
         guard role == .follower, leader == peer, !configuration.honorsLeases else { return }
         lastLeaderContact = nil
@@ -28,8 +33,8 @@ extension RaftCore {
         electionDeadline = min(electionDeadline, now.advanced(byNanoseconds: wait))
     }
 
-    /// Stops this node from voting, campaigning and counting in quorums, because it has turned out that it
-    /// has lost votes or entries. A leader or candidate becomes a follower.
+    /// Prevents this node from voting, campaigning and counting toward quorums, because it has lost
+    /// votes or entries. A leader or candidate becomes a follower.
     public mutating func forbidVoting(now: RaftInstant) {
         guard mayVote else { return }
         mayVote = false

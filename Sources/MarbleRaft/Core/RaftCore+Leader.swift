@@ -1,8 +1,9 @@
 extension RaftCore {
     /// Appends `count` entries with `byteCount` bytes of payload to the log, as one batch.
     ///
-    /// - Returns: The index of the first of them; the driver keeps the payloads. A new leader refuses until
-    ///   its `leaderNoop` has been drained, so that the driver gets entries in order.
+    /// - Returns: The index of the first entry; the driver stores the payloads. A new leader
+    ///   rejects proposals until its `leaderNoop` has been drained, so that the driver receives
+    ///   entries in order.
     public mutating func propose(
         count: Int, byteCount: Int, now: RaftInstant
     ) -> Result<RaftIndex, RaftProposalRejection> {
@@ -17,13 +18,13 @@ extension RaftCore {
         return .success(first)
     }
 
-    /// Everything up to and including the persist with this number is durable.
+    /// Reports that all persists up to and including the given sequence number are durable.
     ///
     /// - Parameters:
-    ///   - sequence: the number of a `RaftPersist`.
-    ///   - lastIndex: entries after this one aren't durable yet, because the disk is full for
-    ///     instance. A later call reports them; it may have the same `sequence`.
-    ///   - now: what time it is.
+    ///   - sequence: The sequence number of a `RaftPersist`.
+    ///   - lastIndex: The last durable entry, if later entries are delayed, for example by a full
+    ///     disk. Report those in a later call, which may have the same `sequence`.
+    ///   - now: The current time.
     public mutating func persisted(
         sequence: UInt64, through lastIndex: RaftIndex = .max, now: RaftInstant
     ) {

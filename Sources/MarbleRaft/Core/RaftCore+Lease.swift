@@ -4,7 +4,8 @@
 /// quorum has answered knows for that time, counted from when it was sent, that nobody else leads. This relies on clocks:
 /// those of two members may run at most 10 % faster or slower than each other.
 extension RaftCore {
-    /// Whether this leader answers reads from its lease. All members must have `honorsLeases` in their configuration.
+    /// Enables or disables lease reads on this leader. All members must have `honorsLeases` in
+    /// their configuration.
     public mutating func setLeaseReads(_ areOn: Bool) {
         usesLeases = areOn && configuration.preVote && configuration.checkQuorum
         if !usesLeases { lease.interrupt() }
@@ -23,8 +24,8 @@ extension RaftCore {
             through: confirmedReadSequence(), duration: electionTimeoutNanoseconds / 10 * 9)
     }
 
-    /// Until when a read sees all that is committed at `commitIndex`, without asking the others; nil if this node doesn't
-    /// lead, or has no lease.
+    /// The expiry of the leader's lease. Until then, a read at `commitIndex` sees all committed
+    /// entries without contacting a quorum. Nil if this node is not the leader or has no lease.
     public var leaseEnd: RaftInstant? {
         guard role == .leader, usesLeases, transfer == nil, commitIndex >= noopIndex else {
             return nil

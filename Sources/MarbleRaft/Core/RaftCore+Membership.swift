@@ -1,11 +1,11 @@
 extension RaftCore {
-    /// Who belongs to the group, by the last entry of this node's log that says so.
+    /// The current membership, from the latest membership entry in this node's log.
     public var membership: RaftMembership { memberships[memberships.count - 1].membership }
 
-    /// The entry that says so; 0 for the membership with which the group was founded.
+    /// The index of the current membership entry; 0 for the initial membership.
     public var membershipIndex: RaftIndex { memberships[memberships.count - 1].index }
 
-    /// Whether this node is among those that elect a leader and can be one.
+    /// Whether this node can vote and be elected, as a voter or an outgoing voter.
     public var isElector: Bool { isVoter || isOutgoingVoter }
 
     /// Whether this node is an elector, or was one by a membership that may be in force again. Where the entry that takes its
@@ -19,7 +19,8 @@ extension RaftCore {
             }
     }
 
-    /// Whether a member has answered this leader within an election timeout, or is this node.
+    /// Returns whether a member is this node, or has responded to this leader within an election
+    /// timeout.
     public func hears(_ member: RaftNodeID, now: RaftInstant) -> Bool {
         guard member != nodeID else { return true }
         guard role == .leader, let position = position(of: member),
@@ -28,10 +29,11 @@ extension RaftCore {
         return now < lastHeard.advanced(byNanoseconds: electionTimeoutNanoseconds)
     }
 
-    /// Begins a change of the members. Where voters change, the first entry is of a joint membership, and the leader
-    /// appends the last one by itself once the first is committed (`RaftOutput.membership`).
+    /// Starts a membership change. If the voters change, the leader first appends a joint
+    /// membership, and automatically appends the final one once the joint one is committed
+    /// (`RaftOutput.membership`).
     ///
-    /// - Returns: The entry that was appended to the log; the driver keeps its payload.
+    /// - Returns: The entry that was appended to the log; the driver stores its payload.
     public mutating func changeMembership(
         to target: RaftMembership
     ) -> Result<RaftMembershipEntry, RaftMembershipRejection> {

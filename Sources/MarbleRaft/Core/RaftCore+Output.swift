@@ -1,5 +1,6 @@
 extension RaftCore {
-    /// Whether draining might yield something. Cheap; may be true for an output that is then empty.
+    /// Whether there may be output to drain. The check is cheap, and may be true although the
+    /// output is empty.
     public var hasOutput: Bool {
         sendsAreDue || readRoundIsDue || mustLeaveJointMembership
             || commitIndex != reportedCommitIndex
@@ -11,8 +12,8 @@ extension RaftCore {
             || output.snapshotInstall != nil
     }
 
-    /// Moves everything that has gathered into `result`, whose earlier content is discarded and whose
-    /// capacity is reused. `RaftOutput` says what must be done, and in which order.
+    /// Drains all pending output into `result`, discarding its previous contents and reusing its
+    /// capacity. `RaftOutput` describes what the driver must do, and in which order.
     public mutating func takeOutput(into result: inout RaftOutput) {
         leaveJointMembership()
         collectSends()

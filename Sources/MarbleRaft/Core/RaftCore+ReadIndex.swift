@@ -1,8 +1,10 @@
 extension RaftCore {
-    /// Asks from which index on a read is linearizable (thesis, section 6.4). The answer comes as a
-    /// read state or a read failure with the same context. A leader confirms with a quorum, once for
-    /// all requests between two drains; a follower asks its leader, and the network may lose that:
-    /// the driver asks again after a while.
+    /// Requests the index at which a read is linearizable (thesis, section 6.4). The result is a
+    /// read state or a read failure with the same context.
+    ///
+    /// A leader confirms its leadership with a quorum once for all requests between two drains. A
+    /// follower forwards the request to its leader. The network may lose that request, so the
+    /// driver must retry after a timeout.
     public mutating func readIndex(context: UInt64, now: RaftInstant) {
         if role == .leader {
             enqueueRead(RaftReadQueue.Request(context: context, origin: nil), now: now)

@@ -1,9 +1,9 @@
 extension RaftCore {
-    /// Tells the core, before any other input, how far the restored state machine is: the durable snapshot
-    /// is at `snapshotIndex`, and everything up to `appliedIndex` is committed and applied. Needed when the
-    /// log keeps entries before the snapshot, for members that are a little behind.
+    /// Reports the position of the restored state machine: the durable snapshot is at
+    /// `snapshotIndex`, and all entries up to `appliedIndex` are committed and applied.
     ///
-    /// Traps when the log doesn't reach that far.
+    /// Call this method before any other input. It is required if the log retains entries before
+    /// the snapshot for members that lag slightly. Traps if the log does not extend that far.
     public mutating func restored(snapshotIndex: RaftIndex, appliedIndex: RaftIndex) {
         guard let term = log.term(at: snapshotIndex), appliedIndex >= snapshotIndex,
             appliedIndex <= lastIndex

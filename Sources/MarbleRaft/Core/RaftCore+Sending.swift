@@ -1,7 +1,9 @@
 extension RaftCore {
-    /// The message for `send`, with its entries up to and including `last` (`send.previousIndex` for none).
-    /// The driver attaches the payloads. Nil when the send is out of date, because the role has changed or
-    /// the log was compacted: then the driver calls `sendFailed`, or just forgets the send.
+    /// Returns the message for `send`, with its entries up to and including `last`
+    /// (`send.previousIndex` for none). The driver attaches the payloads.
+    ///
+    /// Returns nil if the send is stale because the role has changed or the log was compacted. The
+    /// driver then calls `sendFailed`, or discards the send.
     public func appendMessage(for send: RaftSend, through last: RaftIndex) -> RaftMessage? {
         guard role == .leader, send.term == term, send.previousIndex >= log.baseIndex else {
             return nil
@@ -62,16 +64,16 @@ extension RaftCore {
         commitNoticeDeadline = nil
     }
 
-    /// The driver couldn't send the message of a send: the entries are gone, or the stream is full. The
-    /// peer gets nothing until it answers again.
+    /// Reports that the driver could not send the message for a send, because the entries are gone
+    /// or the stream is full. Replication to the peer pauses until it responds again.
     public mutating func sendFailed(to peer: RaftNodeID, ticket: UInt64) {
         guard let position = outstanding(ticket, to: peer) else { return }
         peers[position].ticket = 0
         peers[position].isPaused = true
     }
 
-    /// The connection to a peer broke: what was in flight may be lost. Sending resumes once the peer
-    /// answers again.
+    /// Reports that the connection to a peer broke, so messages in flight may be lost. Sending
+    /// resumes once the peer responds again.
     public mutating func peerUnreachable(_ peer: RaftNodeID) {
         guard role == .leader, let position = position(of: peer) else { return }
         if peers[position].state != .snapshot {
@@ -83,7 +85,8 @@ extension RaftCore {
         if transfer?.target == peer { transfer = nil }
     }
 
-    /// There is a new connection to a peer: ask at once what it has, instead of at the next heartbeat.
+    /// Reports a new connection to a peer. The leader probes the peer immediately instead of at the
+    /// next heartbeat.
     public mutating func peerReachable(_ peer: RaftNodeID) {
         guard role == .leader, let position = position(of: peer) else { return }
         sendHeartbeat(to: position)

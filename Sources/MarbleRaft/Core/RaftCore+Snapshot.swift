@@ -1,7 +1,7 @@
 extension RaftCore {
-    /// The log's entries up to `index` may go, because the durable snapshot at `snapshotIndex` (at
-    /// or after `index`, and applied) replaces them; peers that need them are offered the snapshot.
-    /// An older snapshot than the known one changes nothing.
+    /// Compacts the log through `index`. The durable snapshot at `snapshotIndex`, which must be
+    /// applied and at or after `index`, replaces those entries. Peers that need them are offered
+    /// the snapshot. A snapshot older than the current one has no effect.
     public mutating func compact(through index: RaftIndex, snapshotIndex newIndex: RaftIndex) {
         precondition(
             index <= newIndex && newIndex <= commitIndex,
@@ -35,17 +35,17 @@ extension RaftCore {
             && peers.contains { $0.awaitsSnapshot && $0.lastHeard != nil }
     }
 
-    /// The driver has made the snapshot at (`index`, `term`) durable, has given it to the state
-    /// machine, and has replaced its whole log by it: the log is empty and begins after `index`.
-    /// Commit and applied index are `index` from now on. A snapshot that isn't beyond what is
-    /// committed changes nothing.
+    /// Reports that the driver has made the snapshot at (`index`, `term`) durable, restored the
+    /// state machine from it, and discarded its entire log, which now starts after `index`.
+    ///
+    /// The commit index and applied index become `index`. A snapshot that is not beyond the commit
+    /// index has no effect.
     ///
     /// - Parameters:
-    ///   - index: the last entry that the snapshot covers.
-    ///   - term: that entry's term.
-    ///   - membership: who belongs to the group by then, as the snapshot says; nil for the membership with which
-    ///     it was founded.
-    ///   - now: what time it is.
+    ///   - index: The last entry that the snapshot covers.
+    ///   - term: That entry's term.
+    ///   - membership: The membership recorded in the snapshot; nil for the initial membership.
+    ///   - now: The current time.
     public mutating func snapshotInstalled(
         index: RaftIndex, term: RaftTerm, membership: RaftMembershipEntry? = nil, now: RaftInstant
     ) {
@@ -117,8 +117,9 @@ extension RaftCore {
         send(.snapshotOffer(index: offer.index, term: offer.term), to: peers[peer].id)
     }
 
-    /// The oldest snapshot that a peer may be fetching or installing. The driver keeps its file and the log
-    /// entries after it, up to a limit: without them the peer could never catch up.
+    /// The index of the oldest snapshot that a peer may be fetching or installing. The driver
+    /// retains its file and the subsequent log entries, up to a limit, because the peer could never
+    /// catch up without them.
     public var offeredSnapshotIndex: RaftIndex? { offeredSnapshotIndices.min() }
 
     /// All of them: peers that began at different times have different ones.

@@ -1,10 +1,12 @@
 extension RaftCore {
-    /// Takes a message from a peer. A message that is malformed or not for this node changes nothing, and neither does
-    /// an answer of a node that isn't a member. Requests are taken from such nodes, too: this one may not have heard yet
-    /// that they are.
+    /// Processes a message from a peer.
     ///
-    /// - Returns: The entries of an append request that are new here: the driver keeps their
-    ///   payloads, in place of whatever it had from the first of them on.
+    /// Malformed messages, messages for other nodes, and responses from non-members are ignored.
+    /// Requests from non-members are processed, because this node may not have learned of their
+    /// membership yet.
+    ///
+    /// - Returns: The new entries of an append request. The driver stores their payloads, replacing
+    ///   all payloads from the first new index onward.
     @discardableResult
     public mutating func step(_ message: RaftMessage, now: RaftInstant) -> ClosedRange<RaftIndex>? {
         guard message.to == nodeID, message.from != nodeID, message.from != 0, isWellFormed(message)

@@ -1,5 +1,5 @@
 extension RaftCore {
-    /// When `tick(now:)` must be called next. It moves with every input.
+    /// The time at which the driver must next call `tick(now:)`. Any input can change it.
     public var nextDeadline: RaftInstant {
         guard role == .leader else { return electionDeadline }
         var deadline = heartbeatDeadline

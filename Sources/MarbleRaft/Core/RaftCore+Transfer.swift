@@ -1,8 +1,10 @@
 extension RaftCore {
-    /// The members that could lead in this node's place, the best one first: they may vote and are no witnesses, are connected,
-    /// have answered within an election timeout, and need no snapshot. Those that aren't impaired come
-    /// first, among them those that answer heartbeats promptly, among these the one with the most entries.
-    /// Empty unless this node leads.
+    /// Returns the candidates for a leadership transfer, best first. The result is empty unless
+    /// this node is the leader.
+    ///
+    /// A candidate may vote, is not a witness, is connected, has responded within an election
+    /// timeout, and needs no snapshot. Candidates are ranked first by not being impaired, then by
+    /// responding promptly to heartbeats, and then by the length of their logs.
     public func successors(now: RaftInstant) -> [RaftNodeID] {
         guard role == .leader else { return [] }
         let candidates = peers.filter { peer in
@@ -28,10 +30,11 @@ extension RaftCore {
             && (configuration.isWitness ? peer.isElector : peer.isVoter)
     }
 
-    /// Hands leadership to `target`: proposals are refused, the target is caught up and told to campaign
-    /// (thesis, section 3.10). If it hasn't won within an election timeout, this node goes on leading.
+    /// Transfers leadership to `target` (thesis, section 3.10). The leader rejects proposals,
+    /// brings the target up to date, and instructs it to campaign. If the target has not won within
+    /// an election timeout, this node remains the leader.
     ///
-    /// - Returns: Why this can't be done; nil when it has begun.
+    /// - Returns: The reason for rejecting the transfer, or nil if it has started.
     public mutating func transferLeadership(
         to target: RaftNodeID, now: RaftInstant
     ) -> RaftTransferRejection? {
@@ -58,9 +61,10 @@ extension RaftCore {
 
     // MARK: Impaired nodes
 
-    /// Says whether something keeps this node from doing a leader's work, such as a full disk. While
-    /// it does, the node hands leadership to a member that is well, and lets others campaign first;
-    /// it leads where nobody else can, and follows and votes as ever.
+    /// Reports whether a fault, such as a full disk, prevents this node from working as the leader.
+    ///
+    /// An impaired node transfers leadership to a healthy member, and lets other members campaign
+    /// first. It leads only if no other member can. It follows and votes as usual.
     public mutating func setImpaired(_ isImpaired: Bool, now: RaftInstant) {
         self.isImpaired = isImpaired
         handOverIfUnfit(now: now)

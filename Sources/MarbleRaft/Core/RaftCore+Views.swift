@@ -8,22 +8,22 @@ extension RaftCore {
     /// The last entry up to which the log is durable on this node.
     public var persistedIndex: RaftIndex { durability.persistedIndex }
 
-    /// Payload bytes that this leader has taken and not yet committed.
+    /// The payload bytes that this leader has accepted but not yet committed.
     public var uncommittedByteCount: Int { uncommitted.byteCount }
 
     /// Term and vote as they are now, durable or not.
     public var hardState: RaftHardState { RaftHardState(term: term, votedFor: votedFor) }
 
-    /// Where leadership is being handed to.
+    /// The target of the leadership transfer in progress.
     public var transferTarget: RaftNodeID? { transfer?.target }
 
-    /// The term of an entry; nil when it is compacted away or beyond the end.
+    /// The term of an entry, or nil if the entry was compacted or is beyond the end of the log.
     public func term(at index: RaftIndex) -> RaftTerm? {
         log.term(at: index)
     }
 
-    /// What this leader knows of a member's log, its own included; nil when this node doesn't lead or
-    /// `member` isn't in the cluster.
+    /// The replication progress of a member, which may be the leader itself. Nil if this node is
+    /// not the leader or `member` is not in the cluster.
     public func progress(of member: RaftNodeID) -> RaftProgress? {
         guard role == .leader else { return nil }
         if member == nodeID {

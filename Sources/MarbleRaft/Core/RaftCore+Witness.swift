@@ -27,8 +27,9 @@ extension RaftCore {
         return position(of: member).map { peers[$0].quorumMatchIndex } ?? 0
     }
 
-    /// Whether the voters of `target` with a state have what its witness may lack. They may not yet, as after a restart, or where one
-    /// of them has just come.
+    /// Returns whether the full replicas among the voters of `target` have the entries that its
+    /// witness may have discarded. This can be false temporarily, for example after a restart or
+    /// after one of them has just joined.
     public func canSpareWitnessLogs(in target: RaftMembership) -> Bool {
         guard target.voters.contains(where: target.witnesses.contains),
             Set(target.voters) != Set(membership.voters)

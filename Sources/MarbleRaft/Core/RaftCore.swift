@@ -1,14 +1,15 @@
-/// The consensus of one Raft group on one node, as a value: messages and events in, decisions out. It
-/// has no clock, no I/O and no payloads; the driver tells it what happened and when, drains its output
-/// (`takeOutput(into:)`), and carries that out.
+/// The Raft consensus state machine of one node in one group, as a value type.
 ///
-/// Source: D. Ongaro, J. Ousterhout, "In search of an understandable consensus algorithm" (extended
-/// version, 2014), and D. Ongaro, "Consensus: bridging theory and practice" (thesis, 2014).
-/// `docs/internals/raft.md` says where this differs.
+/// The core has no clock, performs no I/O, and never sees payloads. A driver passes it messages,
+/// events and the current time, drains its output (`takeOutput(into:)`), and executes that output.
+///
+/// Sources: D. Ongaro, J. Ousterhout, "In search of an understandable consensus algorithm"
+/// (extended version, 2014), and D. Ongaro, "Consensus: bridging theory and practice" (thesis,
+/// 2014). `docs/internals/raft.md` lists the differences.
 public struct RaftCore: Sendable {
     /// This node's ID.
     public let nodeID: RaftNodeID
-    /// What the node does in its term.
+    /// The node's role in the current term.
     public internal(set) var role = RaftRole.follower
     /// The latest term the node has seen.
     public internal(set) var term: RaftTerm
@@ -24,7 +25,7 @@ public struct RaftCore: Sendable {
     public internal(set) var snapshotTerm: RaftTerm
     /// Whether `snapshotIndex` is that of a checkpoint: the state is durable so far, but there is no snapshot to offer.
     var isCheckpointed = false
-    /// Whether this node campaigns, votes and counts.
+    /// Whether this node may campaign, vote and count toward quorums.
     public internal(set) var mayVote: Bool
     /// Whether this node leads only when no other member can; see `setImpaired(_:now:)`.
     public internal(set) var isImpaired = false
@@ -58,9 +59,9 @@ public struct RaftCore: Sendable {
     var postponedCampaignCount = 0
     /// The log up to here agrees with that of the term's leader. Never below `commitIndex`.
     var verifiedIndex: RaftIndex
-    /// The index of an entry that is committed here, while a leader has another entry there. That can only
-    /// be when a member has lost what it had acknowledged: this node must stop, as it may be the only one
-    /// that has the committed entry.
+    /// The index of a locally committed entry that conflicts with a leader's entry. This can happen
+    /// only if a member has lost data that it acknowledged. The node must then stop, because it may
+    /// hold the only copy of the committed entry.
     public internal(set) var contradictedIndex: RaftIndex?
     /// The snapshot that the driver is installing.
     var installing: (index: RaftIndex, term: RaftTerm)?
@@ -84,7 +85,7 @@ public struct RaftCore: Sendable {
     /// When followers are sent the commit index in a message of its own, if no entries have carried it by
     /// then.
     var commitNoticeDeadline: RaftInstant?
-    /// Up to here witnesses may let go of their logs: told by the leader, and as the leader tells them.
+    /// The index through which witnesses may discard their logs, as announced by the leader.
     public internal(set) var releasedIndex: RaftIndex = 0
     /// Witnesses may lack entries up to here: what they were told by this leader and by those before it.
     var droppedIndex: RaftIndex = 0
@@ -100,12 +101,13 @@ public struct RaftCore: Sendable {
     var reportedTerm: RaftTerm
     var reportedLeader: RaftNodeID?
 
-    /// Creates the core of a node that starts, with what its disk remembers. Commit and applied
-    /// index begin at the snapshot; the driver restores the state machine from it first.
+    /// Creates the core of a starting node from its persistent state. The commit index and applied
+    /// index start at the snapshot, from which the driver first restores the state machine.
     ///
-    /// Traps when the configuration or the recovered state contradicts itself: this node isn't among the
-    /// members, a member is named twice, the heartbeat interval isn't shorter than the election timeout, the
-    /// summary can't be that of a log, or the log has entries of a later term than the hard state.
+    /// Traps if the configuration or the recovered state is inconsistent: this node is not a
+    /// member, a member is listed twice, the heartbeat interval is not shorter than the election
+    /// timeout, the log summary is invalid, or the log has entries of a later term than the hard
+    /// state.
     public init(
         configuration: RaftCoreConfiguration,
         hardState: RaftHardState,

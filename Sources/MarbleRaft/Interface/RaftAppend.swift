@@ -1,4 +1,4 @@
-/// The head of a message that carries entries (Raft paper, figure 2, AppendEntries).
+/// The header of a message that carries entries (Raft paper, figure 2, AppendEntries).
 public struct RaftAppend: Equatable, Sendable {
     /// The entry before the first carried one.
     public var previousIndex: RaftIndex
@@ -11,10 +11,11 @@ public struct RaftAppend: Equatable, Sendable {
     public var lastIndex: RaftIndex
     /// The leader's commit index.
     public var commitIndex: RaftIndex
-    /// The memberships among the carried entries. They don't travel: the receiving driver reads them in the payloads.
+    /// The membership entries among the carried entries. They are not transmitted; the receiving
+    /// driver decodes them from the payloads.
     public var memberships: [RaftMembershipEntry] = []
 
-    /// Creates the head of an append message.
+    /// Creates the header of an append message.
     public init(
         previousIndex: RaftIndex,
         previousTerm: RaftTerm,

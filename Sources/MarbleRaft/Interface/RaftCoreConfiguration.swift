@@ -2,47 +2,50 @@
 public struct RaftCoreConfiguration: Sendable {
     /// This node's ID; one of `voters` or `learners`.
     public var nodeID: RaftNodeID
-    /// The IDs of the members that vote, where the log doesn't say who belongs to the group; each once.
+    /// The unique IDs of the voters, used if the log contains no membership.
     public var voters: [RaftNodeID]
-    /// The IDs of those that only follow.
+    /// The IDs of the learners, which replicate the log but do not vote.
     public var learners: [RaftNodeID] = []
-    /// The IDs of those among both that keep the log alone, without a state (`RaftMembership.witnesses`).
+    /// The IDs of the voters and learners that store the log but have no state machine
+    /// (`RaftMembership.witnesses`).
     public var witnesses: [RaftNodeID] = []
-    /// The shortest time without a leader's message after which a follower campaigns. The real time
-    /// is drawn anew from [electionTimeout, 2 × electionTimeout) for each wait (Raft paper, 5.2).
+    /// The minimum time without a message from a leader before a follower campaigns. Each timeout
+    /// is randomized in [electionTimeout, 2 × electionTimeout) (Raft paper, 5.2).
     public var electionTimeout: Duration
     /// How often a leader sends heartbeats. Well below `electionTimeout`.
     public var heartbeatInterval: Duration
-    /// Ask whether an election could be won before starting one (Raft thesis, section 9.6).
+    /// Whether a node runs a pre-vote before it starts an election (Raft thesis, section 9.6).
     public var preVote: Bool
     /// A leader that hears from no quorum for an election timeout steps down (Raft thesis, 6.2).
     public var checkQuorum: Bool
-    /// Whether this member keeps quiet for an election timeout after its start, as it may have promised a leader to. All
-    /// members must where one uses `RaftCore.setLeaseReads(_:)`.
+    /// Whether this member abstains from elections for one election timeout after startup, because
+    /// a leader's lease may depend on it. Required on all members if any member uses
+    /// `RaftCore.setLeaseReads(_:)`.
     public var honorsLeases = false
     /// Appends in flight to one peer before sending to it pauses.
     public var inFlightMessagesMax: Int
     /// Payload bytes in flight to one peer before sending to it pauses. The message that crosses
     /// the bound is still sent.
     public var inFlightByteCountMax: Int
-    /// Entries named by one `RaftSend`.
+    /// The maximum number of entries in one `RaftSend`.
     public var entriesPerSendMax: Int
-    /// How long a leader waits for new entries, which carry the commit index to its followers, before it
-    /// sends them the commit index in a message of its own. Zero: it doesn't wait.
+    /// How long a leader waits for new entries to carry the commit index to its followers, before
+    /// it sends the index in a separate message. Zero sends it immediately.
     public var commitNoticeDelay: Duration
-    /// Read requests that wait for a quorum at a leader; those beyond are refused.
+    /// The maximum number of read requests that wait for a quorum at a leader. Further requests are
+    /// rejected.
     public var pendingReadsMax: Int
     /// The seed of this node's random numbers. Nodes of a cluster need different seeds.
     public var seed: UInt64
-    /// False for a member whose disk was lost, or isn't known yet to have everything that it had promised
-    /// to keep: it follows and stores, and never campaigns, grants a vote, or counts in a quorum. See
-    /// `RaftCore.allowVoting()`.
+    /// False if this member has lost its disk, or is not yet known to have everything that it
+    /// acknowledged. Such a member replicates the log, but never campaigns, grants a vote or counts
+    /// toward a quorum. See `RaftCore.allowVoting()`.
     public var mayVote: Bool
     /// A defect that tests of the simulator ask for, to see that it is found.
     package var plantedBug: RaftPlantedBug?
 
-    /// Whether this node is one of them, which it stays for good: it votes, and leads only to bring a member with a state up to
-    /// date that then takes over.
+    /// Whether this node is a witness, which never changes. A witness votes, and leads only to
+    /// bring a full replica up to date and transfer leadership to it.
     public var isWitness: Bool { witnesses.contains(nodeID) }
 
     /// The members where the log doesn't say who belongs to the group.

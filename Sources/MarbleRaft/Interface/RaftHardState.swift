@@ -1,8 +1,9 @@
-/// What a node must remember of elections across a crash (Raft paper, figure 2, persistent state).
+/// The election state that a node must persist across crashes (Raft paper, figure 2, persistent
+/// state).
 public struct RaftHardState: Equatable, Sendable {
     /// The latest term the node has seen.
     public var term: RaftTerm
-    /// Whom it voted for in that term, if anybody.
+    /// The candidate that the node voted for in that term, if any.
     public var votedFor: RaftNodeID?
 
     /// Creates a state; the default is that of a node which has never run.

@@ -1,5 +1,5 @@
-/// A moment of the driver's monotonic clock. The core has no clock: every input that depends on
-/// time is told what time it is.
+/// An instant of the driver's monotonic clock. The core has no clock, so every time-dependent input
+/// takes the current time as an argument.
 public struct RaftInstant: Comparable, Hashable, Sendable {
     /// Nanoseconds since an origin that the driver chooses and keeps.
     public var nanoseconds: UInt64

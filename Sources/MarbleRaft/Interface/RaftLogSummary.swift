@@ -9,8 +9,8 @@ public struct RaftLogSummary: Equatable, Sendable {
     public var termRuns: [RaftTermRun]
     /// The last entry; `snapshotIndex` when there is none after it.
     public var lastIndex: RaftIndex
-    /// The membership at `snapshotIndex` or at a later snapshot, and those of the entries after it; empty where none is
-    /// known but that of the configuration.
+    /// The membership at `snapshotIndex` or at a later snapshot, followed by the later membership
+    /// entries. Empty if only the configuration's membership is known.
     public var memberships: [RaftMembershipEntry] = []
 
     /// Creates a summary; the default is that of an empty log.

@@ -1,15 +1,16 @@
-/// Who belongs to a group: who votes, and who only follows.
+/// The members of a group: its voters and learners.
 ///
-/// Voters change by way of a joint membership, in which a majority of those before and a majority of those after are
-/// needed for everything (Raft paper, section 6).
+/// Voters change through joint consensus, in which every decision needs majorities of both the old
+/// and the new voters (Raft paper, section 6).
 public struct RaftMembership: Equatable, Hashable, Sendable {
     /// Members that vote and count in quorums; each once.
     public var voters: [RaftNodeID]
-    /// Members that get the log and don't count.
+    /// Members that replicate the log but do not count toward quorums.
     public var learners: [RaftNodeID]
-    /// In a joint membership the voters before the change; else empty.
+    /// The old voters during joint consensus; otherwise empty.
     public var outgoingVoters: [RaftNodeID]
-    /// Those of the members that keep the log alone, without a state; ascending. One of the voters at most.
+    /// The members that store the log but have no state machine, in ascending order. At most one
+    /// voter is a witness.
     public var witnesses: [RaftNodeID]
 
     /// Creates a membership.
@@ -29,14 +30,14 @@ public struct RaftMembership: Equatable, Hashable, Sendable {
     /// All members, ascending, each once.
     public var members: [RaftNodeID] { Set(voters + learners + outgoingVoters).sorted() }
 
-    /// What a joint membership leads to.
+    /// The final membership that follows a joint membership.
     public var settled: RaftMembership {
         RaftMembership(
             voters: voters, learners: learners,
             witnesses: witnesses.filter { voters.contains($0) || learners.contains($0) })
     }
 
-    /// The membership that comes next on the way to `target`.
+    /// Returns the next membership in the transition to `target`.
     public func step(to target: RaftMembership) -> RaftMembership {
         guard Set(target.voters) != Set(voters) else { return target }
         let leaving = witnesses.filter { voters.contains($0) }
@@ -58,7 +59,7 @@ public struct RaftMembership: Equatable, Hashable, Sendable {
         return witnessCount == 0 || witnessCount == 1 && voters.count > 1
     }
 
-    /// Whether there are voters, IDs are valid, and nobody has two parts that exclude each other.
+    /// Whether there are voters, all IDs are valid, and no member has conflicting roles.
     public var isWellFormed: Bool {
         isSound(voters) && isSound(outgoingVoters) && Set(witnesses).count == witnesses.count
             && Set(witnesses).isSubset(of: members)
@@ -70,11 +71,12 @@ public struct RaftMembership: Equatable, Hashable, Sendable {
     }
 }
 
-/// A membership, and the log's entry from which on it is in force: as soon as a node has the entry, committed or not.
+/// A membership and the log entry that introduces it. The membership takes effect as soon as a node
+/// has the entry, even if it is uncommitted.
 public struct RaftMembershipEntry: Equatable, Sendable {
-    /// The entry's index; 0 for the membership with which the group was founded.
+    /// The entry's index; 0 for the initial membership.
     public var index: RaftIndex
-    /// Who belongs to the group.
+    /// The members of the group.
     public var membership: RaftMembership
 
     /// Creates an entry.
@@ -84,21 +86,22 @@ public struct RaftMembershipEntry: Equatable, Sendable {
     }
 }
 
-/// Why a membership wasn't changed.
+/// The reason why a membership change was rejected.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum RaftMembershipRejection: Error, Equatable, Sendable, CustomStringConvertible {
-    /// This node doesn't lead; the leader is named if known.
+    /// This node is not the leader. `leader` identifies the leader, if known.
     case notLeader(leader: RaftNodeID?)
-    /// Leadership is being handed over, or has just begun; ask again in a moment.
+    /// Leadership is being transferred, or the leader was just elected. Retry shortly.
     case notReady
-    /// Another change isn't committed yet; ask again in a moment.
+    /// Another change is not committed yet. Retry shortly.
     case changing
-    /// There would be no voter but witnesses, two of these, or a member twice; or a witness would become another member.
+    /// The membership would have only witnesses as voters, two voting witnesses or a duplicate
+    /// member, or a witness would change its kind.
     case malformed
 
-    /// What happened and what to do.
+    /// A description of the rejection and its remedy.
     public var description: String {
         switch self {
         case .notLeader(leader: nil): "No leader is known: ask again once one is elected."

@@ -5,16 +5,16 @@ public struct RaftMessage: Equatable, Sendable {
     public var from: RaftNodeID
     /// The receiver.
     public var to: RaftNodeID
-    /// The sender's term; of a pre-vote request, and of the grant that answers it, the term in which
-    /// the sender of the request would campaign.
+    /// The sender's term. In a pre-vote request, and in a response that grants it, the term in
+    /// which the requester would campaign.
     public var term: RaftTerm
     /// The message's kind and content.
     public var body: Body
-    /// Whether the sender shouldn't lead while another member can: its disk is full, or can't be read. Set
-    /// in answers to heartbeats only.
+    /// Whether the sender should lead only if no other member can, because its disk is full or
+    /// unreadable. Set only in heartbeat responses.
     public var isImpaired: Bool
-    /// Up to here, so many members with a state have the log that a witness needn't keep it for them. Set in heartbeats to
-    /// witnesses only.
+    /// The index through which enough full replicas have the log that a witness may discard it. Set
+    /// only in heartbeats to witnesses.
     public var releasedIndex: RaftIndex
 
     /// Creates a message.
@@ -35,12 +35,14 @@ public struct RaftMessage: Equatable, Sendable {
         @nonexhaustive(warn)
     #endif
     public enum Body: Equatable, Sendable {
-        /// "Would you vote for me, whose log ends at (lastIndex, lastTerm)?" (thesis, section 9.6)
+        /// Requests a pre-vote for a node whose log ends at (lastIndex, lastTerm) (thesis, section
+        /// 9.6).
         case preVoteRequest(lastIndex: RaftIndex, lastTerm: RaftTerm)
         /// Answers a pre-vote request.
         case preVoteResponse(granted: Bool)
-        /// "Vote for me, whose log ends at (lastIndex, lastTerm)" (paper, section 5.2). With
-        /// `isLeadershipTransfer`, it is answered even by nodes that hear from a leader (thesis, 4.2.3).
+        /// Requests a vote for a candidate whose log ends at (lastIndex, lastTerm) (paper, section
+        /// 5.2). With `isLeadershipTransfer`, even nodes with a live leader respond (thesis,
+        /// 4.2.3).
         case voteRequest(lastIndex: RaftIndex, lastTerm: RaftTerm, isLeadershipTransfer: Bool)
         /// Answers a vote request.
         case voteResponse(granted: Bool)
@@ -48,23 +50,25 @@ public struct RaftMessage: Equatable, Sendable {
         case appendRequest(RaftAppend)
         /// Answers an append request.
         case appendResponse(RaftAppendResponse)
-        /// "I lead": the receiver may commit up to `commitIndex`; `readSequence` numbers the round of
-        /// reads that an answer confirms (thesis, section 6.4).
+        /// Asserts leadership. The receiver may commit up to `commitIndex`. `readSequence`
+        /// identifies the read round that a response confirms (thesis, section 6.4).
         case heartbeat(commitIndex: RaftIndex, readSequence: UInt64)
         /// Answers a heartbeat. `lastIndex` is the last entry that the sender knows to agree with the
         /// leader's log in this term, durable or not; `countsForQuorum` is false from a member that
         /// may not vote.
         case heartbeatResponse(
             readSequence: UInt64, lastIndex: RaftIndex, countsForQuorum: Bool)
-        /// "Your next entry is no longer in my log: pull the snapshot at `index`" (paper, section 7).
+        /// Offers the snapshot at `index` to a follower whose next entry has been compacted. The
+        /// follower pulls the snapshot (paper, section 7).
         case snapshotOffer(index: RaftIndex, term: RaftTerm)
         /// Answers an offer: the receiver's state now covers `index`, or the installation failed.
         case snapshotResponse(installed: Bool, index: RaftIndex)
-        /// "Campaign now" (thesis, section 3.10).
+        /// Instructs the receiver to campaign immediately (thesis, section 3.10).
         case timeoutNow
         /// A follower asks its leader for a read index.
         case readIndexRequest(context: UInt64)
-        /// Answers a read index request; nil: refused, ask again.
+        /// Answers a read index request. A nil index means that the request was rejected and can be
+        /// retried.
         case readIndexResponse(context: UInt64, index: RaftIndex?)
     }
 }

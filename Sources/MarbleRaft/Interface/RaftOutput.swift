@@ -1,33 +1,38 @@
-/// What a core wants done. A driver keeps one value and hands it to `RaftCore.takeOutput(into:)` again
-/// and again, so that its arrays are reused. All that one output holds may be begun at once, and in
-/// any order, except where a field says otherwise.
+/// The actions that a core requests from its driver.
+///
+/// Pass the same value to every call of `RaftCore.takeOutput(into:)` to reuse its arrays. The
+/// actions of one output can start concurrently and in any order, unless a property's documentation
+/// states otherwise.
 public struct RaftOutput: Sendable {
     /// Writes to make durable; once they are, the driver calls `RaftCore.persisted(sequence:through:now:)`.
     public var persist: RaftPersist?
-    /// Messages that may leave at once.
+    /// Messages that can be sent immediately.
     public var messages: [RaftMessage] = []
-    /// Messages that may leave only when every `persist` handed out so far, this output's included, is
-    /// durable: granted votes, a candidate's requests, acknowledged appends.
+    /// Messages that can be sent only once every `persist` so far, including this output's, is
+    /// durable: granted votes, vote requests and append acknowledgments.
     public var messagesAfterPersist: [RaftMessage] = []
-    /// Entries to ship to peers. They may leave before this node's own disk has them: the leader's
-    /// disk works in parallel with the network (Raft thesis, section 10.2.1).
+    /// Entries to send to peers. They can be sent before they are durable locally, so that the
+    /// leader writes to its disk in parallel with replication (Raft thesis, section 10.2.1).
     public var sends: [RaftSend] = []
-    /// The entry with which a leader begins its term: the driver puts an empty payload there. It is
-    /// part of `persist.append`. Proposals are refused until it has been drained.
+    /// The no-op entry that starts a leader's term, for which the driver stores an empty payload.
+    /// It is part of `persist.append`. Proposals are rejected until it has been drained.
     public var leaderNoop: (index: RaftIndex, term: RaftTerm)?
-    /// The membership that a leader has put at the end of its log, as the last one of a change: the driver keeps the
-    /// entry's payload. It is part of `persist.append`, and comes after all that was proposed before.
+    /// The final membership of a change, which the leader has appended to its log. The driver
+    /// stores the entry's payload. It is part of `persist.append`, and follows all earlier
+    /// proposals.
     public var membership: RaftMembershipEntry?
-    /// The commit index, when it moved: entries up to it may be applied, even those which this node's
-    /// own disk hasn't reported durable yet (a majority's has).
+    /// The new commit index, if it advanced. Entries up to it can be applied even if they are not
+    /// yet durable locally, because they are durable on a majority.
     public var commitIndex: RaftIndex?
-    /// Reads that may be answered once the state machine has applied `index` (thesis, section 6.4).
-    /// A context can come twice, when the network doubled an answer.
+    /// Reads that can be served once the state machine has applied `index` (thesis, section 6.4). A
+    /// context can appear twice if the network duplicated a response.
     public var readStates: [(context: UInt64, index: RaftIndex)] = []
-    /// Reads that got no index: there is no leader, or it lost its quorum. They can be asked again.
+    /// Reads that failed because there is no leader, or the leader lost its quorum. They can be
+    /// retried.
     public var readFailures: [UInt64] = []
-    /// A snapshot to pull from `from`. Answered by `snapshotInstalled(index:term:now:)` or
-    /// `snapshotInstallFailed(now:)`; until then the node takes no entries and doesn't campaign.
+    /// A snapshot to pull from `from`. The driver must respond with
+    /// `snapshotInstalled(index:term:now:)` or `snapshotInstallFailed(now:)`. Until then, the node
+    /// neither accepts entries nor campaigns.
     public var snapshotInstall: (from: RaftNodeID, index: RaftIndex, term: RaftTerm)?
     /// Role, term and leader, when any of them changed.
     public var roleChange: (role: RaftRole, term: RaftTerm, leader: RaftNodeID?)?

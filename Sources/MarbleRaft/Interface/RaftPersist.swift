@@ -1,11 +1,12 @@
-/// Writes that must become durable, in the order: truncation, append, hard state; all or none.
-/// Persists are carried out in the order of their sequence numbers.
+/// Writes that must become durable atomically, in this order: truncation, append, hard state. The
+/// driver executes persists in the order of their sequence numbers.
 public struct RaftPersist: Equatable, Sendable {
-    /// Numbers persists, increasing; handed back by `RaftCore.persisted(sequence:through:now:)`.
+    /// An increasing sequence number, which the driver passes to
+    /// `RaftCore.persisted(sequence:through:now:)`.
     public var sequence: UInt64
-    /// Entries from here on are removed from the log.
+    /// The first entry to remove from the end of the log.
     public var truncateFrom: RaftIndex?
-    /// Entries to write; they follow what is left of the log without a gap.
+    /// The entries to write, which directly follow the remaining log.
     public var append: ClosedRange<RaftIndex>?
     /// Term and vote, when they changed.
     public var hardState: RaftHardState?

@@ -1,4 +1,4 @@
-/// What a leader knows of a peer's log.
+/// A leader's view of a peer's replication progress.
 public struct RaftProgress: Equatable, Sendable {
     /// How a leader sends to a peer.
     public enum State: Equatable, Sendable {
@@ -6,7 +6,7 @@ public struct RaftProgress: Equatable, Sendable {
         case probe
         /// Many messages in flight.
         case replicate
-        /// The peer needs a snapshot before it can take entries.
+        /// The peer needs a snapshot before it can accept entries.
         case snapshot
     }
 
@@ -18,10 +18,10 @@ public struct RaftProgress: Equatable, Sendable {
     public var state: State
     /// Whether the peer has answered since the last check of the quorum.
     public var recentlyActive: Bool
-    /// Whether the peer's answers count in quorums, as the peer says itself.
+    /// Whether the peer counts toward quorums, as reported by the peer.
     public var countsForQuorum: Bool
-    /// Whether the peer has said that it shouldn't lead, because its disk is full for instance;
-    /// nil before it has answered a heartbeat of this leader.
+    /// Whether the peer has reported that it should not lead, for example because its disk is full.
+    /// Nil until it has responded to a heartbeat from this leader.
     public var isImpaired: Bool?
 
     /// Creates a view of a peer's progress.

@@ -1,14 +1,14 @@
-/// Why entries were not taken into the log.
+/// The reason why a proposal was rejected.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum RaftProposalRejection: Error, Equatable, Sendable, CustomStringConvertible {
-    /// This node doesn't lead; the leader is named if known.
+    /// This node is not the leader. `leader` identifies the leader, if known.
     case notLeader(leader: RaftNodeID?)
-    /// Leadership is being handed over; propose again when the role has changed.
+    /// Leadership is being transferred. Propose again after the role has changed.
     case transferring
 
-    /// What happened and what to do.
+    /// A description of the rejection and its remedy.
     public var description: String {
         switch self {
         case .notLeader(leader: nil):

@@ -1,7 +1,9 @@
-/// Entries that a peer should get next. The driver attaches the payloads of all or the first of them, sends
-/// the message of `RaftCore.appendMessage(for:through:)`, and says so by `didSend`; or it calls
-/// `sendFailed`. Until one of the two, the peer gets no further `RaftSend`, unless this one is out of date
-/// by then: calls with its `ticket` are ignored from then on.
+/// A request to send entries to a peer.
+///
+/// The driver attaches the payloads of all entries or of a prefix, sends the message from
+/// `RaftCore.appendMessage(for:through:)`, and calls `didSend`. If it cannot send, it calls
+/// `sendFailed`. Until either call, the core issues no further `RaftSend` for the peer, unless this
+/// one becomes stale. Calls with the `ticket` of a stale send are ignored.
 public struct RaftSend: Equatable, Sendable {
     /// The peer.
     public var to: RaftNodeID
@@ -15,7 +17,7 @@ public struct RaftSend: Equatable, Sendable {
     public var first: RaftIndex
     /// The last entry to send; `first - 1` for a message without entries.
     public var last: RaftIndex
-    /// Tells this send from others to the same peer.
+    /// Distinguishes this send from others to the same peer.
     public var ticket: UInt64
 
     /// Creates a send.

@@ -1,5 +1,5 @@
-/// Entries in a row that share a term: from `firstIndex` to where the next run begins, or to the end
-/// of what the runs describe.
+/// Consecutive entries with the same term, from `firstIndex` to the start of the next run or the
+/// end of the described range.
 public struct RaftTermRun: Equatable, Sendable {
     /// The first entry of the run.
     public var firstIndex: RaftIndex

@@ -1,20 +1,20 @@
-/// Why leadership can't be handed over as asked.
+/// The reason why a leadership transfer was rejected.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum RaftTransferRejection: Error, Equatable, Sendable, CustomStringConvertible {
-    /// This node doesn't lead; the leader is named if known.
+    /// This node is not the leader. `leader` identifies the leader, if known.
     case notLeader(leader: RaftNodeID?)
     /// The target isn't a member of the cluster.
     case unknownTarget(RaftNodeID)
-    /// The target leads already.
+    /// The target is already the leader.
     case alreadyLeader
     /// The target may not vote, or is a witness, so it can't lead.
     case targetMayNotVote(RaftNodeID)
-    /// Leadership is being handed to another node.
+    /// Leadership is already being transferred to another node.
     case transferring(to: RaftNodeID)
 
-    /// What happened and what to do.
+    /// A description of the rejection and its remedy.
     public var description: String {
         switch self {
         case .notLeader(leader: nil):

@@ -1,28 +1,28 @@
 internal import CMarbleZstd
 
-/// How the buffers of record batches are compressed when they are written (Message.fbs,
-/// BodyCompression). Readers see from each message what it needs, so there is nothing to tell them.
+/// The compression that a writer applies to the buffers of record batches (Message.fbs,
+/// BodyCompression). Readers detect the codec from each message, and need no configuration.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum ArrowCompression: Sendable, Hashable {
-    /// Buffers are written as they are, and read without a copy.
+    /// No compression. Buffers are read without a copy.
     case none
     /// LZ4 frames: fast, to about half of the size.
     case lz4
-    /// Zstandard frames: smaller and slower. Level 1 is what other Arrow writers take; a level that
-    /// Zstandard doesn't have is replaced by the nearest one that it has.
+    /// Zstandard frames, which are smaller and slower than LZ4. Other Arrow writers use level 1. An
+    /// unsupported level is clamped to the nearest supported one.
     case zstd(level: Int)
 
     /// Zstandard at level 1.
     public static let zstd = ArrowCompression.zstd(level: 1)
 
-    /// The levels that Zstandard has; those below 0 are the fastest.
+    /// The supported Zstandard levels. Negative levels are the fastest.
     public static var zstdLevels: ClosedRange<Int> {
         Int(ZSTD_minCLevel())...Int(ZSTD_maxCLevel())
     }
 
-    /// What a message says about it; nil if it says nothing.
+    /// The codec recorded in messages, or nil for no compression.
     public var codec: ArrowCompressionCodec? {
         switch self {
         case .none: nil
@@ -32,7 +32,7 @@ public enum ArrowCompression: Sendable, Hashable {
     }
 }
 
-/// What the buffers of a message are compressed with (Message.fbs, CompressionType).
+/// The compression codec of a message's buffers (Message.fbs, CompressionType).
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif

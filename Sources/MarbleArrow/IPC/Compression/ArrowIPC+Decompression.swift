@@ -1,16 +1,17 @@
 extension ArrowIPC {
-    /// The message of a record batch with its buffers decompressed; as it is if none are.
+    /// Decompresses the buffers of a record batch message. An uncompressed message is returned
+    /// unchanged.
     ///
-    /// Each buffer begins with the count of bytes that it will have (Message.fbs,
-    /// BodyCompressionMethod). All counts together are checked against the limit, and each against
-    /// what so few bytes could become at most, before any memory is taken for them.
+    /// Each buffer starts with its uncompressed length (Message.fbs, BodyCompressionMethod). Before
+    /// any memory is allocated, the total is checked against the limit, and each length against the
+    /// maximum expansion of its compressed bytes.
     ///
     /// - Parameters:
-    ///   - header: the batch's metadata. Its `metadata` is the result's, if it was compressed.
-    ///   - body: the message's body.
-    ///   - byteCountMax: how many bytes the result's body may have.
-    /// - Throws: `limitExceeded` above the limit; `malformed` if a buffer isn't inside the body, if
-    ///   it isn't what the codec makes, or if it holds more or fewer bytes than it says.
+    ///   - header: The batch's metadata. For a compressed batch, the result has new `metadata`.
+    ///   - body: The message body.
+    ///   - byteCountMax: The maximum size of the decompressed body in bytes.
+    /// - Throws: `limitExceeded` above the limit; `malformed` if a buffer is outside the body, is
+    ///   invalid for the codec, or does not decompress to its declared length.
     public static func decompress(
         header: RecordBatchHeader, body: ArrowBuffer,
         byteCountMax: Int = ArrowLimits.uncompressedByteCountMax

@@ -1,11 +1,12 @@
-/// Reads the IPC file format: batches in any order, as views of the file's bytes.
+/// A random-access reader for the IPC file format, which returns batches as views of the file's
+/// bytes.
 ///
-/// The footer and dictionaries are read and checked at once, a batch when it is asked for. A copy of the reader may be
-/// used by another thread at the same time.
+/// The footer and dictionaries are read and validated at initialization, and each batch on access.
+/// Copies of a reader can be used concurrently on different threads.
 public struct ArrowFileReader: Sendable {
-    /// The columns of every batch.
+    /// The schema of every batch.
     public let schema: ArrowSchema
-    /// Keys and values that accompany the file; the schema has its own.
+    /// The file's custom metadata, which is separate from the schema's.
     public let metadata: ArrowMetadata
 
     private let file: ArrowBuffer
@@ -17,12 +18,12 @@ public struct ArrowFileReader: Sendable {
     /// Reads the footer and the dictionaries of a file in memory.
     ///
     /// - Parameters:
-    ///   - file: the file's bytes.
-    ///   - validation: how closely batches are looked at.
-    ///   - uncompressedByteCountMax: a compressed batch that would have more bytes when it is
-    ///     decompressed is refused with `limitExceeded`.
-    /// - Throws: `malformed` if this is no complete file or if the footer or a dictionary is damaged,
-    ///   and whatever `ArrowIPC.decodeMessage` throws about a schema.
+    ///   - file: The file's bytes.
+    ///   - validation: The level of validation for batches.
+    ///   - uncompressedByteCountMax: The maximum decompressed size of a batch. A larger compressed
+    ///     batch is rejected with `limitExceeded`.
+    /// - Throws: `malformed` if the file is incomplete or its footer or a dictionary is corrupt,
+    ///   and the schema errors of `ArrowIPC.decodeMessage`.
     public init(
         _ file: ArrowBuffer, validation: ArrowValidation = .full,
         uncompressedByteCountMax: Int = ArrowLimits.uncompressedByteCountMax
@@ -56,8 +57,8 @@ public struct ArrowFileReader: Sendable {
         try dictionaries.settle()
     }
 
-    /// Maps a file into memory and reads its footer: see `ArrowBuffer(mappingFileAt:)`, which says
-    /// what that means, and the initializer for files in memory.
+    /// Maps a file into memory and reads its footer. See `ArrowBuffer(mappingFileAt:)` for the
+    /// constraints of memory mapping, and the initializer for in-memory files for the parameters.
     public init(
         path: String, validation: ArrowValidation = .full,
         uncompressedByteCountMax: Int = ArrowLimits.uncompressedByteCountMax
@@ -67,15 +68,15 @@ public struct ArrowFileReader: Sendable {
             uncompressedByteCountMax: uncompressedByteCountMax)
     }
 
-    /// How many batches there are.
+    /// The number of batches.
     public var batchCount: Int {
         blocks.count
     }
 
-    /// The batch at an index. Its columns are views of the file, unless it is compressed.
+    /// Returns the batch at an index. Its columns are views of the file, unless it is compressed.
     ///
-    /// Traps if there is no such batch. Throws `malformed` if it is damaged or not of the file's
-    /// schema, and `limitExceeded`.
+    /// Traps if the index is out of bounds. Throws `malformed` if the batch is corrupt or does not
+    /// match the file's schema, and `limitExceeded` if it exceeds a limit.
     public func batch(at index: Int) throws(ArrowError) -> ArrowRecordBatch {
         precondition(index >= 0 && index < blocks.count, "batch \(index) of \(blocks.count)")
         let block = blocks[index]

@@ -1,16 +1,16 @@
-/// Writes record batches in the IPC file format: what `ArrowStreamWriter` writes, and a footer that
-/// says where each batch lies.
+/// Writes record batches in the IPC file format: the output of `ArrowStreamWriter`, and a footer
+/// with the location of each batch.
 ///
-/// Bytes gather here until `takeBytes` hands them over; take them after each batch to keep little.
-/// Until then a batch's large buffers are kept, not copied.
-/// Call `finish` at the end: without its footer a file can't be read.
+/// Output is buffered until you call `takeBytes`. Call it after each batch to limit memory use.
+/// Until then, a batch's large buffers are retained, not copied. Call `finish` at the end, because
+/// a file without a footer is unreadable.
 public struct ArrowFileWriter {
     private var writer: ArrowMessageWriter
     private var footer: ArrowFileFooter
     private var writtenDictionaries: Set<Int64> = []
     private var isFinished = false
 
-    /// Begins a file. `metadata` is the file's own and stands in its footer.
+    /// Creates a writer. `metadata` is the file's custom metadata, which is stored in the footer.
     public init(
         schema: ArrowSchema, compression: ArrowCompression = .none, metadata: ArrowMetadata = [:]
     ) {
@@ -21,7 +21,7 @@ public struct ArrowFileWriter {
         footer = ArrowFileFooter(schema: writer.writtenSchema, metadata: metadata)
     }
 
-    /// What every batch must look like.
+    /// The schema that every batch must match.
     public var schema: ArrowSchema {
         writer.schema
     }
@@ -31,11 +31,11 @@ public struct ArrowFileWriter {
         writer.compression
     }
 
-    /// Appends a batch, and before it the dictionaries that are new in it.
+    /// Appends a batch, preceded by any new dictionaries.
     ///
-    /// Throws `invalidArgument` if its columns are not those of the file's schema, if the file is
-    /// finished, or if a dictionary has other values than before, rather than more of them: a file
-    /// holds only one dictionary a column.
+    /// Throws `invalidArgument` if its columns do not match the file's schema, if the file is
+    /// finished, or if a dictionary was replaced instead of extended. A file holds only one
+    /// dictionary per column.
     public mutating func write(_ batch: ArrowRecordBatch) throws(ArrowError) {
         guard !isFinished else {
             throw ArrowError(.invalidArgument, "the Arrow IPC file is finished; begin another one")
@@ -78,7 +78,7 @@ public struct ArrowFileWriter {
         writer.appendFooter(footer.encode())
     }
 
-    /// Hands over what has been written since the last call.
+    /// Removes and returns the output buffered since the last call.
     public mutating func takeBytes() -> ArrowBuffer {
         writer.takeBytes()
     }
