@@ -2,9 +2,9 @@ internal import Foundation
 internal import MarbleFlight
 internal import NIOCore
 
-/// Rows as they are read, in record batches of up to 65,536.
+/// An asynchronous sequence of record batches, each with up to 65,536 rows.
 ///
-/// Each iteration is a read of its own. One that is left early ends there.
+/// Each iteration performs a separate read. Leaving the loop early stops the read.
 public struct MarbleBatches: AsyncSequence, Sendable {
     let database: MarbleDatabase
     /// What is asked for, or why that can't be said.
@@ -12,12 +12,13 @@ public struct MarbleBatches: AsyncSequence, Sendable {
     let table: String?
     let isWrite: Bool
 
-    /// Begins a read, with the first batch that is asked for.
+    /// Creates an iterator. The read starts when the first batch is requested.
     public func makeAsyncIterator() -> AsyncIterator {
         AsyncIterator(read: self)
     }
 
-    /// Reads all batches into memory; a result without rows has one of the result's columns.
+    /// Reads all batches into memory. A result without rows is returned as one empty batch with the
+    /// result's schema.
     public func all() async throws(MarbleDatabaseError) -> [ArrowRecordBatch] {
         try await collect().batches
     }
@@ -32,7 +33,7 @@ public struct MarbleBatches: AsyncSequence, Sendable {
         return (batches, iterator.index)
     }
 
-    /// Takes one batch after the other.
+    /// An iterator over the record batches.
     public struct AsyncIterator: AsyncIteratorProtocol {
         private struct Summary: Decodable { var index: UInt64 }
 
@@ -48,7 +49,7 @@ public struct MarbleBatches: AsyncSequence, Sendable {
             try await next(isolation: nil)
         }
 
-        /// The same, for generic code.
+        /// Returns the next batch, running on the given actor.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(MarbleDatabaseError) -> ArrowRecordBatch? {
@@ -74,11 +75,11 @@ public struct MarbleBatches: AsyncSequence, Sendable {
     }
 }
 
-/// Rows as they are read, as values of a type.
+/// An asynchronous sequence of rows decoded as values of a type.
 public struct MarbleRows<Row: Decodable & Sendable>: AsyncSequence, Sendable {
     let batches: MarbleBatches
 
-    /// Begins a read, with the first row that is asked for.
+    /// Creates an iterator. The read starts when the first row is requested.
     public func makeAsyncIterator() -> AsyncIterator {
         AsyncIterator(batches: batches.makeAsyncIterator())
     }
@@ -91,7 +92,7 @@ public struct MarbleRows<Row: Decodable & Sendable>: AsyncSequence, Sendable {
         return rows
     }
 
-    /// Takes one row after the other.
+    /// An iterator over the rows.
     public struct AsyncIterator: AsyncIteratorProtocol {
         var batches: MarbleBatches.AsyncIterator
         private var rows: [Row] = []
@@ -99,13 +100,13 @@ public struct MarbleRows<Row: Decodable & Sendable>: AsyncSequence, Sendable {
 
         init(batches: MarbleBatches.AsyncIterator) { self.batches = batches }
 
-        /// The next row; `nil` after the last one. Throws `invalidArgument`, naming row and column, where a value
-        /// doesn't fit its property.
+        /// Returns the next row, or `nil` after the last row. Throws `invalidArgument`, identifying
+        /// the row and column, if a value can't be decoded into its property.
         public mutating func next() async throws(MarbleDatabaseError) -> Row? {
             try await next(isolation: nil)
         }
 
-        /// The same, for generic code.
+        /// Returns the next row, running on the given actor.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(MarbleDatabaseError) -> Row? {

@@ -2,17 +2,18 @@ internal import Foundation
 internal import MarbleFlight
 internal import NIOCore
 
-/// What was written to a table by one operation, at one entry of the log. A large write may come in several parts.
+/// The rows that one operation changed in a table at one log entry. A large write may be delivered
+/// as several changes.
 public struct MarbleChange: Sendable {
-    /// How rows were changed.
+    /// The kind of change.
     public struct Operation: RawRepresentable, Hashable, Sendable {
         /// The operation's name on the wire.
         public let rawValue: String
 
-        /// Makes an operation of its name on the wire.
+        /// Creates an operation from its name on the wire.
         public init(rawValue: String) { self.rawValue = rawValue }
 
-        /// Rows were written, in place of those with the same keys.
+        /// Rows were written, replacing any rows with the same keys.
         public static let upsert = Operation(rawValue: "upsert")
         /// Rows with new keys were written.
         public static let insert = Operation(rawValue: "insert")
@@ -22,16 +23,17 @@ public struct MarbleChange: Sendable {
         public static let truncate = Operation(rawValue: "truncate")
     }
 
-    /// How the rows were changed.
+    /// The kind of change.
     public var operation: Operation
-    /// The entry of the log that changed them: the same on all nodes, and greater for each later change.
+    /// The log index of the change. It is the same on all nodes and increases with later writes.
     public var index: UInt64
-    /// The rows as they were written; of those that were deleted only the key, the other columns are null. None after
-    /// ``Operation/truncate``.
+    /// The rows as written. Deleted rows contain only the key; their other columns are null. The
+    /// batch is empty for ``Operation/truncate``.
     public var rows: ArrowRecordBatch
 
-    /// The rows as values of a type, as ``MarbleDatabase/read(_:as:where:_:order:limit:consistency:)`` gives them. For
-    /// deleted rows, properties outside the key must be optional.
+    /// Decodes the rows as values of a type, as
+    /// ``MarbleDatabase/read(_:as:where:_:order:limit:consistency:)`` does. To decode deleted rows,
+    /// properties outside the key must be optional.
     public func rows<Row: Decodable>(as type: Row.Type) throws(MarbleDatabaseError) -> [Row] {
         do {
             return try ArrowRowDecoder().decode(from: rows)
@@ -42,20 +44,21 @@ public struct MarbleChange: Sendable {
 }
 
 extension MarbleDatabase {
-    /// Follows a table: everything that is written to it, by whomever and on whatever node, in the order in which it takes
-    /// effect.
+    /// Subscribes to a table's change feed (change data capture): every write, from any client on
+    /// any node, in commit order.
     ///
     /// ```swift
     /// for try await change in db.subscribe(to: "trades") { print(change.operation.rawValue, change.rows) }
     /// ```
-    /// It goes on until the loop is left, also when a node fails, or when the table gets other columns: later changes have
-    /// those. Nodes keep the newest changes only: where one
-    /// is asked for that is older, it throws `conflict`; read the table then, and subscribe anew.
+    /// The subscription continues until you leave the loop, even across node failures and schema
+    /// changes; later changes have the new columns. Nodes retain only recent changes. If a
+    /// requested change is no longer retained, the sequence throws `conflict`; read the table and
+    /// subscribe again.
     /// - Parameters:
     ///   - table: The table's name.
-    ///   - columns: The columns wanted, in this order; `nil` for all.
-    ///   - index: A ``MarbleChange/index`` after which changes are wanted; 0 for the table's beginning, `nil` for those
-    ///     from now on.
+    ///   - columns: The columns to return, in order, or `nil` for all columns.
+    ///   - index: The ``MarbleChange/index`` after which to start. Pass 0 to start at the table's
+    ///     creation, or `nil` to receive only new changes.
     public func subscribe(
         to table: String, columns: [String]? = nil, after index: UInt64? = nil
     ) -> MarbleChanges {
@@ -63,19 +66,19 @@ extension MarbleDatabase {
     }
 }
 
-/// The changes of a table, without end.
+/// An unbounded asynchronous sequence of a table's changes.
 public struct MarbleChanges: AsyncSequence, Sendable {
     let database: MarbleDatabase
     let table: String
     let columns: [String]?
     let start: UInt64?
 
-    /// Subscribes, with the first change that is asked for.
+    /// Creates an iterator. The subscription starts when the first change is requested.
     public func makeAsyncIterator() -> AsyncIterator {
         AsyncIterator(changes: self)
     }
 
-    /// Takes one change after the other.
+    /// An iterator over the changes.
     public struct AsyncIterator: AsyncIteratorProtocol {
         private struct Progress: Decodable {
             var index: UInt64
@@ -110,12 +113,12 @@ public struct MarbleChanges: AsyncSequence, Sendable {
             index = changes.start
         }
 
-        /// The next change; waits for it. `nil` where the task is cancelled.
+        /// Waits for the next change and returns it, or returns `nil` if the task is cancelled.
         public mutating func next() async throws(MarbleDatabaseError) -> MarbleChange? {
             try await next(isolation: nil)
         }
 
-        /// The same, for generic code.
+        /// Returns the next change, running on the given actor.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(MarbleDatabaseError) -> MarbleChange? {

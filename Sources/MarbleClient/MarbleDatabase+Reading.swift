@@ -1,18 +1,19 @@
 internal import MarbleFlight
 internal import MarbleQuery
 
-/// How new what is read has to be.
+/// The consistency level of a read.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum MarbleConsistency: String, Sendable {
-    /// Everything that was acknowledged before the read began, on whatever node.
+    /// The read sees every write that any node acknowledged before the read began.
     case linearizable
-    /// What the asked node has; works without a majority.
+    /// The read sees the queried node's local state, which may be out of date. It doesn't require a
+    /// quorum.
     case stale
 }
 
-/// In which order rows are read.
+/// The order in which a read returns rows.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
@@ -26,20 +27,21 @@ public enum MarbleOrder: String, Sendable {
 }
 
 extension MarbleDatabase {
-    /// Reads rows as record batches; all are of one moment.
+    /// Reads rows as record batches from a single consistent snapshot.
     ///
     /// ```swift
     /// for try await batch in db.read("trades", where: "price > ? and name like ?", [100, "A%"]) { … }
     /// ```
-    /// The read begins with the first batch that is asked for.
+    /// The read starts when the first batch is requested.
     /// - Parameters:
     ///   - table: The table's name.
-    ///   - columns: The columns wanted, in this order; `nil` for all.
-    ///   - condition: Which rows, in SQL's syntax; `nil` for all.
-    ///   - parameters: The values of the condition's `?`: booleans, numbers, texts, dates, `Data`, `UUID`.
-    ///   - order: The rows' order; `nil` for that of the key, or of writing in a table without one.
-    ///   - limit: How many rows at most.
-    ///   - consistency: How new the rows have to be.
+    ///   - columns: The columns to return, in order, or `nil` for all columns.
+    ///   - condition: A filter in SQL syntax, or `nil` for all rows.
+    ///   - parameters: The values for the condition's `?` placeholders: Booleans, numbers, strings,
+    ///     dates, `Data` or `UUID`.
+    ///   - order: The row order, or `nil` for key order (insertion order in a table without a key).
+    ///   - limit: The maximum number of rows.
+    ///   - consistency: The consistency level of the read.
     public func read(
         _ table: String, columns: [String]? = nil, where condition: String? = nil,
         _ parameters: [any Encodable & Sendable] = [], order: MarbleOrder? = nil,
@@ -56,7 +58,7 @@ extension MarbleDatabase {
             database: self, ticket: Self.text(of: ticket), table: table, isWrite: false)
     }
 
-    /// Reads rows as values of a type, whose properties are found by the columns' names.
+    /// Reads rows and decodes them as values of a type, matching properties to columns by name.
     ///
     /// ```swift
     /// for try await trade in db.read("trades", as: Trade.self, where: "price > ?", [100]) { … }
@@ -74,10 +76,11 @@ extension MarbleDatabase {
 
     // MARK: SQL
 
-    /// Runs a query in SQL, and reads its result as record batches.
+    /// Runs a SQL query and returns its result as record batches.
     /// - Parameters:
-    ///   - sql: One statement that reads; ``execute(_:_:)`` is for those that change something.
-    ///   - parameters: The values of its `?`.
+    ///   - sql: A single read-only statement. Use ``execute(_:_:)`` for statements that make
+    ///     changes.
+    ///   - parameters: The values for the statement's `?` placeholders.
     public func query(
         _ sql: String, _ parameters: [any Encodable & Sendable] = []
     ) -> MarbleBatches {
@@ -85,15 +88,15 @@ extension MarbleDatabase {
             database: self, ticket: Self.ticket(sql, parameters), table: nil, isWrite: false)
     }
 
-    /// Runs a query in SQL, and reads its result as values of a type.
+    /// Runs a SQL query and decodes its result as values of a type.
     public func query<Row: Decodable & Sendable>(
         _ sql: String, as type: Row.Type, _ parameters: [any Encodable & Sendable] = []
     ) -> MarbleRows<Row> {
         MarbleRows(batches: query(sql, parameters))
     }
 
-    /// Runs a statement in SQL that changes rows or tables.
-    /// - Returns: How many rows it has changed.
+    /// Runs a SQL statement that changes rows or tables.
+    /// - Returns: The number of rows affected.
     @discardableResult
     public func execute(
         _ sql: String, _ parameters: [any Encodable & Sendable] = []

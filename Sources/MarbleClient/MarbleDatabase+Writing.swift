@@ -12,15 +12,17 @@ extension MarbleDatabase {
         case upsert, insert, delete
     }
 
-    /// Writes rows; a row replaces the one that has its key. All of them are written, or none.
+    /// Upserts rows atomically: each row replaces any existing row with the same key.
     ///
-    /// A table that doesn't exist is created with a column for each property (`ArrowSchema(inferredFrom:)`). The
-    /// write is durable when this returns. If a connection breaks meanwhile, it is repeated, and takes effect once.
+    /// If the table doesn't exist, it is created with a column for each property
+    /// (`ArrowSchema(inferredFrom:)`). The write is durable when this method returns. If the
+    /// connection breaks, the write is retried and takes effect exactly once.
     /// - Parameters:
-    ///   - rows: The rows.
+    ///   - rows: The rows to write.
     ///   - table: The table's name.
-    ///   - key: The columns of the key, for a table that this creates; without one, rows are appended.
-    /// - Returns: The write's index in the log.
+    ///   - key: The primary key columns, used if this call creates the table. In a table without a
+    ///     key, rows are appended.
+    /// - Returns: The log index of the write.
     @discardableResult
     public func write<Row: Codable>(
         _ rows: [Row], to table: String, key: String...
@@ -28,7 +30,7 @@ extension MarbleDatabase {
         try await put(Self.batch(rows, table), to: table, key: key, .upsert).index
     }
 
-    /// Writes a batch; a row replaces the one that has its key. All rows are written, or none.
+    /// Upserts a batch atomically: each row replaces any existing row with the same key.
     @discardableResult
     public func write(
         _ batch: ArrowRecordBatch, to table: String, key: String...
@@ -36,7 +38,7 @@ extension MarbleDatabase {
         try await put(batch, to: table, key: key, .upsert).index
     }
 
-    /// Writes rows whose keys the table doesn't have yet; else it throws `alreadyExists` and writes none.
+    /// Inserts rows. If any key already exists, throws `alreadyExists` and writes nothing.
     @discardableResult
     public func insert<Row: Codable>(
         _ rows: [Row], into table: String, key: String...
@@ -44,7 +46,7 @@ extension MarbleDatabase {
         try await put(Self.batch(rows, table), to: table, key: key, .insert).index
     }
 
-    /// Writes a batch of rows whose keys the table doesn't have yet; else it throws `alreadyExists` and writes none.
+    /// Inserts a batch. If any key already exists, throws `alreadyExists` and writes nothing.
     @discardableResult
     public func insert(
         _ batch: ArrowRecordBatch, into table: String, key: String...
@@ -52,8 +54,8 @@ extension MarbleDatabase {
         try await put(batch, to: table, key: key, .insert).index
     }
 
-    /// Removes the rows that have the keys of these; only the key's columns are looked at.
-    /// - Returns: How many of them there were.
+    /// Deletes the rows that have the same keys as the given rows. Other columns are ignored.
+    /// - Returns: The number of rows deleted.
     @discardableResult
     public func delete<Row: Codable>(
         _ rows: [Row], from table: String
@@ -61,8 +63,8 @@ extension MarbleDatabase {
         try await delete(Self.batch(rows, table), from: table)
     }
 
-    /// Removes the rows that have the keys of these; only the key's columns are looked at.
-    /// - Returns: How many of them there were.
+    /// Deletes the rows that have the same keys as the batch's rows. Other columns are ignored.
+    /// - Returns: The number of rows deleted.
     @discardableResult
     public func delete(
         _ rows: ArrowRecordBatch, from table: String
@@ -72,12 +74,12 @@ extension MarbleDatabase {
         return try await put(rows.select(keys), to: table, .delete).rowCount
     }
 
-    /// Removes the rows that meet a condition, all at one moment.
+    /// Atomically deletes the rows that match a condition.
     /// - Parameters:
-    ///   - table: A table with a key.
-    ///   - condition: As for ``read(_:columns:where:_:order:limit:consistency:)``.
-    ///   - parameters: The values of the condition's `?`.
-    /// - Returns: How many there were.
+    ///   - table: The name of a table that has a primary key.
+    ///   - condition: A filter, as for ``read(_:columns:where:_:order:limit:consistency:)``.
+    ///   - parameters: The values for the condition's `?` placeholders.
+    /// - Returns: The number of rows deleted.
     @discardableResult
     public func delete(
         from table: String, where condition: String,

@@ -2,8 +2,8 @@ internal import Foundation
 public import MarbleFlight
 internal import Synchronization
 
-/// A database of Arrow tables: a cluster that is called over the network, or, with the module `MarbleEmbedded`, a
-/// directory that this process opens.
+/// A database of Arrow tables: either a remote cluster or, with the `MarbleEmbedded` module, a
+/// directory opened in this process.
 ///
 /// ```swift
 /// let db = try await MarbleDatabase.connect(to: "localhost:5001")
@@ -12,7 +12,8 @@ internal import Synchronization
 /// await db.close()
 /// ```
 ///
-/// Any number of tasks may use it at a time. All methods throw ``MarbleDatabaseError``.
+/// A database is safe to use from any number of tasks concurrently. All methods throw
+/// ``MarbleDatabaseError``.
 public final class MarbleDatabase: Sendable {
     /// Nil once the database is closed.
     private let openCalls: Mutex<(any DatabaseCalls)?>
@@ -28,15 +29,16 @@ public final class MarbleDatabase: Sendable {
     /// Connects to a node of a cluster.
     /// - Parameters:
     ///   - endpoint: `host:port`, or `[address]:port` for IPv6.
-    ///   - tls: How the node is known; `nil`: everything travels in the clear.
-    ///   - token: What this program shows of itself, where nodes ask for credentials.
+    ///   - tls: The TLS configuration, or `nil` for plaintext.
+    ///   - token: The bearer token, if the nodes require authentication.
     public static func connect(
         to endpoint: String, tls: FlightClientTLS? = nil, token: String? = nil
     ) async throws(MarbleDatabaseError) -> MarbleDatabase {
         try await connect(to: [endpoint], tls: tls, token: token)
     }
 
-    /// Connects to a cluster by several of its nodes: while one can't be reached, calls go to the others.
+    /// Connects to several nodes of a cluster. While one node is unreachable, calls fail over to
+    /// the others.
     public static func connect(
         to endpoints: [String], tls: FlightClientTLS? = nil, token: String? = nil
     ) async throws(MarbleDatabaseError) -> MarbleDatabase {
@@ -70,7 +72,8 @@ public final class MarbleDatabase: Sendable {
         }
     }
 
-    /// Ends the calls that are open, and closes what was opened. The database can't be used afterwards.
+    /// Ends open calls and releases the database's resources. The database can't be used
+    /// afterwards.
     public func close() async {
         let calls = openCalls.withLock { $0.take() }
         await calls?.close()
@@ -93,7 +96,7 @@ public final class MarbleDatabase: Sendable {
         }
     }
 
-    /// The columns of a table.
+    /// Returns a table's schema.
     public func schema(of table: String) async throws(MarbleDatabaseError) -> ArrowSchema {
         do {
             return try await calls.schema(of: table)
@@ -113,15 +116,15 @@ public final class MarbleDatabase: Sendable {
     }
 }
 
-/// What is known of a table.
+/// A summary of a table.
 public struct MarbleTable: Sendable, Hashable, Codable {
-    /// Its name.
+    /// The table's name.
     public var name: String
-    /// The columns of its key, in order; empty for a table without one.
+    /// The primary key columns, in order; empty if the table has no key.
     public var key: [String]
-    /// How many rows it has.
+    /// The number of rows.
     public var rowCount: Int
-    /// About how much its rows take, in bytes.
+    /// The approximate size of the rows, in bytes.
     public var byteCount: Int
 
     private enum CodingKeys: String, CodingKey {

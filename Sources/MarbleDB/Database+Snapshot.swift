@@ -19,10 +19,11 @@ extension Database {
             files: membersHave(.stateFiles) ? files : nil)
     }
 
-    /// Replaces the whole state by a snapshot's. Scans that have begun go on with what they captured.
+    /// Replaces the whole state with a snapshot. Scans in progress continue to read the state that
+    /// they captured.
     ///
-    /// - Throws: `dataLoss` if the snapshot is damaged, and what the source throws; the state is then
-    ///   as it was.
+    /// - Throws: `dataLoss` if the snapshot is corrupt, or any error that the source throws. The
+    ///   state is then unchanged.
     public func restore(from snapshot: any RaftSnapshotSource, index: RaftIndex) throws {
         var reader = SnapshotReader(
             configuration: configuration, storeConfiguration: storeConfiguration, files: files)

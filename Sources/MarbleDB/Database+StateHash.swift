@@ -4,10 +4,12 @@ import NIOCore
 import Synchronization
 
 extension Database {
-    /// A hash of what the database holds: tables, rows, sessions, unfinished streams, however they lie in memory.
+    /// Returns a hash of the database's tables, rows, sessions and unfinished streams that is
+    /// independent of their layout in memory.
     ///
-    /// Two nodes that have applied the same entries have the same hash, also if one of them was
-    /// restored from a snapshot on the way. It reads every row; call it while nothing is applied.
+    /// Two nodes that have applied the same entries have the same hash, even if one was restored
+    /// from a snapshot. This method reads every row; call it only while no entries are being
+    /// applied.
     public func stateHash() -> UInt64 {
         var hash = StableHash()
         for table in catalog.withLock({ $0.sortedByID }) {

@@ -1,32 +1,36 @@
 import MarbleEnvironment
 
-/// Limits of a database. Those that decide what `apply` does must be the same on all nodes.
+/// The limits of a database. Limits that affect the result of `apply` must be the same on all
+/// nodes.
 public struct DatabaseConfiguration: Sendable {
-    /// How many bytes (Arrow metadata and body) a written batch may have.
+    /// The maximum size of a written batch (Arrow metadata and body), in bytes.
     public var batchByteCountMax = 64 << 20
-    /// How many bytes a batch may have that goes into the log as one entry, if that is less. Larger ones
-    /// go there in parts.
+    /// The maximum size in bytes of a batch that is written as a single log entry, if lower than
+    /// the batch limit. Larger batches are split across several entries.
     public var entryByteCountMax: Int?
-    /// How many bytes a batch of a scan has at most, encoded; a single row may exceed it. Flight
-    /// clients of some languages refuse messages of more than 4 MiB.
+    /// The maximum encoded size of a batch that a scan returns, in bytes; a single row may exceed
+    /// it. Flight clients in some languages reject messages larger than 4 MiB.
     public var scanBatchByteCountMax = (4 << 20) - (64 << 10)
-    /// How many rows a batch of a scan has at most.
+    /// The maximum number of rows in a batch that a scan returns.
     public var scanBatchRowCountMax = 65536
-    /// About how many bytes of rows may be in memory before they are in files; nil for a quarter of the machine's
-    /// memory. At least 512 MiB. Writers are slowed before there are more.
+    /// The approximate memory budget for rows that haven't been flushed to files, in bytes, or nil
+    /// for a quarter of the machine's memory. The minimum is 512 MiB. Writes are throttled before
+    /// the budget is exceeded.
     public var memoryByteCountMax: Int?
-    /// About how many bytes the newest changes of tables may take that subscribers can go back to.
+    /// The approximate memory budget for the recent changes that subscribers can replay, in bytes.
     public var changesByteCountMax = 64 << 20
-    /// How many tables there may be. The same on all nodes.
+    /// The maximum number of tables. Must be the same on all nodes.
     public var tableCountMax = 10_000
-    /// How many sessions are remembered; the longest unused are forgotten. The same on all nodes.
+    /// The maximum number of sessions retained; the least recently used are evicted. Must be the
+    /// same on all nodes.
     public var sessionCountMax = 4096
-    /// How many outcomes are remembered for a session, at least. The same on all nodes.
+    /// The minimum number of write outcomes retained per session. Must be the same on all nodes.
     public var sessionOutcomeCountMin = 1024
-    /// How many outcomes are remembered for all sessions. The same on all nodes.
+    /// The maximum number of write outcomes retained across all sessions. Must be the same on all
+    /// nodes.
     public var outcomeCountMax = 1_000_000
 
-    /// Makes a configuration with the limits that are there.
+    /// Creates a configuration with the default limits.
     public init() {}
 
     /// The least memory that a database needs, as all nodes seal tables at the same entries.

@@ -12,21 +12,29 @@ extension MarbleDatabase {
     /// The endpoint of a node that listens nowhere; never connected to.
     private static let noEndpoint = "localhost:0"
 
-    /// Opens a directory, and runs a node of MarbleDB on it in this process until ``close()``.
+    /// Opens a data directory and runs a MarbleDB node on it in this process until ``close()`` is
+    /// called.
     ///
     /// ```swift
     /// let db = try await MarbleDatabase.open("data")
     /// ```
-    /// Without an endpoint, only this process reaches the data. With one, other programs do, too, such as pyarrow; and with
-    /// `nodes`, this is a node of a cluster, whose first start needs all of them.
+    /// Without an endpoint, only this process can access the data. With an endpoint, other programs
+    /// such as pyarrow can connect too. With `nodes`, the node is a member of a cluster, whose
+    /// first start requires all nodes.
     /// - Parameters:
-    ///   - directory: Made where it is missing. One process opens it at a time. `marble serve` reads and writes the same.
-    ///   - endpoint: `host:port` to listen on; `nil` for none.
-    ///   - nodes: The endpoints of all nodes of the cluster, this one's included, in the same order on each.
-    ///   - clusterID: The cluster's name; `nil` for the directory's, or `marble` in a new one.
-    ///   - marbleProgram: The path of the program `marble`, which ``query(_:_:)`` needs beside this one.
-    ///   - logLevel: From which level on the node logs, to where this program's loggers do.
-    /// - Throws: `directoryInUse`, `unusableDirectory` or `invalidConfiguration`; the message says what to do.
+    ///   - directory: The data directory, which is created if necessary. Only one process can open
+    ///     it at a time. `marble serve` uses the same format.
+    ///   - endpoint: The `host:port` to listen on, or `nil` to accept no connections.
+    ///   - nodes: The endpoints of all nodes in the cluster, including this one, in the same order
+    ///     on every node.
+    ///   - clusterID: The cluster's name, or `nil` to use the name stored in the directory
+    ///     (`marble` for a new directory).
+    ///   - marbleProgram: The path of the `marble` executable, which ``query(_:_:)`` runs as a
+    ///     separate process.
+    ///   - logLevel: The minimum level of the node's log messages, which go to this program's
+    ///     logging backend.
+    /// - Throws: `directoryInUse`, `unusableDirectory` or `invalidConfiguration`. The message
+    ///   describes the remedy.
     public static func open(
         _ directory: String, endpoint: String? = nil, nodes: [String] = [],
         clusterID: String? = nil, marbleProgram: String? = nil, logLevel: Logger.Level = .warning
@@ -54,11 +62,12 @@ extension MarbleDatabase {
         }
     }
 
-    /// Opens the directory that a configuration file of `marble serve` names, with all its settings: TLS, credentials,
-    /// limits.
+    /// Opens the data directory specified in a `marble serve` configuration file and applies all of
+    /// the file's settings, including TLS, credentials and limits.
     /// - Parameters:
-    ///   - configurationFile: The file's path.
-    ///   - marbleProgram: The path of the program `marble`, which ``query(_:_:)`` needs beside this one.
+    ///   - configurationFile: The path of the configuration file.
+    ///   - marbleProgram: The path of the `marble` executable, which ``query(_:_:)`` runs as a
+    ///     separate process.
     public static func open(
         configurationFile: String, marbleProgram: String? = nil
     ) async throws(MarbleDatabaseError) -> MarbleDatabase {

@@ -1,11 +1,11 @@
-/// What went wrong in a Raft group, its log, or its transport.
+/// An error from a Raft group, its log, or its transport.
 public struct RaftError: Error, Sendable, CustomStringConvertible {
-    /// What went wrong, for programs that react to it.
+    /// The kind of error, for programmatic handling.
     #if hasAttribute(nonexhaustive)
         @nonexhaustive(warn)
     #endif
     public enum Code: String, Sendable {
-        /// This node doesn't lead the group; `leader` says who does, where that is known.
+        /// This node isn't the leader. `leader` identifies the leader, if it is known.
         case notLeader
         /// Leadership was lost before the outcome was known: the proposal may or may not take effect.
         case outcomeUnknown
@@ -13,33 +13,33 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
         case superseded
         /// No leader, or no quorum, could be reached in time.
         case unavailable
-        /// Too much is waiting already; try again later.
+        /// Too many requests are pending. Retry later.
         case overloaded
-        /// The proposal is larger than an entry may be.
+        /// The proposal exceeds the maximum entry size.
         case tooLarge
         /// The server is shutting down, or isn't running.
         case stopped
         /// A configuration value is unusable; the message names the field.
         case invalidConfiguration
-        /// The data directory isn't usable by this node: it is another cluster's or another node's.
+        /// The data directory belongs to another cluster or another node.
         case foreignData
-        /// The disk is full; nothing is lost, and writing goes on once there is space.
+        /// The disk is full. No data is lost, and writes resume once space is available.
         case noSpace
-        /// The disk failed, or what it holds is damaged.
+        /// The disk failed, or the stored data is corrupt.
         case storage
-        /// A peer couldn't be reached, or refused.
+        /// A peer was unreachable or rejected the request.
         case transport
-        /// Bytes from a peer or a file aren't what they must be.
+        /// Data from a peer or a file is malformed.
         case malformed
     }
 
-    /// What went wrong.
+    /// The kind of error.
     public var code: Code
-    /// What happened to what, and what to do about it.
+    /// A description of what failed and how to resolve it.
     public var message: String
     /// The leader's endpoint, for `.notLeader`, where it is known.
     public var leader: String?
-    /// The error that led to this one, if there was one.
+    /// The underlying error, if any.
     public var cause: (any Error)?
     /// What of the data directory is damaged or missing, where that is the error. The message then doesn't say what to do,
     /// which depends on whether there are other members.
@@ -54,7 +54,7 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
         case state
     }
 
-    /// Makes an error.
+    /// Creates an error.
     public init(
         _ code: Code, _ message: String, leader: String? = nil, cause: (any Error)? = nil
     ) {

@@ -1,13 +1,13 @@
 /// A `host:port` that a node listens on or is reached at.
 public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
-    /// A name or an address; an IPv6 address without its brackets.
+    /// A host name or IP address. An IPv6 address is stored without brackets.
     public var host: String
     /// The port, from 0 to 65535.
     public var port: Int
 
-    /// Takes an endpoint's text apart: `host:port`, or `[address]:port` for IPv6.
+    /// Parses an endpoint of the form `host:port`, or `[address]:port` for IPv6.
     ///
-    /// - Throws: `RaftError` with code `.invalidConfiguration`, which names `field`.
+    /// - Throws: `RaftError` with code `.invalidConfiguration` and a message that names `field`.
     public init(_ text: String, field: String = "endpoint") throws(RaftError) {
         func refused(_ why: String) -> RaftError {
             RaftError(

@@ -1,41 +1,50 @@
-/// How a Raft group is made up and timed; the same on all of its nodes.
+/// The membership and timing of a Raft group, which must be the same on all of its nodes unless
+/// noted otherwise.
 ///
-/// In files it has the reference's spelling: `cluster_id`, `node_endpoints`,
-/// `election_timeout_ms`, `heartbeat_interval_ms`, `snapshot_distance`, `enable_pre_vote`, `enable_ssl`.
+/// Configuration files use the keys `cluster_id`, `node_endpoints`, `election_timeout_ms`,
+/// `heartbeat_interval_ms`, `snapshot_distance`, `enable_pre_vote` and `enable_ssl`.
 public struct RaftClusterConfig: Sendable, Equatable {
-    /// Names the cluster; nodes of another cluster are refused.
+    /// The cluster's name. Nodes of another cluster are rejected.
     public var clusterID: String
-    /// The initial members' endpoints, `host:port` (`[address]:port` for IPv6). A node's ID is its
-    /// endpoint's place in this list, from 1.
+    /// The initial members' endpoints, as `host:port` (`[address]:port` for IPv6). A node's ID is
+    /// the position of its endpoint in this list, starting at 1.
     public var nodeEndpoints: [String]
-    /// Whether a new cluster begins with a majority of `nodeEndpoints`, instead of waiting for all. One node needs it,
-    /// for its first start only: among nodes that have lost their data directories it would begin a second, empty cluster. The
-    /// nodes that come later must run the same version.
+    /// Whether a new cluster bootstraps with a majority of `nodeEndpoints` instead of waiting for
+    /// all of them.
+    ///
+    /// Set this on one node, for its first start only: among nodes that have lost their data
+    /// directories, it would bootstrap a second, empty cluster. Nodes that start later must run the
+    /// same version.
     public var isNewCluster = false
     /// A follower that hears nothing from a leader for this long, or up to twice as long
     /// (randomised), starts an election.
     public var electionTimeout: Duration
-    /// How often a leader says that it is there; less than a third of `electionTimeout` is sensible.
+    /// The interval between the leader's heartbeats. Less than a third of `electionTimeout` is
+    /// recommended.
     public var heartbeatInterval: Duration
-    /// Entries applied between two snapshots.
+    /// The number of entries applied between snapshots.
     public var snapshotDistance: UInt64
-    /// Whether a node asks first if it could win before it starts an election (thesis §9.6), so
-    /// that one that was cut off doesn't depose a working leader when it comes back.
+    /// Whether a node runs a pre-vote before it starts an election (Raft thesis §9.6), so that a
+    /// partitioned node doesn't depose a healthy leader when it rejoins.
     public var enablePreVote: Bool
-    /// Whether a leader answers linearizable reads without asking the others, while it knows that none of them can lead
-    /// (thesis §6.4.1). All nodes need it, or it has no effect. Their clocks may run at most 10 % faster or slower than
-    /// each other, and no machine may be suspended and go on.
+    /// Whether the leader serves linearizable reads under a lease, without contacting a quorum
+    /// (Raft thesis §6.4.1).
+    ///
+    /// This setting takes effect only if all nodes enable it. The nodes' clock rates must differ by
+    /// at most 10%, and no machine may be suspended and resumed.
     public var leaseReads = false
-    /// A leader hands over to a member that has caught up and has a higher priority. May differ from node to node.
+    /// This node's priority for leadership. A leader transfers leadership to an up-to-date member
+    /// with a higher priority. May differ between nodes.
     public var leaderPriority: UInt64 = 0
-    /// How many bytes of snapshots and their files this node sends a second, to all members together; 0 for no limit. May
-    /// differ from node to node.
+    /// The rate limit for sending snapshots and their files to all members combined, in bytes per
+    /// second, or 0 for no limit. May differ between nodes.
     public var transferBytesPerSecond = 0
-    /// TLS between the nodes; nil: everything travels in the clear. A transport that was made with TLS of its
-    /// own keeps that. One without a service for clients lets nobody in who has no certificate.
+    /// The TLS configuration between nodes, or nil for plaintext. A transport created with its own
+    /// TLS configuration keeps it. A transport that has no service for clients requires a
+    /// certificate on every connection.
     public var tls: RaftTLS?
 
-    /// Makes a configuration. What it has no parameter for is set afterwards.
+    /// Creates a configuration. Set the remaining properties after initialization.
     public init(
         clusterID: String,
         nodeEndpoints: [String],
@@ -95,7 +104,8 @@ public struct RaftClusterConfig: Sendable, Equatable {
         }
     }
 
-    /// The ID of the node with this endpoint: its place in `nodeEndpoints`, from 1.
+    /// Returns the ID of the node with the given endpoint: its position in `nodeEndpoints`,
+    /// starting at 1.
     public func nodeID(of endpoint: String) -> UInt64? {
         nodeEndpoints.firstIndex(of: endpoint).map { UInt64($0) + 1 }
     }

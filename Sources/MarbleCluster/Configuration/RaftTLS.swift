@@ -1,17 +1,19 @@
 internal import MarbleFlight
 
-/// TLS between the nodes of a cluster, where each shows the others its certificate.
+/// The configuration for mutual TLS between the nodes of a cluster.
 ///
-/// In files it is `enable_ssl` with `tls_cert_path`, `tls_key_path` and `tls_root_certs_path`.
+/// Configuration files use the keys `enable_ssl`, `tls_cert_path`, `tls_key_path` and
+/// `tls_root_certs_path`.
 public struct RaftTLS: Sendable, Equatable {
     /// This node's certificate chain (PEM), for the host of its endpoint.
     public var certificatePath: String
     /// The certificate's key (PEM, not encrypted).
     public var keyPath: String
-    /// The authorities that sign the nodes' certificates (PEM).
+    /// The CA certificates that sign the nodes' certificates (PEM).
     public var rootCertificatesPath: String
 
-    /// Names the files; they are read when the server starts, and again when they change.
+    /// Creates a configuration. The files are read when the server starts and reloaded when they
+    /// change.
     public init(certificatePath: String, keyPath: String, rootCertificatesPath: String) {
         self.certificatePath = certificatePath
         self.keyPath = keyPath

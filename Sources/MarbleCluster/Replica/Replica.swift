@@ -4,7 +4,8 @@ internal import MarbleRaft
 internal import NIOCore
 public import ServiceLifecycle
 
-/// One of the nodes that hold a ``ReplicatedState``. A majority of them is enough to change it.
+/// One of the nodes that replicate a ``ReplicatedState``. Changing the state requires only a
+/// majority of the nodes.
 ///
 /// ```swift
 /// let replica = Replica(
@@ -15,17 +16,18 @@ public import ServiceLifecycle
 /// await replica.stop()
 /// ```
 public final class Replica<State: ReplicatedState>: Sendable {
-    /// The node underneath: who leads, members, health, metrics.
+    /// The underlying Raft server, which reports leadership, membership, health and metrics.
     public let server: RaftServer
     private let machine: ReplicatedMachine<State>
 
-    /// Makes a node; nothing is opened before ``start()``.
+    /// Creates a node. Nothing is opened until you call ``start()``.
     /// - Parameters:
-    ///   - initial: The state before the first command, the same on all nodes.
-    ///   - endpoint: `host:port`, where this node listens and the others reach it.
-    ///   - nodes: The endpoints of all nodes, in the same order on each.
-    ///   - directory: What this node keeps; made where it is missing.
-    ///   - logger: Is told what the node does; `nil` for errors alone, to where this program's loggers write.
+    ///   - initial: The state before the first command, which must be the same on all nodes.
+    ///   - endpoint: The `host:port` that this node listens on and that its peers connect to.
+    ///   - nodes: The endpoints of all nodes, in the same order on every node.
+    ///   - directory: The node's data directory, which is created if necessary.
+    ///   - logger: The node's logger, or `nil` to log only errors to this program's logging
+    ///     backend.
     public convenience init(
         _ initial: State, endpoint: String, nodes: [String], directory: String,
         logger: Logger? = nil
@@ -44,7 +46,7 @@ public final class Replica<State: ReplicatedState>: Sendable {
         return logger
     }
 
-    /// Makes a node with settings of its own: TLS, times, the cluster's name.
+    /// Creates a node with a custom configuration, such as TLS, timeouts or the cluster name.
     public init(
         _ initial: State, config: RaftClusterConfig, transport: ArrowFlightTransport,
         directory: String, logger: Logger? = nil
@@ -55,7 +57,7 @@ public final class Replica<State: ReplicatedState>: Sendable {
             logger: logger ?? Self.quietLogger)
     }
 
-    /// Makes a node that reaches the others by any transport, such as that of a ``RaftMemoryNetwork``.
+    /// Creates a node with a custom transport, such as one from a ``RaftMemoryNetwork``.
     public init(
         _ initial: State, config: RaftClusterConfig, transport: any RaftTransport,
         endpoint: String, directory: String, logger: Logger? = nil
@@ -66,22 +68,26 @@ public final class Replica<State: ReplicatedState>: Sendable {
             dataDirectory: directory, logger: logger ?? Self.quietLogger)
     }
 
-    /// Opens the directory and connects to the others. The first start needs all nodes (but see `RaftClusterConfig.isNewCluster`),
-    /// later ones a majority, which may be started one after the other.
+    /// Opens the data directory and connects to the other nodes. The first start requires all nodes
+    /// (but see `RaftClusterConfig.isNewCluster`), and later starts require a majority. The nodes
+    /// may be started one at a time.
     public func start() async throws(RaftError) {
         try await Self.typed { try await server.start() }
     }
 
-    /// Lets another node lead, and closes the directory.
+    /// Transfers leadership to another node if this node is the leader, and closes the data
+    /// directory.
     public func stop() async {
         await server.stop()
     }
 
-    /// Has a command take effect on all nodes, whichever of them leads, and returns its outcome.
+    /// Replicates a command through the current leader and returns its outcome.
     ///
-    /// - Throws: `RaftError` with the code `outcomeUnknown` if the command may take effect or not: look at the state before
-    ///   you propose it again. After all others it has none: `unavailable` without a majority, `tooLarge`, `malformed` if
-    ///   the leader's program doesn't know it, `stopped`.
+    /// - Throws: `RaftError` with the code `outcomeUnknown` if the command may or may not take
+    ///   effect; check the state before you propose it again. With other codes the command has no
+    ///   effect: `unavailable` if there is no quorum, `tooLarge`, `stopped`, or `malformed` if the
+    ///   leader can't decode the command. The exception is a `malformed` error whose message
+    ///   reports that the command took effect but its outcome couldn't be decoded.
     public func propose(_ command: State.Command) async throws(RaftError) -> State.Outcome {
         let payload: ByteBuffer
         do {
@@ -100,9 +106,10 @@ public final class Replica<State: ReplicatedState>: Sendable {
         return value
     }
 
-    /// Reads the state with everything that took effect before, on whatever node.
+    /// Performs a linearizable read, which sees every command that previously took effect on any
+    /// node.
     ///
-    /// - Throws: `RaftError` with the code `unavailable` without a majority.
+    /// - Throws: `RaftError` with the code `unavailable` if there is no quorum.
     public func read<Value: Sendable>(
         _ body: @Sendable (State) -> Value
     ) async throws(RaftError) -> Value {
@@ -110,7 +117,7 @@ public final class Replica<State: ReplicatedState>: Sendable {
         return body(machine.state)
     }
 
-    /// The state as this node has it, which may lag behind the others.
+    /// This node's local state, which may lag behind the other nodes.
     public var state: State { machine.state }
 
     private static func typed(_ body: () async throws -> Void) async throws(RaftError) {
@@ -125,7 +132,8 @@ public final class Replica<State: ReplicatedState>: Sendable {
 }
 
 extension Replica: Service {
-    /// Starts, and serves until the surrounding service group shuts down, the task is cancelled, or the node fails.
+    /// Starts the node and runs until the enclosing service group shuts down, the task is
+    /// cancelled, or the node fails.
     public func run() async throws {
         try await server.run()
     }

@@ -1,4 +1,5 @@
-/// A value that several nodes hold and change together, by commands that take effect in the same order on each.
+/// A value that is replicated across nodes by applying the same commands in the same order on each
+/// node.
 ///
 /// ```swift
 /// struct KeyValues: ReplicatedState {
@@ -17,16 +18,18 @@
 ///     }
 /// }
 /// ```
-/// A ``Replica`` is a node with such a state. Snapshots are the state as `Codable` has it.
+/// A ``Replica`` is a node that holds such a state. Snapshots use the state's `Codable`
+/// representation.
 public protocol ReplicatedState: Codable, Sendable {
-    /// What changes the state.
+    /// The type of the commands that change the state.
     associatedtype Command: Codable & Sendable
-    /// What whoever proposed a command is told.
+    /// The type of the result that is returned to a command's proposer.
     associatedtype Outcome: Codable & Sendable
 
-    /// Changes the state by a command.
+    /// Applies a command to the state.
     ///
-    /// The same commands must give the same state on every node: it may depend on nothing else, such as the time, random
-    /// numbers, or the order of a dictionary. What is needed of these belongs in the command.
+    /// This method must be deterministic: the same commands must produce the same state on every
+    /// node. It must not depend on anything else, such as the time, random numbers, or dictionary
+    /// order. Put such values in the command instead.
     mutating func apply(_ command: Command) -> Outcome
 }

@@ -1,17 +1,17 @@
-/// A part of a node whose health is known.
+/// A component of a node that reports its health.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum HealthComponent: Sendable, Hashable {
-    /// The endpoint: whether it is listened on.
+    /// The transport: whether the node is listening on its endpoint.
     case transport
-    /// The group as a whole: there only while the server isn't running.
+    /// The Raft group as a whole. Reported only while the server isn't running.
     case raft
     /// The log on the disk.
     case log
     /// Whether a leader is known, and confirms linearizable reads.
     case leader
-    /// The state machine: whether it keeps up with what is committed.
+    /// The state machine: whether it keeps up with committed entries.
     case state
     /// The connection to a peer, by its endpoint.
     case peer(String)
@@ -33,11 +33,11 @@ extension HealthComponent: CustomStringConvertible {
 
 /// The health of a component.
 public enum HealthStatus: Sendable, Equatable {
-    /// It works.
+    /// The component is working.
     case healthy
-    /// With what is wrong, and what to check.
+    /// The component isn't working. The reason describes the problem and what to check.
     case unhealthy(reason: String)
 
-    /// Whether it works.
+    /// Whether the component is working.
     public var isHealthy: Bool { self == .healthy }
 }

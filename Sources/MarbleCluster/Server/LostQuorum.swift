@@ -2,20 +2,22 @@ internal import MarbleEnvironment
 public import MarbleRaft
 internal import NIOCore
 
-/// The data directory of a stopped node whose cluster has lost the majority of its disks for good: what it holds, and
-/// how the node goes on alone with it. Blocking.
+/// Inspects and recovers the data directory of a stopped node after its cluster has permanently
+/// lost a majority of its disks. Recovery lets the node continue as a single-node cluster. The
+/// methods block.
 public struct LostQuorum: Sendable {
     /// The cluster that the directory belongs to.
     public let clusterID: String
     /// The node that the directory belongs to.
     public let nodeID: RaftNodeID
-    /// All members by this directory.
+    /// The membership recorded in this directory.
     public let members: RaftMembers
     /// The term of the last entry that the directory holds.
     public let lastTerm: RaftTerm
-    /// The last entry that the directory holds. Later ones, which other members had, are lost.
+    /// The index of the last entry that the directory holds. Later entries that only other members
+    /// had are lost.
     public let lastIndex: RaftIndex
-    /// Whether the node had lost a part of its data already.
+    /// Whether the node had already lost part of its data.
     public let hasForgotten: Bool
 
     /// Whether the node was removed from the cluster, or had joined it and not caught up yet.
@@ -29,18 +31,20 @@ public struct LostQuorum: Sendable {
 
     private static let groupID: RaftGroupID = 1
 
-    /// Reads what a directory holds.
+    /// Reads a summary of a data directory.
     ///
-    /// - Throws: `RaftError` with code `.storage`: there is no node's data, it is damaged, or the node runs.
+    /// - Throws: `RaftError` with code `.storage` if the directory contains no node data, is
+    ///   corrupt, or is in use by a running node.
     public static func inspect(dataDirectory: String) throws(RaftError) -> LostQuorum {
         try opening(dataDirectory) { opened throws(RaftError) in opened.found }
     }
 
-    /// Makes the node the only member of its cluster, with all entries that its log has. Other nodes can join it as new
-    /// members, with empty data directories.
+    /// Makes the node the only member of its cluster, keeping all entries in its log. Other nodes
+    /// can then join as new members with empty data directories.
     ///
-    /// - Returns: what the directory held before.
-    /// - Throws: `RaftError` with code `.storage`, as `inspect` does, or since the disk can't be written.
+    /// - Returns: The directory's contents before recovery.
+    /// - Throws: `RaftError` with code `.storage` in the same cases as `inspect`, if the node is a
+    ///   witness or isn't a member, or if the disk can't be written.
     public static func recover(dataDirectory: String) throws(RaftError) -> LostQuorum {
         try opening(dataDirectory) { opened throws(RaftError) in
             let found = opened.found

@@ -3,12 +3,12 @@ internal import MarbleRaft
 internal import NIOConcurrencyHelpers
 internal import Synchronization
 
-/// What a node's Raft and transport count, by name (`messages_sent`, `messages_received`, …).
+/// A node's Raft and transport counters, by name (`messages_sent`, `messages_received`, …).
 ///
-/// The counts can be read here, and go to swift-metrics as well, with more detail: `raft_messages_sent` by
-/// peer, for instance. `docs/reference/metrics.md` has them all.
+/// The counters are also reported to swift-metrics with additional dimensions, such as
+/// `raft_messages_sent` by peer. `docs/reference/metrics.md` lists them all.
 public final class RaftMetrics: Sendable {
-    /// A number that only grows.
+    /// A monotonically increasing counter.
     public final class Counter: Sendable {
         private let count = Atomic<UInt64>(0)
         private let exported: CoreMetrics.Counter?

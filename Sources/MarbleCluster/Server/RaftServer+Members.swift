@@ -6,7 +6,7 @@ internal import NIOCore
 /// All throw `RaftError`: `.notLeader`; `.unavailable` with the reason when the group would lose its majority, the member
 /// isn't known, hasn't caught up or doesn't answer; `.outcomeUnknown` when the change may or may not take effect.
 extension RaftServer {
-    /// The members by this node's log.
+    /// The membership according to this node's log.
     public var members: RaftMembers {
         get async throws {
             guard let group else { throw RaftGroup.notRunning }
@@ -17,12 +17,13 @@ extension RaftServer {
         }
     }
 
-    /// Adds a node that gets all entries and doesn't vote yet. It joins when it is started with `joining`.
+    /// Adds a learner: a node that receives all entries but doesn't vote yet. The node joins when
+    /// it is started with `joining`.
     ///
     /// - Parameters:
-    ///   - endpoint: `host:port`, where the others reach it.
-    ///   - isWitness: whether it keeps the log alone, without a state.
-    /// - Returns: its ID.
+    ///   - endpoint: The `host:port` that its peers connect to.
+    ///   - isWitness: Whether the node is a witness, which stores the log but no state.
+    /// - Returns: The new member's ID.
     @discardableResult
     public func addMember(
         at endpoint: String, isWitness: Bool = false
@@ -31,19 +32,20 @@ extension RaftServer {
         return try await memberChange.add(endpoint, isWitness: isWitness).1
     }
 
-    /// Lets a member vote that has caught up.
+    /// Promotes a learner that has caught up to a voter.
     public func promoteMember(_ nodeID: RaftNodeID) async throws {
         _ = try await memberChange.promote(nodeID)
     }
 
-    /// Removes a member for good: its ID is never used again. It stops when it hears of it.
+    /// Removes a member permanently. Its ID is never reused, and the node stops when it learns of
+    /// its removal.
     public func removeMember(_ nodeID: RaftNodeID) async throws {
         let change = try memberChange
         try await handOver(from: nodeID) { try await change.remove(nodeID, onlyChecks: true) }
         try await change.remove(nodeID)
     }
 
-    /// Lets a member vote in the place of another one, which is removed, in one step.
+    /// Atomically promotes a member to a voter and removes the member that it replaces.
     public func replaceMember(_ nodeID: RaftNodeID, by successor: RaftNodeID) async throws {
         let change = try memberChange
         try await handOver(from: nodeID) {

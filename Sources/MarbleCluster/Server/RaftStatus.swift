@@ -1,47 +1,49 @@
 public import MarbleRaft
 
-/// A group as one of its nodes sees it.
+/// The status of a Raft group as seen by one of its nodes.
 public struct RaftStatus: Sendable, Equatable {
     /// Whether a member votes.
     #if hasAttribute(nonexhaustive)
         @nonexhaustive(warn)
     #endif
     public enum MemberKind: String, Sendable {
-        /// Votes, and counts for commits.
+        /// Votes in elections and counts toward the commit quorum.
         case voter
-        /// Receives everything, but neither votes nor counts: a member that has lost its data directory, or
-        /// a part of what it had promised to keep; or one that has just started and doesn't know yet
-        /// whether it has.
+        /// Receives all entries but doesn't vote or count toward the commit quorum. This includes a
+        /// member that has lost its data directory or part of its durable state, and one that has
+        /// just started and hasn't ruled that out yet.
         case learner
     }
 
     /// A member as this node sees it.
     public struct Member: Sendable, Equatable {
-        /// Its number in the group.
+        /// The member's node ID.
         public var nodeID: RaftNodeID
-        /// Where the others reach it.
+        /// The endpoint that the member's peers connect to.
         public var endpoint: String
-        /// Whether it votes.
+        /// Whether the member currently votes.
         public var kind: MemberKind
-        /// Whether it has yet to find out whether it may vote, as a node that has just started; only the node itself knows.
+        /// Whether the member has yet to determine if it may vote, as after a start. Only the
+        /// member itself reports this.
         public var isUndecided = false
-        /// What the member is by the group's list: a voter there that has lost data is a learner by its `kind`.
+        /// The member's role in the group's membership. A configured voter that has lost data is a
+        /// voter here but a learner in `kind`.
         public var membership: RaftMembers.Kind
-        /// Whether it keeps the log alone, without a state.
+        /// Whether the member is a witness, which stores the log but no state.
         public var isWitness: Bool
         /// The last entry known to be durable on the member. Only the leader knows it for others.
         public var matchIndex: RaftIndex?
-        /// Whether all is well with it, as far as this node knows.
+        /// Whether the member is healthy, as far as this node knows.
         public var isHealthy: Bool
-        /// Why it isn't healthy.
+        /// The reason that the member is unhealthy.
         public var reason: String?
     }
 
-    /// The group's number.
+    /// The group's ID.
     public var groupID: RaftGroupID
-    /// This node's number in the group.
+    /// This node's ID.
     public var nodeID: RaftNodeID
-    /// Whether this node leads, follows, or stands for election.
+    /// Whether this node is the leader, a follower or a candidate.
     public var role: RaftRole
     /// The newest term that this node knows.
     public var term: RaftTerm
@@ -51,20 +53,20 @@ public struct RaftStatus: Sendable, Equatable {
     public var commitIndex: RaftIndex
     /// The last entry that this node's state machine has applied.
     public var appliedIndex: RaftIndex
-    /// The first entry that the log still has.
+    /// The index of the first entry that the log retains.
     public var firstIndex: RaftIndex
     /// The last entry of this node's log.
     public var lastIndex: RaftIndex
-    /// What the newest snapshot covers; 0 for none.
+    /// The last index that the latest snapshot covers, or 0 if there is no snapshot.
     public var snapshotIndex: RaftIndex
     /// All members, by their node IDs.
     public var members: [Member]
 }
 
-/// Who leads a group.
+/// The leader of a Raft group.
 public struct RaftLeader: Sendable, Equatable {
-    /// The leader's number in the group.
+    /// The leader's node ID.
     public var nodeID: RaftNodeID
-    /// Where the others reach it.
+    /// The endpoint that the leader's peers connect to.
     public var endpoint: String
 }

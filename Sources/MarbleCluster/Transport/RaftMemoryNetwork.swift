@@ -1,7 +1,7 @@
 internal import NIOConcurrencyHelpers
 public import NIOCore
 
-/// Nodes of one process that reach each other without sockets, for tests.
+/// An in-memory network that connects nodes in one process without sockets, for tests.
 ///
 /// ```swift
 /// let network = RaftMemoryNetwork()
@@ -20,10 +20,10 @@ public final class RaftMemoryNetwork: Sendable {
     private static let inboxByteCountMax = 64 << 20
     private let state = NIOLockedValueBox(State())
 
-    /// Makes a network without nodes.
+    /// Creates a network without nodes.
     public init() {}
 
-    /// Makes the transport of a node, in the place of an earlier one at this endpoint.
+    /// Creates a node's transport, replacing any earlier transport at the same endpoint.
     public func transport(at endpoint: String) -> RaftMemoryTransport {
         let inbox = TransportInbox(byteCountMax: Self.inboxByteCountMax)
         let earlier = state.withLockedValue { $0.inboxes.updateValue(inbox, forKey: endpoint) }
@@ -31,12 +31,12 @@ public final class RaftMemoryNetwork: Sendable {
         return RaftMemoryTransport(network: self, endpoint: endpoint, inbox: inbox)
     }
 
-    /// Lets nothing through to a node or from it.
+    /// Partitions a node from the network, blocking all messages to and from it.
     public func cutOff(_ endpoint: String) {
         state.withLockedValue { _ = $0.areCutOff.insert(endpoint) }
     }
 
-    /// Ends what ``cutOff(_:)`` began.
+    /// Heals a partition created by ``cutOff(_:)``.
     public func reconnect(_ endpoint: String) {
         state.withLockedValue { _ = $0.areCutOff.remove(endpoint) }
     }
@@ -85,6 +85,7 @@ public final class RaftMemoryTransport: RaftTransport {
 
     public func disconnect(from endpoint: String) async {}
 
-    /// Has others get errors; ``RaftMemoryNetwork/transport(at:)`` makes the transport of the node's next start.
+    /// Closes the transport, so that sends to it fail. To restart the node, create a new transport
+    /// with ``RaftMemoryNetwork/transport(at:)``.
     public func close() async { inbox.close() }
 }

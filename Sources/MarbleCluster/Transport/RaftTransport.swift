@@ -1,39 +1,40 @@
 public import NIOCore
 
-/// A message that came in, with its sender.
+/// A received message and its sender.
 public struct RaftTransportMessage: Sendable {
-    /// The endpoint that the sender says it is reached at.
+    /// The endpoint that the sender advertises.
     public var sender: String
-    /// What was sent.
+    /// The message's payload.
     public var bytes: ByteBuffer
 
-    /// Makes a message, for a transport of your own.
+    /// Creates a message. Use this initializer to implement a custom transport.
     public init(sender: String, bytes: ByteBuffer) {
         self.sender = sender
         self.bytes = bytes
     }
 }
 
-/// Carries messages between nodes, which know each other by their endpoints (`host:port`).
+/// Carries messages between nodes, which are identified by their endpoints (`host:port`).
 ///
-/// Usable on its own for any bytes, and as the transport of a `RaftServer`. That one sends through this interface unless
-/// it has an `ArrowFlightTransport`, which has streams for it.
+/// You can use a transport on its own for arbitrary bytes, or as the transport of a `RaftServer`.
+/// The server sends through this interface unless the transport is an `ArrowFlightTransport`, which
+/// provides dedicated streams.
 public protocol RaftTransport: Sendable {
-    /// Sends a message, and returns when the peer has taken it.
+    /// Sends a message and returns when the peer has accepted it.
     ///
-    /// - Throws: `RaftError` with code `.transport`, which names the peer, the cause, and what to
-    ///   check; the message may have arrived nevertheless.
+    /// - Throws: `RaftError` with code `.transport` and a message that identifies the peer, the
+    ///   cause, and what to check. The message may still have been delivered.
     func send(_ message: ByteBuffer, to endpoint: String) async throws
-    /// The messages that come in, in each sender's order. Every message goes to one reader.
+    /// The incoming messages, in order for each sender. Each message is delivered to one reader.
     var messages: RaftTransportMessages { get }
     /// The next message if there is one; never waits.
     func receive() -> RaftTransportMessage?
-    /// Makes sure that the peer can be reached, by a connection that later messages use.
+    /// Verifies that the peer is reachable by opening a connection, which later messages reuse.
     func connect(to endpoint: String) async throws
     /// Closes the connection to a peer, if there is one.
     func disconnect(from endpoint: String) async
-    /// Ends the transport, as the server that it was given to has stopped: others should find from now on that this node can't
-    /// be reached. The default does nothing.
+    /// Closes the transport after its server has stopped. Peers should find this node unreachable
+    /// from then on. The default implementation does nothing.
     func close() async
 }
 
@@ -42,15 +43,16 @@ extension RaftTransport {
     public func close() async {}
 }
 
-/// Messages as they come in, for `for await`.
+/// An asynchronous sequence of incoming messages.
 public struct RaftTransportMessages: AsyncSequence, Sendable {
     private let take: @Sendable () async -> RaftTransportMessage?
 
     init(inbox: TransportInbox) { take = { await inbox.next() } }
 
-    /// Makes the messages of a transport of your own.
+    /// Creates a message sequence for a custom transport.
     ///
-    /// - Parameter next: waits for the next message; returns nil when the transport has stopped, or the task is cancelled.
+    /// - Parameter next: Waits for the next message. Returns nil when the transport has stopped or
+    ///   the task is cancelled.
     public init(next: @escaping @Sendable () async -> RaftTransportMessage?) { take = next }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(take: take) }
@@ -61,7 +63,7 @@ public struct RaftTransportMessages: AsyncSequence, Sendable {
         /// The next message; nil when the transport has stopped, or the task is cancelled.
         public mutating func next() async -> RaftTransportMessage? { await take() }
 
-        /// The same, for generic code.
+        /// Returns the next message, running on the given actor.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(Never) -> RaftTransportMessage? {

@@ -2,26 +2,27 @@ public import MarbleArrow
 public import MarbleRaft
 public import NIOCore
 
-/// What is known of a table at one moment.
+/// A table's metadata at one point in time.
 public struct TableDescription: Sendable {
-    /// Never used again for another table: the log index at which the table was created.
+    /// The table's ID: the log index at which it was created. IDs are never reused.
     public let id: UInt64
     /// The table's name.
     public let name: String
-    /// Its columns.
+    /// The table's schema.
     public let schema: ArrowSchema
-    /// The schema as a bare Arrow message, as it was given when the table was created: what
-    /// `FlightData.data_header` carries.
+    /// The schema as it was supplied when the table was created, as an unframed Arrow message in
+    /// the format of `FlightData.data_header`.
     public let schemaMessage: ByteBuffer
-    /// The names of the key's columns in the key's order; empty for a table without a key.
+    /// The names of the primary key columns, in key order; empty if the table has no key.
     public let primaryKey: [String]
-    /// How many rows it has.
+    /// The number of rows.
     public let rowCount: Int
-    /// How many bytes the rows take in memory, overwritten ones included that are still kept.
+    /// The size of the rows in memory, in bytes, including overwritten rows that are still
+    /// retained.
     public let byteCount: Int
-    /// The log index of the last change of its rows.
+    /// The log index of the last change to the table's rows.
     public let changedIndex: RaftIndex
 
-    /// The log index at which it was created.
+    /// The log index at which the table was created.
     public var createdIndex: RaftIndex { id }
 }

@@ -1,4 +1,4 @@
-/// What a log entry does, for those who list the log.
+/// A summary of a log entry's command, for tools that list the log.
 public struct CommandSummary: Sendable, Equatable {
     /// `upsert`, `insert`, `delete`, `create_table`, `drop_table`, `alter_table`, `compact_table`, `pin` or `unpin`.
     public let operation: String
@@ -6,8 +6,8 @@ public struct CommandSummary: Sendable, Equatable {
     public let table: String?
     /// The table's ID; nil for commands that name a table.
     public let tableID: UInt64?
-    /// How many rows a write carries.
+    /// The number of rows in a write.
     public let rowCount: Int
-    /// How many bytes the entry has.
+    /// The size of the entry, in bytes.
     public let byteCount: Int
 }

@@ -3,14 +3,15 @@ public import MarbleRaft
 package import MarbleStore
 import Synchronization
 
-/// The rows of a table as they were when the scan began, in batches.
+/// A scan that returns, in batches, a snapshot of a table's rows as of the start of the scan.
 ///
-/// Later writes don't change what it hands out, and it doesn't hold them up. It may be used from any
-/// thread, one call at a time.
+/// Later writes don't affect the results, and the scan doesn't block writes. A scan may be used
+/// from any thread, one call at a time.
 public final class TableScan: Sendable {
-    /// What the batches look like.
+    /// The schema of the returned batches.
     public let schema: ArrowSchema
-    /// The log index of the state that is read: all entries up to it count, none behind it.
+    /// The log index of the snapshot, which reflects all entries through this index and none after
+    /// it.
     public let index: RaftIndex
     private let table: String
     private let scan: Mutex<StoreScan>
@@ -22,10 +23,11 @@ public final class TableScan: Sendable {
         self.scan = Mutex(scan)
     }
 
-    /// The next batch, of at least one row; nil when all rows have been handed out.
+    /// Returns the next batch, which has at least one row, or nil after all rows have been
+    /// returned.
     ///
-    /// Takes as long as finding and copying up to `scanBatchByteCountMax` bytes of rows; the first call
-    /// for an order by key sorts.
+    /// Each call finds and copies up to `scanBatchByteCountMax` bytes of rows. In a scan ordered by
+    /// key, the first call also sorts.
     public func next() throws(DatabaseError) -> ArrowRecordBatch? { try nextStored()?.rows }
 
     /// The same, with the place where its rows lie in a file of the table; nil if they don't lie together in one.
@@ -52,12 +54,12 @@ public final class TableScan: Sendable {
         scan.withLock { $0.extentSoFar }
     }
 
-    /// How many rows have been looked at so far.
+    /// The number of rows examined so far.
     public var rowsScanned: Int {
         scan.withLock { $0.rowsScanned }
     }
 
-    /// How many rows have been handed out so far.
+    /// The number of rows returned so far.
     public var rowsReturned: Int {
         scan.withLock { $0.rowsReturned }
     }

@@ -3,10 +3,11 @@ import MarbleArrowNIO
 public import NIOCore
 import Synchronization
 
-/// Turns the batches of one `do_put` stream into proposals, after checking everything about them.
+/// Validates the batches of one `do_put` stream and encodes them as Raft proposals.
 ///
-/// It is made once for a stream, of the stream's schema, and may be used from any thread. Where the
-/// stream's types aren't the table's, as other tools have others for the same rows, values are converted.
+/// Create one writer per stream, from the stream's schema; it may be used from any thread. If the
+/// stream's column types differ from the table's, as is common with data from other tools, the
+/// values are converted.
 public final class TableWriter: Sendable {
     /// What makes the table as the stream needs it; nil if it is. Until that has been applied, and another
     /// writer made, `encode` only checks batches: what it returns is not to be proposed.
@@ -58,17 +59,18 @@ public final class TableWriter: Sendable {
         target.description
     }
 
-    /// Checks a batch completely and makes a proposal of it, which keeps the batch's bytes as they are
-    /// where the stream's types are the table's. Nil for a dictionary batch: there is nothing to propose.
+    /// Fully validates a batch and encodes it as a proposal. If the stream's types match the
+    /// table's, the proposal contains the batch's bytes unchanged. Returns nil for a dictionary
+    /// batch, which needs no proposal.
     ///
     /// - Parameters:
-    ///   - dataHeader: the Arrow message's metadata, as in `FlightData.data_header`.
-    ///   - dataBody: the Arrow message's body.
-    ///   - appMetadata: empty, or JSON: `{"operation": "upsert" | "insert" | "delete",
-    ///     "session": "…", "sequence": n}`.
-    /// - Throws: `invalidArgument` for damaged or unfitting data and for nulls in the primary key;
-    ///   `resourceExhausted` for batches above the limit; `failedPrecondition` for a delete without a
-    ///   primary key.
+    ///   - dataHeader: The Arrow message's metadata, as in `FlightData.data_header`.
+    ///   - dataBody: The Arrow message's body.
+    ///   - appMetadata: Empty, or JSON:
+    ///     `{"operation": "upsert" | "insert" | "delete", "session": "…", "sequence": n}`.
+    /// - Throws: `invalidArgument` for corrupt or incompatible data or for nulls in the primary
+    ///   key, `resourceExhausted` for a batch above the size limit, or `failedPrecondition` for a
+    ///   delete from a table without a primary key.
     public func encode(
         dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer
     ) throws(DatabaseError) -> ByteBuffer? {

@@ -1,24 +1,24 @@
 public import MarbleRaft
 public import NIOCore
 
-/// What became of a command: what `Database.apply` returns for an entry, read back.
+/// The result of a command, decoded from the bytes that `Database.apply` returns for its entry.
 public enum WriteOutcome: Sendable {
-    /// It was applied.
+    /// The command was applied.
     case done(WriteReceipt)
-    /// It was refused and changed nothing, on every node alike.
+    /// The command was rejected on every node and changed nothing.
     case failed(DatabaseError)
 }
 
 /// Where in the log a command took effect.
 public struct WriteReceipt: Sendable, Equatable {
-    /// The entry's index: of the first one, if the write is a session's repeated one.
+    /// The entry's index. For a retried write in a session, this is the original entry's index.
     public var index: RaftIndex
-    /// The entry's term: of the first one, if the write is a session's repeated one.
+    /// The entry's term. For a retried write in a session, this is the original entry's term.
     public var term: RaftTerm
-    /// How many rows were written, or, by a delete, how many there were to be deleted.
+    /// The number of rows written or, for a delete, the number of existing rows deleted.
     public var rowCount: Int
 
-    /// Makes a receipt.
+    /// Creates a receipt.
     public init(index: RaftIndex, term: RaftTerm, rowCount: Int) {
         self.index = index
         self.term = term
@@ -27,7 +27,7 @@ public struct WriteReceipt: Sendable, Equatable {
 }
 
 extension WriteOutcome {
-    /// Reads an outcome. Throws `internalError` if the bytes are none.
+    /// Decodes an outcome. Throws `internalError` if the bytes aren't a valid outcome.
     public init(decoding buffer: ByteBuffer) throws(DatabaseError) {
         var buffer = buffer
         self = try AppliedOutcome(reading: &buffer).outcome

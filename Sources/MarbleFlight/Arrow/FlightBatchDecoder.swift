@@ -2,32 +2,34 @@ public import MarbleArrow
 internal import MarbleArrowNIO
 import NIOCore
 
-/// Reads the messages of one `DoGet`, `DoPut` or `DoExchange` stream as record batches, whose columns
-/// are views of the received bytes.
+/// Decodes the messages of a `DoGet`, `DoPut` or `DoExchange` stream into record batches whose
+/// columns are zero-copy views of the received bytes.
 ///
-/// In a service's async methods and on a client, ``FlightReader/batches`` is shorter.
+/// In a service's async methods and on a client, ``FlightReader/batches`` is more convenient.
 public struct FlightBatchDecoder: Sendable {
-    /// The stream's schema, once its message has come.
+    /// The stream's schema, or `nil` until the schema message has been decoded.
     public private(set) var schema: ArrowSchema?
     private var dictionaries: ArrowDictionaries
     private let validation: ArrowValidation
 
-    /// Begins to read a stream.
+    /// Creates a decoder for one stream.
     /// - Parameters:
-    ///   - dictionariesByteCountMax: A stream whose dictionaries have more bytes together is refused
-    ///     with `resourceExhausted`: they are kept until its end.
-    ///   - validation: How thoroughly batches are checked. Without the full check, reading a value of damaged
-    ///     bytes traps: skip it only for bytes that are known to be valid.
+    ///   - dictionariesByteCountMax: The maximum total size of the stream's dictionaries, which
+    ///     stay in memory until the stream ends. A stream that exceeds it fails with
+    ///     `resourceExhausted`.
+    ///   - validation: How thoroughly batches are validated. Without full validation, reading a
+    ///     value from corrupt data traps, so use a lower level only for data that is known to be
+    ///     valid.
     public init(dictionariesByteCountMax: Int = 1 << 30, validation: ArrowValidation = .full) {
         dictionaries = ArrowDictionaries(byteCountMax: dictionariesByteCountMax)
         self.validation = validation
     }
 
-    /// Reads the next message.
-    /// - Returns: The batch; `nil` for a message without one: the schema, a dictionary, or only
-    ///   `app_metadata`.
-    /// - Throws: `invalidArgument` for bytes that aren't what the Arrow format allows, `unimplemented`
-    ///   for what isn't supported, `resourceExhausted` for what is over a limit.
+    /// Decodes the next message.
+    /// - Returns: The record batch, or `nil` if the message contains a schema, a dictionary, or
+    ///   only `app_metadata`.
+    /// - Throws: `invalidArgument` for invalid Arrow data, `unimplemented` for an unsupported
+    ///   feature, or `resourceExhausted` if a limit is exceeded.
     public mutating func decode(_ data: FlightData) throws(FlightError) -> ArrowRecordBatch? {
         guard let header = data.header, header.readableBytes > 0 else {
             guard data.dataBody.readableBytes == 0 else {

@@ -1,7 +1,7 @@
 public import MarbleArrow
 public import NIOCore
 
-/// Turns record batches into the messages of one `DoGet`, `DoPut` or `DoExchange` stream.
+/// Encodes record batches as the messages of a `DoGet`, `DoPut` or `DoExchange` stream.
 ///
 /// ```swift
 /// var encoder = FlightBatchEncoder(schema: batch.schema)
@@ -9,35 +9,36 @@ public import NIOCore
 /// stream.send(contentsOf: try encoder.encode(batch))
 /// ```
 ///
-/// In a service's async methods and on a client, ``FlightBatchWriter`` sends them, too.
+/// In a service's async methods and on a client, ``FlightBatchWriter`` both encodes and sends them.
 public struct FlightBatchEncoder: Sendable {
-    /// What every batch must look like.
+    /// The schema that every batch must have.
     public let schema: ArrowSchema
     private var encoder: ArrowBatchEncoder
 
-    /// Begins a stream of batches.
+    /// Creates an encoder for one stream.
     /// - Parameters:
-    ///   - schema: What every batch must look like.
-    ///   - compression: How the batches' buffers are compressed, each where it becomes smaller. The
-    ///     reader must know it, as pyarrow does.
+    ///   - schema: The schema that every batch must have.
+    ///   - compression: The codec for the batches' buffers. A buffer is compressed only if that
+    ///     makes it smaller. The reader must support the codec, as pyarrow does.
     public init(schema: ArrowSchema, compression: ArrowCompression = .none) {
         self.schema = schema
         encoder = ArrowBatchEncoder(schema: schema, compression: compression)
     }
 
-    /// The stream's first message: its schema, and on `DoPut` and `DoExchange` what it is about.
+    /// Returns the stream's first message, which contains the schema and, for `DoPut` and
+    /// `DoExchange`, the descriptor.
     public func begin(descriptor: FlightDescriptor? = nil) -> FlightData {
         FlightData(
             descriptor: descriptor,
             dataHeader: ByteBuffer(bytes: ArrowIPC.encodeSchema(encoder.schema)))
     }
 
-    /// A batch's messages, in order: dictionaries that are new in it, and its rows. Buffers are copied
-    /// once, behind each other.
+    /// Returns the messages for a batch, in order: any new dictionaries, then the rows. The buffers
+    /// are copied once, contiguously.
     /// - Parameters:
-    ///   - batch: A batch of the stream's schema.
-    ///   - appMetadata: The application's bytes, which go with the rows.
-    /// - Throws: `invalidArgument` if the batch's columns aren't those of the schema.
+    ///   - batch: A batch with the stream's schema.
+    ///   - appMetadata: Application-defined metadata to send with the rows.
+    /// - Throws: `invalidArgument` if the batch's columns don't match the schema.
     public mutating func encode(
         _ batch: ArrowRecordBatch, appMetadata: ByteBuffer? = nil
     ) throws(FlightError) -> [FlightData] {

@@ -1,7 +1,8 @@
 public import MarbleArrow
 public import NIOCore
 
-/// Sends record batches on one stream: what ``FlightWriter/begin(_:descriptor:compression:)`` makes.
+/// Sends record batches on one stream. Call ``FlightWriter/begin(_:descriptor:compression:)`` to
+/// create a batch writer.
 public struct FlightBatchWriter: Sendable {
     private let writer: FlightWriter<FlightData>
     private var encoder: FlightBatchEncoder
@@ -11,14 +12,14 @@ public struct FlightBatchWriter: Sendable {
         self.encoder = encoder
     }
 
-    /// What every batch must look like.
+    /// The schema that every batch must have.
     public var schema: ArrowSchema { encoder.schema }
 
-    /// Sends a batch; suspends while the peer or the network is too slow to take more.
+    /// Sends a batch, suspending while the peer or the network applies backpressure.
     /// - Parameters:
-    ///   - batch: A batch of ``schema``.
-    ///   - appMetadata: Bytes whose meaning is the application's, to go with the batch.
-    /// - Throws: `invalidArgument` if the batch's columns aren't those of the schema, and what
+    ///   - batch: A batch that matches ``schema``.
+    ///   - appMetadata: Application-defined metadata to send with the batch.
+    /// - Throws: `invalidArgument` if the batch's columns don't match the schema, or any error that
     ///   ``FlightWriter/write(_:)`` throws.
     public mutating func write(
         _ batch: ArrowRecordBatch, appMetadata: ByteBuffer? = nil
@@ -30,10 +31,11 @@ public struct FlightBatchWriter: Sendable {
 extension FlightWriter<FlightData> {
     /// Begins a stream of record batches by sending their schema.
     /// - Parameters:
-    ///   - schema: What every batch looks like.
-    ///   - descriptor: What the stream is about: for a client's `DoPut` and `DoExchange`.
-    ///   - compression: How the batches' buffers are compressed, each where it becomes smaller. The peer
-    ///     must know it, as pyarrow does.
+    ///   - schema: The schema that every batch must have.
+    ///   - descriptor: The descriptor that identifies the stream in a client's `DoPut` or
+    ///     `DoExchange`.
+    ///   - compression: The codec for the batches' buffers. A buffer is compressed only if that
+    ///     makes it smaller. The peer must support the codec, as pyarrow does.
     public func begin(
         _ schema: ArrowSchema, descriptor: FlightDescriptor? = nil,
         compression: ArrowCompression = .none

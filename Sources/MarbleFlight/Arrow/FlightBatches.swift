@@ -1,25 +1,26 @@
 public import MarbleArrow
 
-/// The record batches of one stream, for `for try await`: what ``FlightReader/batches`` makes.
+/// An asynchronous sequence of the record batches in a stream, returned by
+/// ``FlightReader/batches``.
 ///
-/// Their columns are views of the received bytes, every value checked. What a peer sends beside them in
-/// `app_metadata` isn't seen here; read the messages by a ``FlightBatchDecoder`` where it matters.
+/// The columns are fully validated, zero-copy views of the received bytes. This sequence discards
+/// `app_metadata`; to access it, decode the messages with a ``FlightBatchDecoder``.
 public struct FlightBatches: AsyncSequence, Sendable {
     let reader: FlightReader<FlightData>
 
-    /// Starts to read; to be done once, at the stream's beginning.
+    /// Creates an iterator. Call this method once, before anything is read from the stream.
     public func makeAsyncIterator() -> AsyncIterator {
         AsyncIterator(messages: reader.makeAsyncIterator())
     }
 
-    /// Takes one batch after the other.
+    /// An iterator over the record batches.
     public struct AsyncIterator: AsyncIteratorProtocol {
         var messages: FlightReader<FlightData>.AsyncIterator
         var decoder = FlightBatchDecoder()
 
-        /// The stream's schema: reads as far as its message.
-        /// - Throws: `invalidArgument`, on a client `internal`, if the stream has none, and what ``next()``
-        ///   throws.
+        /// Returns the stream's schema, reading up to the schema message if necessary.
+        /// - Throws: `invalidArgument` (`internal` on a client) if the stream has no schema, or any
+        ///   error that ``next()`` throws.
         public mutating func schema() async throws(FlightError) -> ArrowSchema {
             while decoder.schema == nil {
                 guard let data = try await messages.next() else {
@@ -36,10 +37,10 @@ public struct FlightBatches: AsyncSequence, Sendable {
             return schema
         }
 
-        /// The next batch, or `nil` when the peer has sent its last one and, on a client, the call's
-        /// status is `OK`.
-        /// - Throws: ``FlightError`` with the call's status; for data that can't be read `invalidArgument`, on a
-        ///   client `internal`, `unimplemented` or `resourceExhausted`.
+        /// Returns the next batch, or `nil` once the peer has sent its last batch and, on a client,
+        /// the call has completed with `OK`.
+        /// - Throws: ``FlightError`` with the call's status. Data that can't be decoded throws
+        ///   `invalidArgument` (`internal` on a client), `unimplemented` or `resourceExhausted`.
         public mutating func next() async throws(FlightError) -> ArrowRecordBatch? {
             while let data = try await messages.next() {
                 if let batch = try decode(data) { return batch }
@@ -51,7 +52,7 @@ public struct FlightBatches: AsyncSequence, Sendable {
             try messages.bridge.reading { () throws(FlightError) in try decoder.decode(data) }
         }
 
-        /// The same, for generic code.
+        /// Returns the next batch, running on the given actor.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(FlightError) -> ArrowRecordBatch? {

@@ -2,20 +2,21 @@ public import MarbleArrow
 public import NIOCore
 
 extension FlightClient {
-    /// Writes a batch, and waits until the server has taken it.
+    /// Writes a batch and waits until the server has accepted it.
     ///
     /// ```swift
     /// try await client.put(batch, to: .path(["trades"]))
     /// ```
     /// - Parameters:
-    ///   - batch: The rows.
-    ///   - descriptor: Where they go.
-    ///   - appMetadata: Bytes whose meaning is the application's, to go with the batch.
-    ///   - compression: How the batch's buffers are compressed, each where it becomes smaller.
-    ///   - options: Hold for this call.
-    /// - Returns: The server's answers.
-    /// - Throws: ``FlightError`` with the call's status. Unless it is ``FlightError/isUnprocessed``, the batch may
-    ///   have been written.
+    ///   - batch: The rows to write.
+    ///   - descriptor: The flight to write to.
+    ///   - appMetadata: Application-defined metadata to send with the batch.
+    ///   - compression: The codec for the batch's buffers. A buffer is compressed only if that
+    ///     makes it smaller.
+    ///   - options: The options for this call.
+    /// - Returns: The server's responses.
+    /// - Throws: ``FlightError`` with the call's status. Unless ``FlightError/isUnprocessed`` is
+    ///   true, the batch may have been written.
     @discardableResult
     public func put(
         _ batch: ArrowRecordBatch, to descriptor: FlightDescriptor,
@@ -27,18 +28,20 @@ extension FlightClient {
             options: options)
     }
 
-    /// Writes batches on one stream, in order, and waits until the server has taken them.
+    /// Writes batches in order on one stream and waits until the server has accepted them.
     ///
-    /// Use ``doPut(options:)`` for batches that aren't all there yet.
+    /// Use ``doPut(options:)`` to send batches incrementally.
     /// - Parameters:
-    ///   - batches: Batches of one schema; without any, there is no call.
-    ///   - descriptor: Where they go.
-    ///   - appMetadata: Bytes whose meaning is the application's, to go with each batch.
-    ///   - compression: How the batches' buffers are compressed, each where it becomes smaller.
-    ///   - options: Hold for this call.
-    /// - Returns: The server's answers.
-    /// - Throws: `invalidArgument` before anything is written if the schemas differ; else ``FlightError`` with the
-    ///   call's status. Unless it is ``FlightError/isUnprocessed``, the first batches may have been written.
+    ///   - batches: The batches, all with the same schema. If there are none, no call is made.
+    ///   - descriptor: The flight to write to.
+    ///   - appMetadata: Application-defined metadata to send with each batch.
+    ///   - compression: The codec for the batches' buffers. A buffer is compressed only if that
+    ///     makes it smaller.
+    ///   - options: The options for this call.
+    /// - Returns: The server's responses.
+    /// - Throws: `invalidArgument`, before anything is written, if the schemas differ. Otherwise,
+    ///   ``FlightError`` with the call's status; unless ``FlightError/isUnprocessed`` is true, the
+    ///   first batches may have been written.
     @discardableResult
     public func put(
         _ batches: [ArrowRecordBatch], to descriptor: FlightDescriptor,
@@ -81,8 +84,8 @@ extension FlightClient {
 }
 
 extension FlightClusterClient {
-    /// Writes a batch at one server, and waits until it has taken it. Another server is only tried as long as
-    /// no server can have started to process the batch.
+    /// Writes a batch to one server and waits until the server has accepted it. The call fails over
+    /// to another server only if no server can have started processing the batch.
     @discardableResult
     public func put(
         _ batch: ArrowRecordBatch, to descriptor: FlightDescriptor,
@@ -94,8 +97,8 @@ extension FlightClusterClient {
             options: options)
     }
 
-    /// Writes batches on one stream at one server. Another server is only tried as long as no server can have
-    /// started to process the batches.
+    /// Writes batches on one stream to one server. The call fails over to another server only if no
+    /// server can have started processing the batches.
     @discardableResult
     public func put(
         _ batches: [ArrowRecordBatch], to descriptor: FlightDescriptor,

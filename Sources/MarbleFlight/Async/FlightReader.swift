@@ -1,8 +1,8 @@
-/// The messages that a peer sends on one call, for `for try await`.
+/// An asynchronous sequence of the messages that the peer sends on a call.
 ///
-/// Reading slower than the peer sends slows the peer down. One task reads; a second one at the same time
-/// is a programmer's error. On a client, a call whose reader and writer are both dropped before its end is
-/// cancelled.
+/// A slow reader applies backpressure to the peer. Reading from two tasks concurrently is a
+/// programmer error. On a client, releasing both the reader and the writer of an unfinished call
+/// cancels the call.
 public struct FlightReader<Element: Sendable>: AsyncSequence, Sendable {
     let bridge: FlightStreamBridge
     let lease: FlightStreamLease?
@@ -25,46 +25,49 @@ public struct FlightReader<Element: Sendable>: AsyncSequence, Sendable {
         }
     }
 
-    /// The call that the messages belong to; may be used on any thread.
+    /// The underlying stream, which is safe to use from any thread.
     public var stream: FlightStream { bridge.stream }
 
-    /// What the peer sent ahead of its messages; waits for it. On a server, the request's headers.
+    /// Waits for the peer's headers and returns them. On a server, these are the request headers.
     ///
-    /// A server may send its headers with its first message. Cancelling the task that waits cancels the call.
-    /// - Throws: ``FlightError`` with the reason if the call ends before the headers come.
+    /// A server may delay its headers until its first message. Cancelling the waiting task cancels
+    /// the call.
+    /// - Throws: ``FlightError`` with the cause if the call ends before the headers arrive.
     public func headers() async throws(FlightError) -> FlightMetadata {
         try await bridge.headers()
     }
 
-    /// What the server sent with the call's status, be that `OK` or an error; waits for the call's end, which
-    /// doesn't come before the messages are read. On a server there is nothing.
+    /// Waits for the call to complete and returns the server's trailers, whether the status is `OK`
+    /// or an error. The call doesn't complete until its messages have been read. On a server, the
+    /// result is empty.
     ///
-    /// Cancelling the task that waits cancels the call.
-    /// - Throws: ``FlightError`` with the reason if the call ends without a status of the server.
+    /// Cancelling the waiting task cancels the call.
+    /// - Throws: ``FlightError`` with the cause if the call ends without a status from the server.
     public func trailers() async throws(FlightError) -> FlightMetadata {
         try await bridge.trailers()
     }
 
-    /// Starts to read; every iterator goes on where the last one stopped.
+    /// Creates an iterator that resumes where the previous iterator stopped.
     public func makeAsyncIterator() -> AsyncIterator {
         AsyncIterator(bridge: bridge, lease: lease, decode: decode)
     }
 
-    /// Takes one message after the other.
+    /// An iterator over the messages.
     public struct AsyncIterator: AsyncIteratorProtocol {
         let bridge: FlightStreamBridge
         let lease: FlightStreamLease?
         let decode: @Sendable (FlightData) throws(FlightError) -> Element
 
-        /// The next message, or `nil` when the peer has sent its last one and, on a client, the call's
-        /// status is `OK`.
-        /// - Throws: ``FlightError`` with the call's status, or `cancelled` when this task is cancelled.
+        /// Returns the next message, or `nil` once the peer has sent its last message and, on a
+        /// client, the call has completed with `OK`.
+        /// - Throws: ``FlightError`` with the call's status, or `cancelled` if the current task is
+        ///   cancelled.
         public mutating func next() async throws(FlightError) -> Element? {
             guard let data = try await bridge.next() else { return nil }
             return try bridge.reading { () throws(FlightError) in try decode(data) }
         }
 
-        /// The same, for generic code.
+        /// Returns the next message, running on the given actor.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(FlightError) -> Element? {

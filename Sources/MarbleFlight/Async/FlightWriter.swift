@@ -10,16 +10,17 @@ public struct FlightWriter<Element: Sendable>: Sendable {
         self.encode = encode
     }
 
-    /// The call that the messages belong to; may be used on any thread.
+    /// The underlying stream, which is safe to use from any thread.
     public var stream: FlightStream { bridge.stream }
 
-    /// Sends one message; suspends while the peer or the network is too slow to take more.
-    /// - Throws: ``FlightError`` with the call's status when it is over, `cancelled` when this task is.
+    /// Sends a message, suspending while the peer or the network applies backpressure.
+    /// - Throws: ``FlightError`` with the call's status if the call has ended, or `cancelled` if
+    ///   the current task is cancelled.
     public func write(_ element: Element) async throws(FlightError) {
         try await bridge.write(encode(element))
     }
 
-    /// Sends messages in order, as ``write(_:)`` does, and small ones together.
+    /// Sends messages in order, like ``write(_:)``, and coalesces small messages.
     public func write(contentsOf elements: some Sequence<Element>) async throws(FlightError) {
         var rest = elements.makeIterator()
         var next = rest.next()
@@ -29,11 +30,11 @@ public struct FlightWriter<Element: Sendable>: Sendable {
         }
     }
 
-    /// Sends one message together with the next one, or with the end of the call.
+    /// Buffers a message to be sent with the next message or with the end of the call.
     ///
-    /// For the parts of a short answer: the peer's program then wakes once, not for each of them. The message may stay here
-    /// for as long as nothing follows it.
-    /// - Throws: What ``write(_:)`` throws.
+    /// Use this method for the parts of a short response, so that the peer wakes once instead of
+    /// once per part. The message may stay buffered indefinitely if nothing follows it.
+    /// - Throws: Any error that ``write(_:)`` throws.
     public func gather(_ element: Element) async throws(FlightError) {
         try await bridge.write(encode(element), isGathered: true)
     }

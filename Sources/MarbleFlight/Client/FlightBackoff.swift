@@ -1,18 +1,18 @@
-/// Pauses between attempts, each longer than the last, with random jitter so that many clients of one server
-/// don't come back at the same moment.
+/// Exponential backoff between attempts, with random jitter so that the clients of a server don't
+/// all retry at the same time.
 ///
 /// Source: gRPC, `doc/connection-backoff.md`.
 public struct FlightBackoff: Sendable, Hashable {
-    /// The pause after the first failure.
+    /// The delay after the first failure.
     public var pauseMin: Duration
-    /// The longest pause, before jitter is added.
+    /// The maximum delay, before jitter is applied.
     public var pauseMax: Duration
-    /// How many times longer a pause is than the one before.
+    /// The factor by which the delay grows after each failure.
     public var multiplier: Double
-    /// The random part of a pause: 0.2 makes it 80 % to 120 %.
+    /// The relative jitter. For example, 0.2 randomizes each delay to between 80% and 120%.
     public var jitter: Double
 
-    /// Makes a backoff.
+    /// Creates a backoff.
     public init(
         pauseMin: Duration = .milliseconds(50), pauseMax: Duration = .seconds(5),
         multiplier: Double = 1.6, jitter: Double = 0.2
@@ -23,10 +23,11 @@ public struct FlightBackoff: Sendable, Hashable {
         self.jitter = jitter
     }
 
-    /// The pause after so many failures in a row.
+    /// Returns the delay after the given number of consecutive failures.
     /// - Parameters:
-    ///   - failureCount: 1 or more.
-    ///   - random: A number from 0 to 1 that picks the pause from the range that ``jitter`` gives.
+    ///   - failureCount: The number of consecutive failures, 1 or more.
+    ///   - random: A number from 0 to 1 that selects the delay within the range that ``jitter``
+    ///     defines.
     public func pause(after failureCount: Int, random: Double) -> Duration {
         var pause = pauseMin
         var count = 1

@@ -1,32 +1,33 @@
-/// The options of one call of a client.
+/// The options for a single client call.
 public struct FlightCallOptions: Sendable {
-    /// Headers of the application, such as `authorization`.
+    /// Application headers, such as `authorization`.
     public var metadata: FlightMetadata
-    /// How long the whole call may take; the server is told. `nil`: as long as it takes.
+    /// The timeout for the whole call, which is propagated to the server, or `nil` for no timeout.
     public var timeout: Duration?
-    /// How the call's messages are compressed; `nil`: as the client's configuration says.
+    /// The compression for the call's messages, or `nil` to use the client's setting.
     public var compression: FlightCompression?
-    /// Whether the call waits, until its timeout, for a server that can't be reached, instead of
-    /// failing.
+    /// Whether the call waits for an unreachable server until its timeout instead of failing
+    /// immediately.
     public var waitsForReady: Bool
-    /// The longest message that is taken, in bytes; `nil`: as the client's configuration says.
+    /// The maximum size of a received message in bytes, or `nil` to use the client's setting.
     public var messageByteCountMax: Int?
-    /// The longest message that is sent, in bytes; `nil`: as the client's configuration says.
+    /// The maximum size of a sent message in bytes, or `nil` to use the client's setting.
     public var sentMessageByteCountMax: Int?
-    /// When the call is made again; `nil`: as the client's configuration says.
+    /// The retry policy, or `nil` to use the client's setting.
     public var retry: FlightRetryPolicy?
-    /// When the call is made a second time although the first attempt may still be answered; `nil`: never.
-    /// Only `getFlightInfo`, `getSchema`, `pollFlightInfo` and `listActions` use it.
+    /// The hedging policy, or `nil` to disable hedging. It applies only to `getFlightInfo`,
+    /// `getSchema`, `pollFlightInfo` and `listActions`.
     public var hedging: FlightHedgingPolicy?
 
-    /// Where the headers and trailers of the answer go; `nil`: nowhere. Calls that give a
-    /// ``FlightClientStream`` or a ``FlightStream`` ignore it: headers and trailers are available there.
+    /// An object that receives the response headers and trailers, or `nil` to discard them. Calls
+    /// that return a ``FlightClientStream`` or a ``FlightStream`` ignore this option, because the
+    /// stream exposes both.
     public var responseMetadata: FlightResponseMetadata?
 
     /// How often the call was made before.
     var attemptCount = 0
 
-    /// Makes options.
+    /// Creates call options.
     public init(
         metadata: FlightMetadata = FlightMetadata(), timeout: Duration? = nil,
         compression: FlightCompression? = nil, waitsForReady: Bool = false,

@@ -5,7 +5,7 @@ import NIOCore
 // first message, so that they can be made again if there is none (see `FlightRetryPolicy`).
 
 extension FlightClient {
-    /// Exchanges messages to authenticate, in as many rounds as the scheme takes.
+    /// Starts an authentication handshake, with as many round trips as the scheme requires.
     public func handshake(
         options: FlightCallOptions = FlightCallOptions()
     ) -> FlightClientStream<FlightHandshakeRequest, FlightHandshakeResponse> {
@@ -14,7 +14,7 @@ extension FlightClient {
             writer: bridge.handshakeRequestWriter, responses: bridge.handshakeResponseReader)
     }
 
-    /// Reads the flights that meet the criteria.
+    /// Lists the flights that match the criteria.
     public func listFlights(
         _ criteria: FlightCriteria = FlightCriteria(),
         options: FlightCallOptions = FlightCallOptions()
@@ -23,7 +23,7 @@ extension FlightClient {
         return try await begin(.listFlights, request, options).infoReader
     }
 
-    /// Asks what is known about a flight and where to fetch it.
+    /// Returns information about a flight, including its endpoints.
     public func getFlightInfo(
         _ descriptor: FlightDescriptor, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightInfo {
@@ -34,7 +34,7 @@ extension FlightClient {
         }
     }
 
-    /// Asks how far a long-running query is.
+    /// Polls the progress of a long-running query.
     public func pollFlightInfo(
         _ descriptor: FlightDescriptor, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightPollInfo {
@@ -45,7 +45,7 @@ extension FlightClient {
         }
     }
 
-    /// Asks for a flight's schema.
+    /// Returns a flight's schema.
     public func getSchema(
         _ descriptor: FlightDescriptor, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightSchemaResult {
@@ -55,7 +55,7 @@ extension FlightClient {
         }
     }
 
-    /// Reads the data that a ticket stands for.
+    /// Reads the data that a ticket identifies.
     public func doGet(
         _ ticket: FlightTicket, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightReader<FlightData> {
@@ -78,10 +78,10 @@ extension FlightClient {
         return FlightClientStream(writer: bridge.dataWriter, responses: bridge.dataReader)
     }
 
-    /// Has the server carry out an action, and collects the results.
+    /// Performs an action on the server and collects the results.
     ///
-    /// All results together may have as many bytes as the longest message may have; use
-    /// ``streamAction(_:options:)`` for more.
+    /// The total size of the results is limited to the maximum message size. Use
+    /// ``streamAction(_:options:)`` for larger results.
     public func doAction(
         _ action: FlightAction, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> [FlightResult] {
@@ -90,14 +90,14 @@ extension FlightClient {
         }
     }
 
-    /// Has the server carry out an action, and reads the results as they come.
+    /// Performs an action on the server and streams the results.
     public func streamAction(
         _ action: FlightAction, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightReader<FlightResult> {
         try await begin(.doAction, Self.data(of: action), options).resultReader
     }
 
-    /// Asks for all actions.
+    /// Lists the actions that the server supports.
     public func listActions(
         options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> [FlightActionType] {

@@ -1,14 +1,14 @@
 import NIOConcurrencyHelpers
 
 extension FlightClient {
-    /// Logs in with user and password, and authenticates the client's later calls with the token that the
-    /// server returns.
+    /// Logs in with a user name and password, and authenticates the client's later calls with the
+    /// token that the server returns.
     ///
-    /// Calls that have an `authorization` header of their own keep it. When the login ends, calls throw
-    /// `unauthenticated`: log in again.
-    /// - Returns: The `authorization` header of later calls (`Bearer …`), for other clients of the server.
-    /// - Throws: `unauthenticated` if the server doesn't know the user or the password, or gives nothing for later
-    ///   calls.
+    /// A call that has its own `authorization` header keeps it. When the token expires, calls throw
+    /// `unauthenticated` until you log in again.
+    /// - Returns: The `authorization` header value for later calls (`Bearer …`), which other
+    ///   clients of the same server can use.
+    /// - Throws: `unauthenticated` if the server rejects the credentials or returns no token.
     @discardableResult
     public func login(
         user: String, password: String, options: FlightCallOptions = FlightCallOptions()

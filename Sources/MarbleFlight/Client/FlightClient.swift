@@ -6,10 +6,11 @@ public import NIOPosix
 
 /// A client of a Flight server.
 ///
-/// A connection is made by the first call that needs one, and again by the first call after it broke, or
-/// after it was closed because it had no calls (``FlightClientConfiguration/connectionIdleMax``). A call goes
-/// to the connection with the fewest calls open; bulk and small calls use separate ones. Errors name the
-/// server, what happened, and what to check; ``health`` says the same between calls.
+/// The client connects on the first call. It reconnects on the next call after a connection breaks
+/// or is closed as idle (``FlightClientConfiguration/connectionIdleMax``). Each call uses the
+/// connection with the fewest open calls; bulk calls and small calls use separate connections.
+/// Errors identify the server, the failure, and what to check; ``health`` reports the same
+/// information between calls.
 ///
 /// ```swift
 /// let client = FlightClient(configuration: .init(host: "localhost", port: 5001))
@@ -17,14 +18,14 @@ public import NIOPosix
 /// await client.close()
 /// ```
 public final class FlightClient: Sendable {
-    /// What the client was made with.
+    /// The configuration that the client was created with.
     public let configuration: FlightClientConfiguration
     private let limits: FlightStreamLimits
     let pool: ClientPool
     /// The `authorization` header that the server returned for user and password.
     let loginAuthorization = NIOLockedValueBox<String?>(nil)
 
-    /// Makes a client; connects nowhere yet.
+    /// Creates a client without connecting.
     public init(
         configuration: FlightClientConfiguration,
         eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
@@ -54,14 +55,16 @@ public final class FlightClient: Sendable {
 
     /// Starts a call with the event-loop API (``FlightStream``).
     ///
-    /// Returns at once; what is sent before the connection is established waits for it. If it can't be
-    /// established, the delegate's ``FlightStreamDelegate/flightStream(_:closed:)`` says why.
+    /// This method returns immediately. Messages are buffered until the connection is established.
+    /// If the connection fails, the delegate receives the error in
+    /// ``FlightStreamDelegate/flightStream(_:closed:)``.
     /// - Parameters:
-    ///   - method: What is called.
-    ///   - options: Hold for this call.
-    ///   - eventLoop: The loop that the stream must live on, with a connection of its own there; `nil` for
-    ///     that of any connection. The stream may only be used on its loop.
-    ///   - delegate: Gets the messages and the end, on the stream's loop.
+    ///   - method: The method to call.
+    ///   - options: The options for this call.
+    ///   - eventLoop: The event loop to bind the stream to, using a connection on that loop, or
+    ///     `nil` for the loop of any connection. Use the stream only on its event loop.
+    ///   - delegate: The delegate that receives the messages and the final status, on the stream's
+    ///     event loop.
     @discardableResult
     public func openStream(
         _ method: FlightMethod, options: FlightCallOptions = FlightCallOptions(),
@@ -70,12 +73,14 @@ public final class FlightClient: Sendable {
         openStream(method, options: options, on: eventLoop) { _ in delegate }
     }
 
-    /// Starts a call with the event-loop API, with a delegate that is made on the stream's loop.
+    /// Starts a call with the event-loop API, creating the delegate on the stream's event loop.
     /// - Parameters:
-    ///   - method: What is called.
-    ///   - options: Hold for this call.
-    ///   - eventLoop: The loop that the stream must live on; `nil` for that of any connection.
-    ///   - makeDelegate: Called on the stream's loop before anything else happens there.
+    ///   - method: The method to call.
+    ///   - options: The options for this call.
+    ///   - eventLoop: The event loop to bind the stream to, or `nil` for the loop of any
+    ///     connection.
+    ///   - makeDelegate: Creates the delegate. Called on the stream's event loop before any other
+    ///     event of the stream.
     @discardableResult
     public func openStream(
         _ method: FlightMethod, options: FlightCallOptions = FlightCallOptions(),

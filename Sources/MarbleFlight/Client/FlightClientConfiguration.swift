@@ -1,86 +1,94 @@
 public import CoreMetrics
 package import NIOCore
 
-/// Which server a ``FlightClient`` talks to, and how.
+/// The server address and connection settings of a ``FlightClient``.
 public struct FlightClientConfiguration: Sendable {
-    /// A name or address; all addresses of a name are tried.
+    /// The server's host name or IP address. The client tries every address that a name resolves
+    /// to.
     public var host: String
     /// The server's TCP port.
     public var port: Int
-    /// The Unix domain socket of a server on this machine, which is called instead of ``host`` and ``port``.
+    /// The path of a Unix domain socket to connect to instead of ``host`` and ``port``.
     public var unixSocketPath: String?
-    /// TLS; `nil`: everything travels in the clear.
+    /// The TLS configuration, or `nil` for plaintext.
     public var tls: FlightClientTLS?
-    /// Gives the `authorization` header (`Bearer …`) of each call that has none of its own; called for each
-    /// call, from any thread. Not after ``FlightClient/login(user:password:options:)``, which gives one itself.
+    /// Provides the `authorization` header (`Bearer …`) for calls that don't set one. Called for
+    /// each call, from any thread. Not used after ``FlightClient/login(user:password:options:)``,
+    /// which supplies the header.
     public var authorization: (@Sendable () -> String?)?
-    /// How many connections small calls are spread over, at most: a further one is made when all are
-    /// busy, and a call goes where the fewest are open.
+    /// The maximum number of connections for small calls. The client opens another connection when
+    /// all are busy, and assigns each call to the one with the fewest open calls.
     public var connectionCount = 1
-    /// The same for `DoGet`, `DoPut` and `DoExchange`, whose megabytes would hold up the small calls on
-    /// their connections. 0: they share those of the small calls.
+    /// The maximum number of connections for `DoGet`, `DoPut` and `DoExchange`, whose bulk data
+    /// would delay small calls on a shared connection. If 0, bulk calls share the connections of
+    /// small calls.
     public var bulkConnectionCount = 1
-    /// How long making a connection may take, from looking up the name to the server's first HTTP/2 frame.
+    /// The timeout for establishing a connection, from name resolution to the server's first HTTP/2
+    /// frame.
     public var connectTimeout: Duration = .seconds(5)
-    /// How many attempts to connect fail in a row before calls fail at once, until a pause of
-    /// ``reconnectBackoff`` is over (see ``FlightClientHealth/Circuit``). `Int.max`: each call tries.
+    /// The number of consecutive connection failures that opens the circuit breaker. Calls then
+    /// fail immediately until the ``reconnectBackoff`` delay has elapsed (see
+    /// ``FlightClientHealth/Circuit``). With `Int.max`, every call tries to connect.
     public var connectFailuresToPause = 3
-    /// The pauses after failures to connect.
+    /// The backoff after connection failures.
     public var reconnectBackoff = FlightBackoff()
-    /// When the operating system probes a silent connection; `nil`: never.
+    /// The TCP keepalive settings, or `nil` to disable TCP keepalive.
     public var tcpKeepalive: FlightTCPKeepalive? = FlightTCPKeepalive()
-    /// The longest message that is taken. Bytes.
+    /// The maximum size of a received message, in bytes.
     public var messageByteCountMax = 256 << 20
-    /// The longest message that is sent; a longer one ends its call. Bytes. What protobuf allows is the
-    /// default, and the most.
+    /// The maximum size of a sent message, in bytes. A larger message fails its call. The default,
+    /// the Protobuf limit, is also the highest supported value.
     public var sentMessageByteCountMax = Int(Int32.max)
-    /// When calls are made again by themselves, where a call's options don't say.
+    /// The retry policy for calls whose options don't specify one.
     public var retry = FlightRetryPolicy()
-    /// When calls aren't made again because too many fail.
+    /// The throttle that suspends retries while too many calls fail.
     public var retryThrottle = FlightRetryThrottle()
-    /// The memory for messages that have arrived in part, of all calls together. Bytes.
+    /// The memory limit for partially received messages across all calls, in bytes.
     public var partialMessagesByteCountMax = 1 << 30
-    /// How messages to the server are compressed, where a call's options don't say. A server that
-    /// can't read it answers `UNIMPLEMENTED`. Its answers may be compressed in any way of
-    /// ``FlightCompression``.
+    /// The compression for request messages, unless a call's options override it. A server that
+    /// doesn't support it responds with `UNIMPLEMENTED`. Responses may use any
+    /// ``FlightCompression`` encoding.
     public var compression = FlightCompression.identity
-    /// The HTTP/2 window of a stream and of a connection: what the server may send ahead. Bytes.
+    /// The HTTP/2 flow-control window of each stream and each connection, in bytes.
     public var windowByteCount = 4 << 20
-    /// The largest HTTP/2 frame that is taken. Bytes, 16 KiB to 16 MiB - 1.
+    /// The maximum size of a received HTTP/2 frame in bytes, from 16 KiB to 16 MiB - 1.
     public var frameByteCountMax = 1 << 20
-    /// A stream isn't ``FlightStream/isWritable`` while more than this waits to be sent. Bytes.
+    /// The number of buffered outbound bytes above which ``FlightStream/isWritable`` becomes false.
     public var writeHighWatermark = 1 << 20
-    /// It is writable again when no more than this waits. Bytes.
+    /// The number of buffered outbound bytes at or below which a stream becomes writable again.
     public var writeLowWatermark = 256 << 10
-    /// How long the server may be silent while calls are open before it is sent a keepalive PING; `nil`:
-    /// forever. A server that closes a connection with `too_many_pings` gets them half as often from then on.
+    /// How long the server may be silent during open calls before the client sends a keepalive
+    /// PING, or `nil` to disable PINGs. The interval doubles if the server closes a connection with
+    /// `too_many_pings`.
     public var keepaliveInterval: Duration?
-    /// How long the server may stay silent after the PING before the connection is closed; anything that it
-    /// sends counts as an answer.
+    /// How long the client waits after a PING before it closes the connection. Any data from the
+    /// server counts as a response.
     public var keepaliveTimeout: Duration = .seconds(20)
-    /// How long a connection may be without calls before it is closed gracefully (GOAWAY); the next call
-    /// makes another. `nil`: until the server closes it.
+    /// How long a connection may be idle before the client closes it gracefully (GOAWAY), or `nil`
+    /// to keep it until the server closes it. The next call opens a new connection.
     ///
-    /// The default is that of gRPC's own clients (C++, Go, Java): a client that calls now and then keeps its
-    /// connections, and one that has been forgotten doesn't hold them on servers that never end idle ones, as
-    /// gRPC's don't.
+    /// The default matches gRPC's own clients (C++, Go, Java). A client that makes occasional calls
+    /// keeps its connections, and an abandoned client doesn't hold connections on servers that have
+    /// no idle timeout, such as gRPC's.
     public var connectionIdleMax: Duration? = .seconds(30 * 60)
-    /// The middleware of each attempt of a call, made and called in this order.
+    /// The middleware factories. Middleware is created for each call attempt and invoked in this
+    /// order.
     public var middleware: [FlightClientMiddlewareFactory] = []
     /// Makes connections that have no socket, on an event loop; ``host`` then only names the server.
     package var carrier: (@Sendable (any EventLoop) -> CarriedConnection)?
-    /// Where the client's metrics go; `nil`: where the program's do (`MetricsSystem`).
+    /// The factory for the client's metrics, or `nil` to use the global `MetricsSystem`.
     public var metricsFactory: (any MetricsFactory)?
 
-    /// Makes a configuration with the defaults.
+    /// Creates a configuration with the defaults.
     public init(host: String, port: Int) {
         self.host = host
         self.port = port
     }
 
-    /// Makes a configuration for the server at a location, with the defaults.
-    /// - Parameter location: `grpc+tcp://HOST:PORT`, `grpc+tls://HOST:PORT`, or `grpc+unix:///PATH`.
-    /// - Throws: `invalidArgument` for a location that isn't a server's.
+    /// Creates a default configuration for the server at a location.
+    /// - Parameter location: `grpc+tcp://HOST:PORT`, `grpc+tls://HOST:PORT`, or
+    ///   `grpc+unix:///PATH`.
+    /// - Throws: `invalidArgument` if the location isn't a server address.
     public init(location: FlightLocation) throws(FlightError) {
         guard let address = location.address else { throw .noServer(at: location) }
         self.init(host: address.host, port: address.port)

@@ -1,12 +1,14 @@
 /// Whether a ``FlightClient`` can reach its server, and if not, why: see ``FlightClient/health``.
 public struct FlightClientHealth: Sendable {
-    /// Whether calls may try to reach the server.
+    /// The state of the client's circuit breaker.
     public enum Circuit: String, Sendable, Hashable {
-        /// They may: the last attempt succeeded, or too few have failed in a row.
+        /// Calls may connect: the last attempt succeeded, or consecutive failures are below the
+        /// threshold.
         case closed
-        /// They fail at once until a pause is over: several attempts have failed in a row.
+        /// Calls fail immediately until the backoff delay has elapsed, because several consecutive
+        /// attempts failed.
         case open
-        /// The pause is over, and the next attempt decides.
+        /// The backoff delay has elapsed. The next attempt closes or reopens the circuit.
         case halfOpen
     }
 
@@ -15,15 +17,16 @@ public struct FlightClientHealth: Sendable {
         @nonexhaustive(warn)
     #endif
     public enum Problem: String, Sendable, Hashable {
-        /// Nothing listens at the address.
+        /// The connection was refused: nothing is listening at the address.
         case refused
-        /// The host's name has no address.
+        /// The host name couldn't be resolved.
         case unresolved
         /// The network has no route to the host.
         case unreachable
-        /// No answer in time.
+        /// The server didn't respond in time.
         case timeout
-        /// The two don't agree on TLS, or one doesn't trust the other's certificate.
+        /// The TLS settings of the client and server are incompatible, or one doesn't trust the
+        /// other's certificate.
         case tls
         /// The server doesn't accept the credentials of the last call.
         case authentication
@@ -33,19 +36,19 @@ public struct FlightClientHealth: Sendable {
         case other
     }
 
-    /// Whether calls may try to reach the server.
+    /// The state of the circuit breaker.
     public internal(set) var circuit = Circuit.closed
-    /// What is wrong; `nil` if nothing is known to be.
+    /// The current problem, or `nil` if none is known.
     public internal(set) var problem: Problem?
-    /// The last failure, in words, while there is a ``problem``.
+    /// The most recent error, while there is a ``problem``.
     public internal(set) var failure: FlightError?
-    /// The attempts to connect that failed since the server was last reached.
+    /// The number of failed connection attempts since the server was last reached.
     public internal(set) var failureCount = 0
-    /// The connections that are open.
+    /// The number of open connections.
     public internal(set) var connectionsOpen = 0
-    /// The calls that are open.
+    /// The number of open calls.
     public internal(set) var callsOpen = 0
 
-    /// Whether nothing is known to be wrong.
+    /// Whether there is no known problem.
     public var isHealthy: Bool { problem == nil }
 }

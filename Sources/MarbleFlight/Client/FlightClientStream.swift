@@ -1,17 +1,17 @@
-/// A client's end of a call with messages both ways.
+/// The client side of a bidirectional streaming call.
 ///
-/// Only ``responses`` say whether the call worked: read them to their end, or let ``finish()`` do it. A
-/// `DoPut` that is dropped after ``finishWriting()`` goes on as long as its client exists, and if it fails
-/// only the client's log says so; one that is dropped before is cancelled, with a warning in the log.
+/// Only ``responses`` reports whether the call succeeded, so read it to the end or call
+/// ``finish()``. A `DoPut` that is released after ``finishWriting()`` continues as long as its
+/// client exists, and a failure appears only in the client's log. One that is released earlier is
+/// cancelled, and the client logs a warning.
 public struct FlightClientStream<Outgoing: Sendable, Incoming: Sendable>: Sendable {
-    /// Sends to the server.
+    /// The writer for request messages.
     public let writer: FlightWriter<Outgoing>
-    /// What the server sends; ends, or throws, with the call's status.
+    /// The server's responses. The sequence ends or throws according to the call's status.
     public let responses: FlightReader<Incoming>
 
-    /// Tells the server, after all that was written, that no more messages follow (half-close). Returns at
-    /// once: the server's answer is complete when ``responses`` end, and what was written may still fail
-    /// until then.
+    /// Half-closes the call after all written messages, and returns immediately. The writes may
+    /// still fail until ``responses`` ends.
     public func finishWriting() {
         writer.bridge.finish()
     }
@@ -21,16 +21,18 @@ public struct FlightClientStream<Outgoing: Sendable, Incoming: Sendable>: Sendab
         try await writer.write(element)
     }
 
-    /// Ends the call at once.
+    /// Cancels the call immediately.
     public func cancel() {
         writer.bridge.cancelStream()
     }
 }
 
 extension FlightClientStream where Incoming == FlightPutResult {
-    /// Tells the server that no more messages follow, and waits until the server has taken everything.
-    /// - Returns: The answers that weren't read from ``FlightClientStream/responses`` before.
-    /// - Throws: ``FlightError`` with the call's status: what was written may be missing then.
+    /// Half-closes the call and waits until the server has accepted all messages.
+    /// - Returns: The responses that haven't already been read from
+    ///   ``FlightClientStream/responses``.
+    /// - Throws: ``FlightError`` with the call's status. In that case, written data may not have
+    ///   been stored.
     @discardableResult
     public func finish() async throws(FlightError) -> [FlightPutResult] {
         finishWriting()

@@ -1,6 +1,6 @@
 import NIOConcurrencyHelpers
 
-/// Receives the headers and trailers of the answer to a call, also if the call failed.
+/// Receives the response headers and trailers of a call, even if the call fails.
 ///
 /// ```swift
 /// let response = FlightResponseMetadata()
@@ -9,9 +9,9 @@ import NIOConcurrencyHelpers
 /// print(response.trailers.first("x-cost") ?? "free")
 /// ```
 ///
-/// It is filled when the function returns or throws, with what the last attempt has received by then. Of a
-/// call whose messages are read one by one, the reader gives what arrives later: ``FlightReader/headers()``
-/// and ``FlightReader/trailers()``. Each call needs one of its own.
+/// When the calling method returns or throws, this object holds what the last attempt has received
+/// so far. For a streaming call, use ``FlightReader/headers()`` and ``FlightReader/trailers()`` to
+/// get metadata that arrives later. Use a separate instance for each call.
 public final class FlightResponseMetadata: Sendable {
     private struct State {
         var headers = FlightMetadata()
@@ -20,13 +20,13 @@ public final class FlightResponseMetadata: Sendable {
 
     private let state = NIOLockedValueBox(State())
 
-    /// Makes an empty one.
+    /// Creates an empty instance.
     public init() {}
 
-    /// What the server sent ahead of its messages; without entries if nothing came.
+    /// The response headers, or empty metadata if none were received.
     public var headers: FlightMetadata { state.withLockedValue { $0.headers } }
 
-    /// What the server sent with the call's status; without entries if nothing came.
+    /// The response trailers, or empty metadata if none were received.
     public var trailers: FlightMetadata { state.withLockedValue { $0.trailers } }
 
     /// Replaces what an earlier attempt got.

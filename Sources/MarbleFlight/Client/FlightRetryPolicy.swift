@@ -1,21 +1,21 @@
-/// When a ``FlightClient`` makes a call again by itself.
+/// The policy by which a ``FlightClient`` automatically retries calls.
 ///
-/// A call that the server certainly hasn't processed (it refused the stream, or sent GOAWAY before it) is
-/// made again whatever its method is. A call that may have been processed is only made again if its method is
-/// read-only: `GetFlightInfo`, `GetSchema`, `PollFlightInfo`, `ListFlights`, `ListActions`. A call whose
-/// answer has begun to arrive is never made again, nor is one whose server can't be reached: see
-/// ``FlightCallOptions/waitsForReady``.
+/// A call that the server definitely hasn't processed (it refused the stream, or sent GOAWAY first)
+/// is retried regardless of its method. A call that may have been processed is retried only if its
+/// method is read-only: `GetFlightInfo`, `GetSchema`, `PollFlightInfo`, `ListFlights`,
+/// `ListActions`. A call is never retried once its response has started to arrive, or if the server
+/// is unreachable; see ``FlightCallOptions/waitsForReady``.
 ///
 /// Source: gRPC, proposal A6 (client retries).
 public struct FlightRetryPolicy: Sendable, Hashable {
-    /// How often a call is made at most, the first time included. 1: never again.
+    /// The maximum number of attempts, including the first. A value of 1 disables retries.
     public var attemptsMax: Int
-    /// The pauses between attempts. The server's `grpc-retry-pushback-ms` takes precedence.
+    /// The backoff between attempts. The server's `grpc-retry-pushback-ms` takes precedence.
     public var backoff: FlightBackoff
-    /// The statuses after which a read-only call is made again.
+    /// The status codes for which a read-only call is retried.
     public var codes: Set<FlightStatusCode>
 
-    /// Makes a policy.
+    /// Creates a policy.
     public init(
         attemptsMax: Int = 3,
         backoff: FlightBackoff = FlightBackoff(
@@ -27,38 +27,41 @@ public struct FlightRetryPolicy: Sendable, Hashable {
         self.codes = codes
     }
 
-    /// Every call is made once.
+    /// A policy that never retries.
     public static let never = FlightRetryPolicy(attemptsMax: 1)
 }
 
-/// How a read-only call is made a second time before the first is answered, so that one slow connection or
-/// server doesn't make it slow: the first successful answer is returned, the other calls are cancelled.
+/// The policy for hedging a read-only call: starting another attempt before the first completes, so
+/// that one slow connection or server doesn't add latency. The first successful response is
+/// returned and the other attempts are cancelled.
 ///
-/// Only for calls with one answer and `ListActions`. Source: gRPC, proposal A6 (hedging).
+/// Hedging applies only to calls with a single response and to `ListActions`. Source: gRPC,
+/// proposal A6 (hedging).
 public struct FlightHedgingPolicy: Sendable, Hashable {
-    /// How long after an attempt the next one starts, if there is no answer.
+    /// How long to wait for a response before starting the next attempt.
     public var delay: Duration
-    /// How many attempts at most, the first included.
+    /// The maximum number of attempts, including the first.
     public var attemptsMax: Int
 
-    /// Makes a policy.
+    /// Creates a policy.
     public init(delay: Duration, attemptsMax: Int = 2) {
         self.delay = delay
         self.attemptsMax = attemptsMax
     }
 }
 
-/// Stops retries while too many calls fail, so that clients don't overload a server in trouble.
+/// Suspends retries while too many calls fail, so that clients don't overload a struggling server.
 ///
-/// A client has tokens. A failure that could be repeated costs one, a success gives a part of one back;
-/// with half of them or fewer nothing is repeated. Source: gRPC, proposal A6 (throttling).
+/// Each client has a token bucket. A retryable failure costs one token, and a success returns a
+/// fraction of a token. Retries stop while the bucket is at most half full. Source: gRPC, proposal
+/// A6 (throttling).
 public struct FlightRetryThrottle: Sendable, Hashable {
-    /// The tokens at the start, and at most.
+    /// The initial and maximum number of tokens.
     public var tokensMax: Double
-    /// What a success gives back.
+    /// The number of tokens that each successful call returns.
     public var tokenRatio: Double
 
-    /// Makes a throttle.
+    /// Creates a throttle.
     public init(tokensMax: Double = 10, tokenRatio: Double = 0.1) {
         self.tokensMax = tokensMax
         self.tokenRatio = tokenRatio

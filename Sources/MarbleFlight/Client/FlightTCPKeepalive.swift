@@ -8,17 +8,17 @@ import NIOCore
     import Darwin
 #endif
 
-/// When the operating system probes a silent TCP peer, so that a connection whose other end has disappeared
-/// without closing it (power, network, firewall) is noticed without a call on it.
+/// TCP keepalive settings. The operating system probes an idle connection to detect a peer that
+/// disappeared without closing it, for example after a power, network or firewall failure.
 public struct FlightTCPKeepalive: Sendable, Hashable {
-    /// How long a connection is silent before the first probe. Whole seconds (`TCP_KEEPIDLE`).
+    /// The idle time before the first probe, in whole seconds (`TCP_KEEPIDLE`).
     public var idle: Duration
-    /// The time between probes. Whole seconds (`TCP_KEEPINTVL`).
+    /// The time between probes, in whole seconds (`TCP_KEEPINTVL`).
     public var interval: Duration
-    /// How many probes go unanswered before the connection is closed (`TCP_KEEPCNT`).
+    /// The number of unanswered probes after which the connection is closed (`TCP_KEEPCNT`).
     public var probeCount: Int
 
-    /// Makes a setting.
+    /// Creates TCP keepalive settings.
     public init(
         idle: Duration = .seconds(60), interval: Duration = .seconds(10), probeCount: Int = 3
     ) {

@@ -3,10 +3,10 @@ import NIOConcurrencyHelpers
 // The methods of Flight, at any server of the cluster. All throw `FlightError` as `FlightClient` does.
 
 extension FlightClusterClient {
-    /// Asks what is known about a flight and where to fetch it.
+    /// Returns information about a flight, including its endpoints.
     ///
-    /// Endpoints without a location, and those that are to be fetched over the same connection, get the
-    /// location of the server that answered.
+    /// Endpoints that have no location, or that specify connection reuse, are given the location of
+    /// the responding server.
     public func getFlightInfo(
         _ descriptor: FlightDescriptor, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightInfo {
@@ -15,10 +15,10 @@ extension FlightClusterClient {
         }
     }
 
-    /// Asks how far a long-running query is; locations are completed as ``getFlightInfo(_:options:)``
-    /// does.
+    /// Polls the progress of a long-running query. Locations are filled in as by
+    /// ``getFlightInfo(_:options:)``.
     ///
-    /// A descriptor that an earlier answer gave goes to the server that gave it, and to no other.
+    /// A descriptor from an earlier response is sent only to the server that returned it.
     public func pollFlightInfo(
         _ descriptor: FlightDescriptor, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightPollInfo {
@@ -34,7 +34,7 @@ extension FlightClusterClient {
         }
     }
 
-    /// Asks for a flight's schema.
+    /// Returns a flight's schema.
     public func getSchema(
         _ descriptor: FlightDescriptor, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightSchemaResult {
@@ -43,7 +43,8 @@ extension FlightClusterClient {
         }
     }
 
-    /// Reads the flights that meet the criteria; locations are completed as ``getFlightInfo(_:options:)`` does.
+    /// Lists the flights that match the criteria. Locations are filled in as by
+    /// ``getFlightInfo(_:options:)``.
     public func listFlights(
         _ criteria: FlightCriteria = FlightCriteria(),
         options: FlightCallOptions = FlightCallOptions()
@@ -54,7 +55,7 @@ extension FlightClusterClient {
         }
     }
 
-    /// Asks for all actions.
+    /// Lists the actions that a server supports.
     public func listActions(
         options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> [FlightActionType] {
@@ -63,8 +64,8 @@ extension FlightClusterClient {
         }
     }
 
-    /// Has one server carry out an action. Another one is only tried as long as none can have started to
-    /// process it.
+    /// Performs an action on one server. The call fails over to another server only if no server
+    /// can have started processing it.
     public func doAction(
         _ action: FlightAction, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> [FlightResult] {
@@ -74,9 +75,9 @@ extension FlightClusterClient {
         }
     }
 
-    /// Reads one endpoint of a flight, from one of its locations or, if it has none, any server.
+    /// Reads one endpoint of a flight from one of its locations, or from any server if it has none.
     ///
-    /// When a location fails before the first message, the next one is asked.
+    /// If a location fails before the first message, the call fails over to the next location.
     public func doGet(
         _ endpoint: FlightEndpoint, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightReader<FlightData> {
@@ -94,7 +95,7 @@ extension FlightClusterClient {
         try start { $0.doPut(options: options) }
     }
 
-    /// Sends and reads data at one server; the first message must have a descriptor.
+    /// Exchanges data with one server; the first message must have a descriptor.
     public func doExchange(
         options: FlightCallOptions = FlightCallOptions()
     ) throws(FlightError) -> FlightClientStream<FlightData, FlightData> {

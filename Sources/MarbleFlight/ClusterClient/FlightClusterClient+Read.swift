@@ -1,24 +1,26 @@
 /// One message of a flight that is read from several endpoints: see
 /// ``FlightClusterClient/read(_:inOrder:parallelism:options:)``.
 public struct FlightPart: Sendable {
-    /// Which of the flight's endpoints it is from, from 0. The first message of each is its schema.
+    /// The zero-based index of the endpoint that the message came from. The first message from each
+    /// endpoint is its schema.
     public var endpoint: Int
     /// The message.
     public var data: FlightData
 }
 
 extension FlightClusterClient {
-    /// Reads all endpoints of a flight, several at a time.
+    /// Reads all endpoints of a flight in parallel.
     ///
-    /// Reading slower than the servers send slows them down; what is held meanwhile is bounded. If an
-    /// endpoint fails before its first message, another of its locations is tried; a later failure ends the
-    /// reading.
+    /// A slow reader applies backpressure to the servers, and buffering is bounded. If an endpoint
+    /// fails before its first message, another of its locations is tried; a later failure fails the
+    /// read.
     /// - Parameters:
-    ///   - info: The flight.
-    ///   - isOrdered: Whether the endpoints are read one after the other, in the flight's order; else their
-    ///     messages are mixed as they arrive, those of each endpoint in order. `nil`: as the flight says.
-    ///   - parallelism: How many endpoints are fetched at a time.
-    ///   - options: Hold for each of the calls.
+    ///   - info: The flight to read.
+    ///   - isOrdered: Whether endpoints are delivered sequentially, in the flight's order.
+    ///     Otherwise their messages are interleaved as they arrive, and each endpoint's messages
+    ///     stay in order. Pass `nil` to use the flight's own setting.
+    ///   - parallelism: The number of endpoints to fetch concurrently.
+    ///   - options: The options for each call.
     public func read(
         _ info: FlightInfo, inOrder isOrdered: Bool? = nil, parallelism: Int = 4,
         options: FlightCallOptions = FlightCallOptions()

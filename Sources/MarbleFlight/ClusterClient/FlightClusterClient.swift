@@ -3,12 +3,12 @@ import NIOConcurrencyHelpers
 public import NIOCore
 public import NIOPosix
 
-/// A client of several servers that could each answer a call: replicas, or the nodes that a flight's
-/// endpoints name.
+/// A load-balancing client for several interchangeable servers, such as replicas or the nodes that
+/// a flight's endpoints list.
 ///
-/// A call goes to a server that can be reached, and to another one when it fails and nothing was done: the
-/// server wasn't reached or refused the call, or the method reads and the server is unavailable. A server
-/// that couldn't be reached is tried last until it can be; that is probed independently of the calls.
+/// Each call goes to a reachable server. It fails over to another server if it had no effect: the
+/// server was unreachable or refused the call, or the method is read-only and the server is
+/// unavailable. An unreachable server is tried last until a background probe reaches it again.
 ///
 /// ```swift
 /// let cluster = try FlightClusterClient(
@@ -18,10 +18,11 @@ public import NIOPosix
 /// await cluster.close()
 /// ```
 ///
-/// A location says whether its server speaks TLS. A client that was told to use TLS, by a location or by its
-/// configuration, uses it for all servers (``FlightClusterConfiguration/locations``).
+/// A location's scheme specifies whether its server uses TLS. If a configured location or the
+/// client configuration enables TLS, the client uses TLS for all servers
+/// (``FlightClusterConfiguration/locations``).
 public final class FlightClusterClient: Sendable {
-    /// What the client was made with.
+    /// The configuration that the client was created with.
     public let configuration: FlightClusterConfiguration
     let directory: FlightClientDirectory
     private let addresses: [FlightAddress]
@@ -30,8 +31,9 @@ public final class FlightClusterClient: Sendable {
     private let balancer: NIOLockedValueBox<LocationBalancer>
     let queryPlaces = NIOLockedValueBox(QueryPlaces())
 
-    /// Makes a client; connects nowhere yet.
-    /// - Throws: ``FlightError`` with `invalidArgument` that names a location that isn't a server's.
+    /// Creates a client without connecting.
+    /// - Throws: ``FlightError`` with `invalidArgument` if a location isn't a server address. The
+    ///   message identifies the location.
     public init(
         configuration: FlightClusterConfiguration,
         eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
@@ -55,8 +57,8 @@ public final class FlightClusterClient: Sendable {
             eventLoopGroup: eventLoopGroup, logger: logger)
     }
 
-    /// What is known of each server: the configured ones, and those that flights named. Servers that are
-    /// called with TLS are `grpc+tls`, all others `grpc+tcp`.
+    /// The health of each configured server and each server that a flight listed. The keys use
+    /// `grpc+tls` for servers that are called with TLS, and `grpc+tcp` otherwise.
     public var health: [FlightLocation: FlightClientHealth] {
         var health: [FlightLocation: FlightClientHealth] = [:]
         for address in addresses + directory.addresses {

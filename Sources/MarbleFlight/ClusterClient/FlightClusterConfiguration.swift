@@ -1,34 +1,35 @@
-/// How a ``FlightClusterClient`` spreads calls over servers that could all answer them.
+/// The load-balancing policy of a ``FlightClusterClient``.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum FlightBalancing: Sendable, Hashable {
-    /// One after the other.
+    /// Uses each server in turn.
     case roundRobin
-    /// The one with the fewest calls of this client.
+    /// Uses the server with the fewest open calls from this client.
     case leastLoaded
 }
 
-/// Which servers a ``FlightClusterClient`` talks to, and how.
+/// The servers and connection settings of a ``FlightClusterClient``.
 public struct FlightClusterConfiguration: Sendable {
-    /// Servers that can each answer any call that isn't bound to one server, e.g. `grpc+tls://node1:5001`;
-    /// `grpc+tcp` means without TLS.
+    /// The servers that can handle any call that isn't bound to a specific server, for example
+    /// `grpc+tls://node1:5001`. The scheme `grpc+tcp` means plaintext.
     ///
-    /// If one of them is `grpc+tls`, or ``client`` has TLS, every server is called with TLS, also those that
-    /// flights name as `grpc+tcp`: the way a location is written can't make the client send what is meant for
-    /// all servers, such as ``FlightClientConfiguration/authorization``, without encryption. A server without
-    /// TLS can't be reached then.
+    /// If any location is `grpc+tls`, or ``client`` enables TLS, the client uses TLS for every
+    /// server, including those that flights list as `grpc+tcp`. A location therefore can't cause
+    /// shared data, such as ``FlightClientConfiguration/authorization``, to be sent unencrypted.
+    /// Servers without TLS are unreachable in that case.
     public var locations: [FlightLocation]
-    /// The configuration of each server's client; its host and port are replaced. If it has no TLS, servers
-    /// that are called with TLS need a certificate that the system trusts.
+    /// The configuration for each server's client; the host and port are replaced. If it has no TLS
+    /// configuration, servers that are called with TLS need a certificate that the system trusts.
     public var client: FlightClientConfiguration
-    /// How calls are spread.
+    /// The load-balancing policy.
     public var balancing = FlightBalancing.leastLoaded
-    /// To how many servers connections are kept: ``locations`` and those that flights name. Beyond that, the
-    /// one that was used least recently is closed, if it has no calls.
+    /// The maximum number of servers to keep connections to, counting ``locations`` and the servers
+    /// that flights list. Above this limit, the least recently used server is disconnected if it
+    /// has no open calls.
     public var serversMax = 64
 
-    /// Makes a configuration with the defaults.
+    /// Creates a configuration with the defaults.
     public init(locations: [FlightLocation]) {
         self.locations = locations
         client = FlightClientConfiguration(host: "", port: 0)

@@ -1,14 +1,14 @@
-/// The messages of a flight's endpoints, for `for try await`. One task reads. Dropping it, or cancelling the
-/// task that reads, ends the calls.
+/// An asynchronous sequence of the messages from a flight's endpoints. Read it from one task only.
+/// Releasing the reader, or cancelling the reading task, cancels the calls.
 public struct FlightPartReader: AsyncSequence, Sendable {
     public typealias Element = FlightPart
 
     let lease: PartLease
 
-    /// Starts to read; every iterator goes on where the last one stopped.
+    /// Creates an iterator that resumes where the previous iterator stopped.
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(lease: lease) }
 
-    /// Takes one message after the other.
+    /// An iterator over the messages.
     public struct AsyncIterator: AsyncIteratorProtocol {
         let lease: PartLease
 
@@ -18,7 +18,7 @@ public struct FlightPartReader: AsyncSequence, Sendable {
             try await lease.queue.take()
         }
 
-        /// The same, for generic code.
+        /// Returns the next message, running on the given actor.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(FlightError) -> FlightPart? {

@@ -1,20 +1,23 @@
 public import NIOCore
 
-/// A page that a ``FlightServer`` serves on its port over plain HTTP: health, metrics.
+/// A plain HTTP resource, such as a health check or metrics, that a ``FlightServer`` serves on its
+/// port.
 ///
-/// It is answered to `GET` and `HEAD`, over HTTP/1.1 and HTTP/2.
+/// The resource responds to `GET` and `HEAD` over HTTP/1.1 and HTTP/2.
 public struct FlightHTTPResource: Sendable {
-    /// The request's path, such as `/health/live`; a query behind it is ignored.
+    /// The request path, such as `/health/live`. A request's query string is ignored.
     public let path: String
-    /// What a server that has an authenticator asks for; `nil`: everyone may see the page.
+    /// The role required on a server that has an authenticator, or `nil` if the resource is public.
     public let requiredRole: FlightRole?
     let respond: @Sendable () async -> FlightHTTPResponse
 
-    /// Makes a page.
+    /// Creates a resource.
     /// - Parameters:
-    ///   - path: What a request must ask for, from the first slash on, without a query.
-    ///   - requiredRole: What a server that has an authenticator asks for; `nil`: everyone may see the page.
-    ///   - respond: Makes the answer to one request. The task is cancelled when the client disconnects.
+    ///   - path: The request path, with a leading slash and no query string.
+    ///   - requiredRole: The role required on a server that has an authenticator, or `nil` if the
+    ///     resource is public.
+    ///   - respond: Produces the response to a request. Its task is cancelled when the client
+    ///     disconnects.
     public init(
         path: String, requiredRole: FlightRole? = nil,
         respond: @escaping @Sendable () async -> FlightHTTPResponse
@@ -25,16 +28,16 @@ public struct FlightHTTPResource: Sendable {
     }
 }
 
-/// What a ``FlightHTTPResource`` answers.
+/// The response of a ``FlightHTTPResource``.
 public struct FlightHTTPResponse: Sendable {
     /// The HTTP status, 200 to 599.
     public var status: Int
     /// The body's media type.
     public var contentType: String
-    /// The body; a `HEAD` request gets its length only.
+    /// The response body. A `HEAD` request receives only its length.
     public var body: ByteBuffer
 
-    /// Makes an answer.
+    /// Creates a response.
     public init(status: Int = 200, contentType: String = "application/json", body: ByteBuffer) {
         self.status = status
         self.contentType = contentType

@@ -1,25 +1,25 @@
-/// Middleware for one attempt of a call that a client makes: may add headers, and sees the answer's headers
-/// and status.
+/// Client middleware for one call attempt. It can add request headers and observe the response
+/// headers and status.
 ///
-/// The factories of ``FlightClientConfiguration/middleware`` make one for each attempt, so that it can keep
-/// what belongs to the call. Everything is called on the call's event loop and must not block it. It can't
-/// refuse the call. Each method has a default that does nothing.
+/// The factories in ``FlightClientConfiguration/middleware`` create an instance for each attempt,
+/// so an instance can hold per-call state. All methods are called on the call's event loop and must
+/// not block. Client middleware can't reject a call. The default implementations do nothing.
 ///
 /// Source: Arrow, `cpp/src/arrow/flight/client_middleware.h`.
 public protocol FlightClientMiddleware {
-    /// The attempt's headers are about to be sent, with those that are added here.
-    /// - Parameter headers: What the middleware before this one has added. Names of the protocol (`grpc-…`)
+    /// Called before the request headers are sent, so that the middleware can add to them.
+    /// - Parameter headers: The headers that earlier middleware added. Reserved names (`grpc-…`)
     ///   aren't sent.
     func sendingHeaders(_ headers: inout FlightMetadata)
 
-    /// The headers of the answer are there. Not called if the attempt ends without them.
+    /// Called when the response headers arrive. Not called if the attempt ends without headers.
     func receivedHeaders(_ headers: FlightMetadata)
 
-    /// The attempt is over. Called once, last, and before the caller hears of it, unless it was
-    /// the caller's task that was cancelled.
+    /// Called once, as the last callback, when the attempt ends. It runs before the caller receives
+    /// the result, unless the caller's task was cancelled.
     /// - Parameters:
-    ///   - error: The call's status, or what kept the call from getting one; `nil` is `OK`.
-    ///   - trailers: What the server sent with the status; without entries if none came.
+    ///   - error: The call's status, or the failure that prevented one; `nil` means `OK`.
+    ///   - trailers: The response trailers, or empty metadata if none were received.
     func callEnded(_ error: FlightError?, trailers: FlightMetadata)
 }
 
@@ -29,18 +29,19 @@ extension FlightClientMiddleware {
     public func callEnded(_ error: FlightError?, trailers: FlightMetadata) {}
 }
 
-/// Makes the middleware for one attempt of a call; `nil` for none. Called on the call's event loop.
+/// Creates the middleware for one call attempt, or returns `nil` for none. Called on the call's
+/// event loop.
 public typealias FlightClientMiddlewareFactory =
     @Sendable (FlightClientCall) -> (any FlightClientMiddleware)?
 
-/// An attempt of a call that a client is about to make.
+/// A call attempt that a client is about to start.
 public struct FlightClientCall: Sendable {
-    /// What kind of call it is.
+    /// The Flight method being called.
     public let method: FlightMethod
-    /// The server, as `HOST:PORT` of the client's configuration.
+    /// The server's `HOST:PORT`, from the client's configuration.
     public let peerName: String
-    /// The headers that the attempt has so far.
+    /// The request headers set so far.
     public let metadata: FlightMetadata
-    /// How often the client has made the call before: 0 for its first attempt.
+    /// The number of earlier attempts of this call; 0 for the first attempt.
     public let previousAttemptCount: Int
 }

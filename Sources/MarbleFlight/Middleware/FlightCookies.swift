@@ -1,22 +1,24 @@
 import NIOConcurrencyHelpers
 
-/// Keeps the cookies that servers set, and sends them back with later calls: what servers with sessions, or behind a
-/// balancer that knows its clients by cookies, need.
+/// A cookie jar that stores the cookies servers set and sends them with later calls. Use it with
+/// servers that have sessions, or behind a load balancer with cookie-based affinity.
 ///
 /// ```swift
 /// configuration.middleware = [FlightCookies().middleware]
 /// ```
 ///
-/// Each server gets its own only. Nothing is kept on disk.
+/// Each server receives only its own cookies. Cookies aren't persisted to disk.
 ///
-/// Source: RFC 6265. As in Flight's other clients, a cookie is for all calls to its server, whatever its `Path`.
+/// Source: RFC 6265. As in other Flight clients, a cookie applies to all calls to its server,
+/// regardless of its `Path`.
 public final class FlightCookies: Sendable {
     private let jars = NIOLockedValueBox<[String: CookieJar]>([:])
 
-    /// Begins without cookies.
+    /// Creates an empty cookie jar.
     public init() {}
 
-    /// For ``FlightClientConfiguration/middleware``, also of several clients.
+    /// The factory to add to ``FlightClientConfiguration/middleware``. Several clients can share
+    /// it.
     public var middleware: FlightClientMiddlewareFactory {
         { [self] call in Attempt(cookies: self, peerName: call.peerName) }
     }

@@ -1,32 +1,32 @@
-/// Middleware for one call on a server: may refuse it, may add headers and trailers to the answer, and sees
-/// how it ends.
+/// Server middleware for one call. It can reject the call, add response headers and trailers, and
+/// observe the final status.
 ///
-/// The factories of ``FlightServerConfiguration/middleware`` make one for each call, so that it can keep
-/// what belongs to the call. Everything is called on the call's event loop and must not block it. Each
-/// method has a default that does nothing.
+/// The factories in ``FlightServerConfiguration/middleware`` create an instance for each call, so
+/// an instance can hold per-call state. All methods are called on the call's event loop and must
+/// not block. The default implementations do nothing.
 ///
 /// Source: Arrow, `cpp/src/arrow/flight/server_middleware.h`.
 public protocol FlightServerMiddleware {
-    /// The call begins: the caller is authenticated, and the service hasn't been called yet.
-    /// - Throws: The status with which the call is refused. The service and the middleware after this one
-    ///   aren't called then; this one and those before it get ``callEnded(_:)``.
+    /// Called after the caller is authenticated and before the service is invoked.
+    /// - Throws: The status with which to reject the call. The service and later middleware are
+    ///   then skipped; this middleware and earlier middleware receive ``callEnded(_:)``.
     func callBegins(_ call: FlightCall) throws(FlightError)
 
-    /// The answer's headers are about to be sent. Not called if the call ends without an answer.
-    /// - Parameter headers: What the service and the middleware before this one have set; names of the
-    ///   protocol (`grpc-…`) aren't sent.
+    /// Called before the response headers are sent. Not called if the call ends without a response.
+    /// - Parameter headers: The headers that the service and earlier middleware set. Reserved names
+    ///   (`grpc-…`) aren't sent.
     func sendingHeaders(_ headers: inout FlightMetadata)
 
-    /// The call's status is about to be sent. Not called if the call ends without an answer.
+    /// Called before the call's status is sent. Not called if the call ends without a response.
     /// - Parameters:
-    ///   - trailers: What the service and the middleware before this one have set; names of the protocol
+    ///   - trailers: The trailers that the service and earlier middleware set. Reserved names
     ///     (`grpc-…`) aren't sent.
-    ///   - status: The status; `nil` is `OK`.
+    ///   - status: The call's status; `nil` means `OK`.
     func sendingTrailers(_ trailers: inout FlightMetadata, status: FlightError?)
 
-    /// The call is over. Called once, last.
-    /// - Parameter error: The status that the client got, or why it got none (`cancelled` by the client, a
-    ///   broken connection as `unavailable`, …); `nil` is `OK`.
+    /// Called once, as the last callback, when the call ends.
+    /// - Parameter error: The status sent to the client, or the reason that none was sent, such as
+    ///   `cancelled` by the client or `unavailable` for a broken connection; `nil` means `OK`.
     func callEnded(_ error: FlightError?)
 }
 
@@ -37,7 +37,7 @@ extension FlightServerMiddleware {
     public func callEnded(_ error: FlightError?) {}
 }
 
-/// Makes the middleware for one call; `nil` for none. Called on the call's event loop, before
-/// ``FlightServerMiddleware/callBegins(_:)``.
+/// Creates the middleware for one call, or returns `nil` for none. Called on the call's event loop,
+/// before ``FlightServerMiddleware/callBegins(_:)``.
 public typealias FlightServerMiddlewareFactory =
     @Sendable (FlightCall) -> (any FlightServerMiddleware)?

@@ -1,13 +1,13 @@
 public import NIOCore
 
-/// A request of `DoAction`: what to do, and with what.
+/// A `DoAction` request: an action type and its argument.
 public struct FlightAction: Sendable, Hashable {
     /// The action's name.
     public var type: String
-    /// Its argument; the bytes' meaning is the action's.
+    /// The action's argument, in a format that the action defines.
     public var body: ByteBuffer
 
-    /// Makes a request.
+    /// Creates a request.
     public init(type: String, body: ByteBuffer = ByteBuffer()) {
         self.type = type
         self.body = body
@@ -16,44 +16,44 @@ public struct FlightAction: Sendable, Hashable {
 
 /// One result of an action.
 public struct FlightResult: Sendable, Hashable {
-    /// The bytes' meaning is the action's.
+    /// The result's bytes, in a format that the action defines.
     public var body: ByteBuffer
 
-    /// Makes a result.
+    /// Creates a result.
     public init(body: ByteBuffer) { self.body = body }
 }
 
-/// An action that a service knows, as `ListActions` tells it.
+/// An action that a service supports, as returned by `ListActions`.
 public struct FlightActionType: Sendable, Hashable {
     /// The action's name.
     public var type: String
-    /// One line for a person.
+    /// A one-line, human-readable description.
     public var description: String
 
-    /// Makes a description.
+    /// Creates a description.
     public init(type: String, description: String) {
         self.type = type
         self.description = description
     }
 }
 
-/// A server's answer to a message of `DoPut`.
+/// A server's response to a `DoPut` message.
 public struct FlightPutResult: Sendable, Hashable {
-    /// Bytes whose meaning is the application's.
+    /// Application-defined metadata.
     public var appMetadata: ByteBuffer
 
-    /// Makes an answer.
+    /// Creates a result.
     public init(appMetadata: ByteBuffer) { self.appMetadata = appMetadata }
 }
 
 /// A client's message in `Handshake`.
 public struct FlightHandshakeRequest: Sendable, Hashable {
-    /// The version of the scheme that the two agree on.
+    /// The version of the authentication scheme that the client and server agree on.
     public var protocolVersion: UInt64
-    /// The scheme's bytes.
+    /// The scheme-specific payload.
     public var payload: ByteBuffer
 
-    /// Makes a message.
+    /// Creates a message.
     public init(protocolVersion: UInt64 = 0, payload: ByteBuffer = ByteBuffer()) {
         self.protocolVersion = protocolVersion
         self.payload = payload
@@ -62,12 +62,12 @@ public struct FlightHandshakeRequest: Sendable, Hashable {
 
 /// A server's message in `Handshake`.
 public struct FlightHandshakeResponse: Sendable, Hashable {
-    /// The version of the scheme that the two agree on.
+    /// The version of the authentication scheme that the client and server agree on.
     public var protocolVersion: UInt64
-    /// The scheme's bytes.
+    /// The scheme-specific payload.
     public var payload: ByteBuffer
 
-    /// Makes a message.
+    /// Creates a message.
     public init(protocolVersion: UInt64 = 0, payload: ByteBuffer = ByteBuffer()) {
         self.protocolVersion = protocolVersion
         self.payload = payload
@@ -76,19 +76,19 @@ public struct FlightHandshakeResponse: Sendable, Hashable {
 
 // MARK: Text and bytes
 
-/// Texts, and bytes of any kind such as `[UInt8]` and `Data`, in place of NIO's buffers.
+/// Conveniences that use strings and byte sequences, such as `[UInt8]` and `Data`, for buffers.
 extension FlightAction {
-    /// Makes a request whose argument is a text's UTF-8 bytes.
+    /// Creates a request whose body is the UTF-8 encoding of a string.
     public init(type: String, body: some StringProtocol) {
         self.init(type: type, body: ByteBuffer(string: String(body)))
     }
 
-    /// Makes a request whose argument is bytes.
+    /// Creates a request whose body is the given bytes.
     public init(type: String, body: some Sequence<UInt8>) {
         self.init(type: type, body: ByteBuffer(bytes: body))
     }
 
-    /// The argument as text; what isn't UTF-8 in it becomes U+FFFD.
+    /// The body decoded as UTF-8, with invalid sequences replaced by U+FFFD.
     public var text: String { String(buffer: body) }
 
     /// A copy of the argument's bytes.
@@ -96,13 +96,13 @@ extension FlightAction {
 }
 
 extension FlightResult {
-    /// Makes a result of a text's UTF-8 bytes.
+    /// Creates a result from the UTF-8 encoding of a string.
     public init(body: some StringProtocol) { self.init(body: ByteBuffer(string: String(body))) }
 
-    /// Makes a result of bytes.
+    /// Creates a result from bytes.
     public init(body: some Sequence<UInt8>) { self.init(body: ByteBuffer(bytes: body)) }
 
-    /// The result as text; what isn't UTF-8 in it becomes U+FFFD.
+    /// The body decoded as UTF-8, with invalid sequences replaced by U+FFFD.
     public var text: String { String(buffer: body) }
 
     /// A copy of the result's bytes.
@@ -110,19 +110,19 @@ extension FlightResult {
 }
 
 extension FlightPutResult {
-    /// Makes an answer of a text's UTF-8 bytes.
+    /// Creates a result from the UTF-8 encoding of a string.
     public init(appMetadata: some StringProtocol) {
         self.init(appMetadata: ByteBuffer(string: String(appMetadata)))
     }
 
-    /// Makes an answer of bytes.
+    /// Creates a result from bytes.
     public init(appMetadata: some Sequence<UInt8>) {
         self.init(appMetadata: ByteBuffer(bytes: appMetadata))
     }
 
-    /// The answer as text; what isn't UTF-8 in it becomes U+FFFD.
+    /// The metadata decoded as UTF-8, with invalid sequences replaced by U+FFFD.
     public var text: String { String(buffer: appMetadata) }
 
-    /// A copy of the answer's bytes.
+    /// A copy of the metadata's bytes.
     public var bytes: [UInt8] { [UInt8](appMetadata.readableBytesView) }
 }

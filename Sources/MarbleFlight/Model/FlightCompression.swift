@@ -1,11 +1,12 @@
-/// How the messages of a call are compressed on the wire.
+/// The compression of a call's messages on the wire.
 ///
-/// Each message is compressed by itself, and only where it becomes smaller. It costs time on the event
-/// loop for every byte, so it is for slow links; Arrow's own compression of record batches (LZ4, ZSTD: see
-/// ``FlightWriter/begin(_:descriptor:compression:)``) is the better choice for data where both ends know it.
+/// Each message is compressed separately, and only if that makes it smaller. Compression runs on
+/// the event loop and costs time for every byte, so use it for slow links. For record batches,
+/// prefer Arrow's own compression (LZ4 or ZSTD; see
+/// ``FlightWriter/begin(_:descriptor:compression:)``) if both sides support it.
 ///
-/// Source: gRPC, `doc/compression.md` and `PROTOCOL-HTTP2.md`, "Message-Encoding". A raw value is the
-/// encoding's name on the wire.
+/// Source: gRPC, `doc/compression.md` and `PROTOCOL-HTTP2.md`, "Message-Encoding". The raw value is
+/// the encoding's name on the wire.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif

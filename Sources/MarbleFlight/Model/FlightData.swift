@@ -1,17 +1,19 @@
 public import NIOCore
 
-/// One message of a stream: an Arrow IPC message with its metadata, as slices of what was received.
+/// One message of a stream: an Arrow IPC message and its metadata, held as slices of the received
+/// buffers.
 ///
-/// A received value keeps alive the buffers that its bytes came in (up to 1 MiB for a small message);
-/// copy the bytes if you keep a few of them for long.
+/// A received value retains the buffers that it arrived in (up to 1 MiB for a small message). Copy
+/// the bytes if you keep a small part of them for a long time.
 ///
-/// On streams whose messages have another protobuf type (see ``FlightMethod``), the opaque bytes are
-/// always in ``appMetadata``: a `Ticket`'s, `Result`'s, `PutResult`'s or `Criteria`'s content; an
-/// `Action`'s body, with the action's type as UTF-8 in ``dataHeader``.
+/// On streams with another Protobuf message type (see ``FlightMethod``), the opaque payload is
+/// always in ``appMetadata``: the content of a `Ticket`, `Result`, `PutResult` or `Criteria`, or
+/// the body of an `Action`. An action's type is in ``dataHeader``, as UTF-8.
 ///
 /// Source: Arrow, `format/Flight.proto`, message `FlightData`.
 public struct FlightData: Sendable {
-    /// What the stream is about; usually only in the first message of a `DoPut` or `DoExchange`.
+    /// The descriptor that identifies the stream; usually present only in the first message of a
+    /// `DoPut` or `DoExchange`.
     public var descriptor: FlightDescriptor? {
         get { named?.descriptor }
         set { named = newValue.map(Named.init) }
@@ -36,7 +38,7 @@ public struct FlightData: Sendable {
         get { header ?? ByteBuffer() }
         set { header = newValue }
     }
-    /// Bytes whose meaning is the application's; empty if there are none.
+    /// Application-defined metadata; empty if there is none.
     public var appMetadata: ByteBuffer {
         get { metadata ?? ByteBuffer() }
         set { metadata = newValue }
@@ -47,7 +49,7 @@ public struct FlightData: Sendable {
         set { body = newValue }
     }
 
-    /// Makes a message to send. Absent fields aren't encoded.
+    /// Creates a message to send. Absent fields aren't encoded.
     public init(
         descriptor: FlightDescriptor? = nil, dataHeader: ByteBuffer? = nil,
         appMetadata: ByteBuffer? = nil, dataBody: ByteBuffer? = nil
@@ -58,17 +60,17 @@ public struct FlightData: Sendable {
         self.body = dataBody
     }
 
-    /// The bytes of all fields together, without the encoding's overhead.
+    /// The total size of all fields in bytes, excluding encoding overhead.
     public var byteCount: Int {
         (header?.readableBytes ?? 0) + (metadata?.readableBytes ?? 0) + (body?.readableBytes ?? 0)
     }
 }
 
 extension FlightData {
-    /// Reads the message as the request of a `DoGet` stream.
+    /// The message interpreted as a `DoGet` request.
     public var ticket: FlightTicket { FlightTicket(appMetadata) }
 
-    /// Reads the message as the request of a `DoAction` stream.
+    /// The message interpreted as a `DoAction` request.
     public var action: FlightAction {
         FlightAction(type: String(buffer: dataHeader), body: appMetadata)
     }

@@ -1,15 +1,15 @@
 public import NIOCore
 
-/// Where a flight can be fetched, and what is in it.
+/// A description of a flight's contents and the endpoints that serve it.
 ///
 /// Source: Arrow, `format/Flight.proto`, message `FlightInfo`.
 public struct FlightInfo: Sendable, Hashable {
     /// The schema as an encapsulated IPC message (continuation marker, length, flatbuffer); may be empty.
     public var schema: ByteBuffer
-    /// The descriptor that the information is about. A server sends the one that it was asked for instead of
-    /// `nil`, and in `ListFlights` an empty command: clients of other languages need one.
+    /// The flight's descriptor. Clients in other languages require one, so a server replaces `nil`
+    /// with the requested descriptor, or with an empty command in `ListFlights`.
     public var descriptor: FlightDescriptor?
-    /// The parts; all of them together are the flight.
+    /// The endpoints, which together make up the flight.
     public var endpoints: [FlightEndpoint]
     /// The number of rows, or -1 if unknown.
     public var totalRecords: Int64
@@ -17,10 +17,10 @@ public struct FlightInfo: Sendable, Hashable {
     public var totalBytes: Int64
     /// Whether the endpoints are in the order of the data.
     public var isOrdered: Bool
-    /// Bytes whose meaning is the application's.
+    /// Application-defined metadata.
     public var appMetadata: ByteBuffer
 
-    /// Makes a flight's information.
+    /// Creates a flight's information.
     public init(
         schema: ByteBuffer = ByteBuffer(), descriptor: FlightDescriptor? = nil,
         endpoints: [FlightEndpoint] = [], totalRecords: Int64 = -1, totalBytes: Int64 = -1,
@@ -36,18 +36,19 @@ public struct FlightInfo: Sendable, Hashable {
     }
 }
 
-/// One part of a flight and the places that have it.
+/// One part of a flight and the locations that serve it.
 public struct FlightEndpoint: Sendable, Hashable {
-    /// What to hand to `DoGet`.
+    /// The ticket to pass to `DoGet`.
     public var ticket: FlightTicket
-    /// Where, the best first; empty means: where this answer came from.
+    /// The locations that serve the ticket, in order of preference. If empty, use the server that
+    /// returned this endpoint.
     public var locations: [FlightLocation]
-    /// Until when the ticket is valid, if it expires.
+    /// The time at which the ticket expires, if it does.
     public var expiration: FlightTimestamp?
-    /// Bytes whose meaning is the application's.
+    /// Application-defined metadata.
     public var appMetadata: ByteBuffer
 
-    /// Makes an endpoint.
+    /// Creates an endpoint.
     public init(
         ticket: FlightTicket, locations: [FlightLocation] = [], expiration: FlightTimestamp? = nil,
         appMetadata: ByteBuffer = ByteBuffer()
@@ -64,50 +65,51 @@ public struct FlightLocation: Sendable, Hashable {
     /// The URI as it was given.
     public var uri: String
 
-    /// Makes a location of a URI.
+    /// Creates a location from a URI.
     public init(uri: String) { self.uri = uri }
-    /// Makes the location of a service.
+    /// Creates a location from a host and port.
     /// - Parameters:
-    ///   - host: A name or an address; brackets are put around one of IPv6.
-    ///   - port: The port.
-    ///   - usesTLS: `grpc+tls` instead of `grpc+tcp`.
+    ///   - host: A host name or IP address. An IPv6 address is enclosed in brackets automatically.
+    ///   - port: The TCP port.
+    ///   - usesTLS: Whether the scheme is `grpc+tls` instead of `grpc+tcp`.
     public init(host: String, port: Int, usesTLS: Bool = false) {
         let scheme = usesTLS ? "grpc+tls" : "grpc+tcp"
         self.uri = "\(scheme)://\(host.contains(":") ? "[\(host)]" : host):\(port)"
     }
-    /// Makes the location of a service on the same machine, which listens on a Unix domain socket (`grpc+unix`).
+    /// Creates the location of a service on the same machine, which listens on a Unix domain socket
+    /// (`grpc+unix`).
     /// - Parameter unixSocketPath: The socket's absolute path.
     public init(unixSocketPath: String) {
         self.uri = "grpc+unix://\(PercentEncoding.encodePath(unixSocketPath))"
     }
 }
 
-/// A point in time as `google.protobuf.Timestamp` has it.
+/// A point in time, represented as in `google.protobuf.Timestamp`.
 public struct FlightTimestamp: Sendable, Hashable {
     /// Seconds since 1970-01-01T00:00:00Z.
     public var seconds: Int64
     /// Nanoseconds after that second, 0 to 999,999,999.
     public var nanoseconds: Int32
 
-    /// Makes a point in time.
+    /// Creates a timestamp.
     public init(seconds: Int64, nanoseconds: Int32 = 0) {
         self.seconds = seconds
         self.nanoseconds = nanoseconds
     }
 }
 
-/// How far a long-running query is; the answer of `PollFlightInfo`.
+/// The progress of a long-running query, as returned by `PollFlightInfo`.
 public struct FlightPollInfo: Sendable, Hashable {
-    /// The flight as far as it is known. A server sends one without endpoints instead of `nil`.
+    /// The results available so far. A server replaces `nil` with a flight that has no endpoints.
     public var info: FlightInfo?
-    /// What to poll with next; `nil` when the query is complete.
+    /// The descriptor for the next poll, or `nil` if the query is complete.
     public var descriptor: FlightDescriptor?
-    /// 0.0 to 1.0, if known.
+    /// The query's progress from 0.0 to 1.0, if known.
     public var progress: Double?
-    /// Until when the descriptor is valid, if it expires.
+    /// The time at which the descriptor expires, if it does.
     public var expiration: FlightTimestamp?
 
-    /// Makes a query's state.
+    /// Creates a poll response.
     public init(
         info: FlightInfo? = nil, descriptor: FlightDescriptor? = nil, progress: Double? = nil,
         expiration: FlightTimestamp? = nil
@@ -119,11 +121,11 @@ public struct FlightPollInfo: Sendable, Hashable {
     }
 }
 
-/// A flight's schema; the answer of `GetSchema`.
+/// A flight's schema, as returned by `GetSchema`.
 public struct FlightSchemaResult: Sendable, Hashable {
     /// The schema as an encapsulated IPC message (continuation marker, length, flatbuffer).
     public var schema: ByteBuffer
 
-    /// Makes a result of an encapsulated IPC message.
+    /// Creates a result from an encapsulated IPC message.
     public init(schema: ByteBuffer) { self.schema = schema }
 }

@@ -1,5 +1,6 @@
 extension FlightLocation {
-    /// The location that means: over the connection that this answer came by.
+    /// A location that instructs the client to reuse the connection on which it received the
+    /// response.
     ///
     /// Source: Arrow, `Flight.rst`, "Connection Reuse".
     public static let reuseConnection = FlightLocation(uri: "arrow-flight-reuse-connection://?")

@@ -1,30 +1,32 @@
 import NIOHPACK
 
-/// The headers or trailers of a call: names (lowercase) with values, in order.
+/// The headers or trailers of a call: an ordered list of lowercase names and their values.
 ///
-/// A name that ends in `-bin` carries bytes, in base64 on the wire.
+/// A name that ends in `-bin` has a binary value, which is Base64-encoded on the wire.
 public struct FlightMetadata: Sendable {
     var headers: HPACKHeaders
 
     init(_ headers: HPACKHeaders) { self.headers = headers }
 
-    /// Makes metadata without entries.
+    /// Creates empty metadata.
     public init() { self.headers = HPACKHeaders() }
 
-    /// The first value of a name, compared without case; `nil` if there is none.
+    /// Returns the first value for a case-insensitive name, or `nil` if there is none.
     public func first(_ name: String) -> String? { headers.first(name: name) }
 
-    /// All values of a name, compared without case.
+    /// Returns all values for a case-insensitive name.
     public func values(_ name: String) -> [String] { headers[name] }
 
-    /// The bytes of the first value of a `-bin` name; `nil` if there is none, or if it isn't base64.
+    /// Returns the first binary value for a `-bin` name, or `nil` if it is missing or isn't valid
+    /// Base64.
     public func bytes(_ name: String) -> [UInt8]? {
         headers.first(name: name).flatMap { $0.split(separator: ",").first ?? "" }
             .flatMap { Base64.decode($0.trimmingSpaces()) }
     }
 
-    /// The bytes of all values of a `-bin` name, also of those that a proxy has joined with commas (gRPC,
-    /// `PROTOCOL-HTTP2.md`, "Custom-Metadata"); what isn't base64 is left out.
+    /// Returns all binary values for a `-bin` name, including values that a proxy joined with
+    /// commas (gRPC, `PROTOCOL-HTTP2.md`, "Custom-Metadata"). Values that aren't valid Base64 are
+    /// omitted.
     public func allBytes(_ name: String) -> [[UInt8]] {
         headers[name].flatMap { value in
             value.split(separator: ",", omittingEmptySubsequences: false).compactMap {
@@ -38,13 +40,14 @@ public struct FlightMetadata: Sendable {
         headers.add(name: name.lowercased(), value: value)
     }
 
-    /// Adds an entry of bytes; `name` must end in `-bin`.
+    /// Adds a binary entry. `name` must end in `-bin`.
     public mutating func add(_ name: String, bytes: [UInt8]) {
         precondition(name.hasSuffix("-bin"), "a name of bytes ends in -bin: \(name)")
         headers.add(name: name.lowercased(), value: Base64.encode(bytes))
     }
 
-    /// The entries that the application set: without those of HTTP/2 (`:path`, …) and of gRPC itself.
+    /// The application's entries, excluding HTTP/2 pseudo-headers such as `:path` and gRPC's
+    /// reserved headers.
     public var entries: [(name: String, value: String)] {
         headers.compactMap { name, value, _ in
             Self.isReserved(name) ? nil : (name, value)
@@ -58,7 +61,7 @@ public struct FlightMetadata: Sendable {
 }
 
 extension FlightMetadata: ExpressibleByDictionaryLiteral {
-    /// Makes metadata of texts: `["authorization": "Bearer …"]`.
+    /// Creates metadata from a dictionary literal, such as `["authorization": "Bearer …"]`.
     public init(dictionaryLiteral elements: (String, String)...) {
         self.init()
         for (name, value) in elements { add(name, value) }

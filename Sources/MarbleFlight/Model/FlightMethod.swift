@@ -7,13 +7,13 @@
 public enum FlightMethod: String, Sendable, Hashable, CaseIterable {
     /// Exchanges credentials before other calls.
     case handshake = "Handshake"
-    /// Lists what a server has.
+    /// Lists the flights that a server offers.
     case listFlights = "ListFlights"
-    /// Says where the data of a descriptor can be fetched.
+    /// Returns the endpoints from which a descriptor's data can be fetched.
     case getFlightInfo = "GetFlightInfo"
-    /// The same for work that takes long: says how far it is.
+    /// Returns the progress and available endpoints of a long-running query.
     case pollFlightInfo = "PollFlightInfo"
-    /// Gives the schema of a descriptor's data.
+    /// Returns the schema of a descriptor's data.
     case getSchema = "GetSchema"
     /// Fetches the data of a ticket.
     case doGet = "DoGet"
@@ -21,9 +21,9 @@ public enum FlightMethod: String, Sendable, Hashable, CaseIterable {
     case doPut = "DoPut"
     /// Sends and fetches data in one call.
     case doExchange = "DoExchange"
-    /// Asks for something that the server defines itself.
+    /// Performs a server-defined action.
     case doAction = "DoAction"
-    /// Lists the actions that a server has.
+    /// Lists the actions that a server supports.
     case listActions = "ListActions"
 
     static let serviceName = "arrow.flight.protocol.FlightService"

@@ -1,4 +1,4 @@
-/// The sixteen status codes of gRPC and `ok`, by their numbers on the wire.
+/// The gRPC status codes: `ok` and sixteen errors. Raw values are the numbers on the wire.
 ///
 /// Source: gRPC, `doc/statuscodes.md`.
 public enum FlightStatusCode: Int, Sendable, Hashable, CaseIterable {
@@ -6,35 +6,36 @@ public enum FlightStatusCode: Int, Sendable, Hashable, CaseIterable {
     case ok = 0
     /// The caller has cancelled the call.
     case cancelled = 1
-    /// The server has failed without saying how.
+    /// The server failed with an unspecified error.
     case unknown = 2
-    /// What was asked for makes no sense, whatever the server's state.
+    /// The request is invalid, regardless of the server's state.
     case invalidArgument = 3
-    /// The call took longer than it may; it may have taken effect.
+    /// The deadline expired before the call completed. The call may still have taken effect.
     case deadlineExceeded = 4
-    /// What was asked for isn't there.
+    /// The requested entity doesn't exist.
     case notFound = 5
-    /// What was to be made is there already.
+    /// The entity to be created already exists.
     case alreadyExists = 6
-    /// The caller is known, and may not do this.
+    /// The caller is authenticated but isn't authorized to perform the operation.
     case permissionDenied = 7
-    /// A limit is reached: of a message's size, of memory, of calls.
+    /// A limit was reached, such as on message size, memory or concurrent calls.
     case resourceExhausted = 8
-    /// The server isn't in the state that the call needs; repeating it alone doesn't help.
+    /// The server isn't in the state that the call requires. Retrying alone doesn't help.
     case failedPrecondition = 9
-    /// Something else was done meanwhile; what the call belongs to can be begun anew.
+    /// The call conflicted with a concurrent operation. Retry the enclosing operation from the
+    /// start.
     case aborted = 10
-    /// What was asked for lies behind an end.
+    /// The request is outside the valid range.
     case outOfRange = 11
-    /// The server doesn't have this method.
+    /// The server doesn't implement the method.
     case unimplemented = 12
-    /// Something is broken in the server or on the way.
+    /// An internal error occurred in the server or the transport.
     case `internal` = 13
-    /// The server can't be reached, or takes no calls now; try again after a while.
+    /// The server is unreachable or isn't accepting calls. Retry after a delay.
     case unavailable = 14
     /// Data is lost or damaged.
     case dataLoss = 15
-    /// The caller hasn't shown who it is, or what it showed isn't valid.
+    /// The caller's credentials are missing or invalid.
     case unauthenticated = 16
 }
 

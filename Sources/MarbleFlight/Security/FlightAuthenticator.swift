@@ -1,25 +1,29 @@
 /// Authenticates callers.
 ///
-/// A ``FlightServer`` that has one asks it before anything of a call's messages is read. For each connection,
-/// the last identity is remembered with its `authorization` header until ``revision`` changes or the identity
-/// expires: further calls with the same header aren't authenticated again.
+/// A ``FlightServer`` invokes its authenticator before reading any of a call's messages. Each
+/// connection caches the last identity and its `authorization` header until ``revision`` changes or
+/// the identity expires, so later calls with the same header aren't authenticated again.
 public protocol FlightAuthenticator: Sendable {
-    /// Changes when credentials that were valid may not be any more. Read for each call, so it must be cheap.
+    /// A value that changes whenever previously valid credentials may have become invalid. The
+    /// server reads it for each call, so it must be cheap.
     var revision: UInt64 { get }
 
-    /// Says who presents the credentials, of which there may be none.
+    /// Returns the identity for the given credentials, which may be empty.
     ///
-    /// Called on no particular thread; it may take its time. The server counts and slows down failures.
-    /// - Throws: `UNAUTHENTICATED`, which says what to present instead, without the secret.
+    /// This method may be called on any thread and may be slow. The server counts and throttles
+    /// failures.
+    /// - Throws: `UNAUTHENTICATED`, with a message that describes the expected credentials and
+    ///   doesn't include the secret.
     func authenticate(_ credentials: FlightCredentials) async throws(FlightError) -> FlightIdentity
 
-    /// A token for one who has just authenticated with user and password, to be presented as `Bearer …` in
-    /// later calls; `nil` where the authenticator makes none.
+    /// Returns a session token for a caller that has just authenticated with a user name and
+    /// password, or `nil` if the authenticator doesn't issue tokens. The caller presents it as
+    /// `Bearer …` in later calls.
     func sessionToken(for identity: FlightIdentity) async throws(FlightError) -> String?
 }
 
 extension FlightAuthenticator {
-    /// Makes none.
+    /// The default implementation, which returns `nil`.
     public func sessionToken(for identity: FlightIdentity) async throws(FlightError) -> String? {
         nil
     }

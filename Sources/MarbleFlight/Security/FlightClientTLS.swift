@@ -1,30 +1,32 @@
-/// How a ``FlightClient`` speaks TLS.
+/// The TLS configuration of a ``FlightClient``.
 ///
 /// Files are checked for changes before each new connection.
 public struct FlightClientTLS: Sendable, Hashable {
-    /// What is checked of the server's certificate.
+    /// How the server's certificate is verified.
     #if hasAttribute(nonexhaustive)
         @nonexhaustive(warn)
     #endif
     public enum Verification: Sendable, Hashable {
-        /// That a trusted root has signed it, and that it is for the name or address of the server.
+        /// Verifies that the certificate chains to a trusted root and matches the server's host
+        /// name or IP address.
         case full
-        /// Nothing: anyone between client and server can read and change everything. A warning is logged.
+        /// Disables verification, so anyone between the client and server can read and modify the
+        /// traffic. The client logs a warning.
         case none
     }
 
-    /// Who may sign the server's certificate.
+    /// The certificate authorities (CAs) trusted to sign the server's certificate.
     public var trustRoots: FlightTrustRoots
-    /// What the client presents to servers that ask for a certificate.
+    /// The client certificate and key for mutual TLS.
     public var identity: FlightTLSIdentity?
-    /// The name that the server's certificate must have; `nil` is the host that is connected to.
+    /// The name that the server's certificate must match, or `nil` to use the host.
     public var serverName: String?
-    /// What is checked of the server's certificate.
+    /// How the server's certificate is verified.
     public var verification: Verification
-    /// The lowest version that is spoken.
+    /// The minimum TLS version.
     public var minimumVersion: FlightTLSVersion
 
-    /// Makes a configuration; files are read when the first connection is made.
+    /// Creates a configuration; files are read when the first connection is made.
     public init(
         trustRoots: FlightTrustRoots = .system, identity: FlightTLSIdentity? = nil,
         serverName: String? = nil, verification: Verification = .full,

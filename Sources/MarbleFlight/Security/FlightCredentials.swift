@@ -1,27 +1,27 @@
-/// What a caller presents to say who it is.
+/// The credentials that a caller presents.
 public struct FlightCredentials: Sendable {
-    /// The value of the `authorization` header: `Bearer …` or `Basic …`. What a client sends as
-    /// `auth-token-bin`, the older way of Flight clients, is here as `Bearer …` too.
+    /// The value of the `authorization` header: `Bearer …` or `Basic …`. A token sent in the legacy
+    /// `auth-token-bin` header also appears here as `Bearer …`.
     public var authorization: String?
-    /// The client's TLS certificate in DER, which a trusted root has signed.
+    /// The client's DER-encoded TLS certificate, verified against a trusted root.
     public var clientCertificate: [UInt8]?
 
-    /// Makes credentials.
+    /// Creates credentials.
     public init(authorization: String? = nil, clientCertificate: [UInt8]? = nil) {
         self.authorization = authorization
         self.clientCertificate = clientCertificate
     }
 
-    /// Whether nothing was presented.
+    /// Whether the caller presented no credentials.
     public var isEmpty: Bool { authorization == nil && clientCertificate == nil }
 
-    /// The header's scheme in lowercase, and what follows it.
+    /// The header's authentication scheme, in lowercase, and the value that follows it.
     public var scheme: (name: String, value: Substring)? {
         guard let authorization, let space = authorization.firstIndex(of: " ") else { return nil }
         return (authorization[..<space].lowercased(), authorization[space...].dropFirst())
     }
 
-    /// The user and password of `Basic` (RFC 7617); `nil` for anything else.
+    /// The user name and password for the `Basic` scheme (RFC 7617), or `nil` otherwise.
     public var basic: (user: String, password: String)? {
         guard let scheme, scheme.name == "basic", let bytes = Base64.decode(String(scheme.value)),
             let colon = bytes.firstIndex(of: UInt8(ascii: ":")),
@@ -31,7 +31,7 @@ public struct FlightCredentials: Sendable {
         return (user, password)
     }
 
-    /// The token of `Bearer` (RFC 6750); `nil` for anything else.
+    /// The token for the `Bearer` scheme (RFC 6750), or `nil` otherwise.
     public var bearer: Substring? {
         guard let scheme, scheme.name == "bearer" else { return nil }
         return scheme.value
@@ -44,7 +44,7 @@ public struct FlightCredentials: Sendable {
 }
 
 extension FlightCredentials: CustomStringConvertible {
-    /// What kind of credentials these are; never the secret.
+    /// A description of the kind of credentials, which never includes the secret.
     public var description: String {
         let header = authorization.map { _ in scheme?.name ?? "authorization without a scheme" }
         let parts = [header, clientCertificate.map { _ in "client certificate" }]

@@ -1,22 +1,23 @@
 public import NIOCore
 
-/// Who makes a call, as a ``FlightAuthenticator`` has found out.
+/// A caller's identity, as determined by a ``FlightAuthenticator``.
 public struct FlightIdentity: Sendable, Hashable {
     /// A name for logs and messages.
     public var name: String
-    /// What the caller may do.
+    /// The role that determines the caller's permissions.
     public var role: FlightRole
     /// When the caller's credentials expire; calls that begin later need new ones.
     public var validUntil: NIODeadline?
 
-    /// Makes an identity.
+    /// Creates an identity.
     public init(name: String, role: FlightRole, validUntil: NIODeadline? = nil) {
         self.name = name
         self.role = role
         self.validUntil = validUntil
     }
 
-    /// - Throws: `PERMISSION_DENIED` that says which role is needed, unless this one has it.
+    /// Checks that this identity has at least the given role.
+    /// - Throws: `PERMISSION_DENIED`, with a message that names the required role.
     public func require(_ role: FlightRole, for what: String) throws(FlightError) {
         guard self.role < role else { return }
         throw FlightError(

@@ -5,14 +5,14 @@ import MarbleJSON
     @nonexhaustive(warn)
 #endif
 public enum FlightPEM: Sendable, Hashable {
-    /// The content of a file. When the file changes, its new content is taken for new connections.
+    /// The path of a PEM file. When the file changes, new connections use the new content.
     case file(String)
     /// The PEM text itself.
     case bytes([UInt8])
 }
 
 extension FlightPEM: CustomStringConvertible {
-    /// Where it comes from; never what it holds.
+    /// A description of the source, which never includes the content.
     public var description: String {
         switch self {
         case .file(let path): path

@@ -1,13 +1,13 @@
-/// What a caller may do. Each role may do what those before it may.
+/// A caller's authorization level. Each role includes the permissions of the roles before it.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum FlightRole: String, Sendable, Hashable, CaseIterable {
-    /// Reads data and asks for the state.
+    /// Can read data and query status.
     case reader
-    /// Writes data too.
+    /// Can also write data.
     case writer
-    /// Removes data, and administers the servers.
+    /// Can also remove data and administer the servers.
     case admin
     /// Another server of the same cluster.
     case peer

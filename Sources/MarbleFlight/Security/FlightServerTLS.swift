@@ -1,31 +1,31 @@
-/// How a ``FlightServer`` speaks TLS.
+/// The TLS configuration of a ``FlightServer``.
 ///
-/// Files are checked for changes while the server runs; new connections use the new content. If it can't be
-/// used, that is logged, and the old content stays in use.
+/// The server watches the files for changes, and new connections use the new content. If the new
+/// content is invalid, the server logs the problem and keeps using the old content.
 public struct FlightServerTLS: Sendable, Hashable {
-    /// What is asked of clients.
+    /// A policy for client certificates.
     public enum ClientCertificates: Sendable, Hashable {
-        /// None are asked for.
+        /// The server doesn't request a client certificate.
         case none
-        /// A client may present one, which then must be signed by one of the roots.
+        /// A client may present a certificate, which must be signed by one of the roots.
         case optional(FlightTrustRoots)
-        /// A client must present one that is signed by one of the roots (mutual TLS).
+        /// A client must present a certificate signed by one of the roots (mutual TLS).
         case required(FlightTrustRoots)
     }
 
     /// The server's certificate and key.
     public var identity: FlightTLSIdentity
-    /// What is asked of clients.
+    /// The policy for client certificates.
     public var clientCertificates: ClientCertificates
-    /// The lowest version that is spoken.
+    /// The minimum TLS version.
     public var minimumVersion: FlightTLSVersion
-    /// Whether connections without TLS are taken on the same port too.
+    /// Whether the server also accepts plaintext connections on the same port.
     public var allowsPlaintext: Bool
-    /// How often the files are checked. A change is used when two checks in a row have seen it, so that a
-    /// certificate and its key can be replaced one after the other.
+    /// How often the files are checked for changes. A change takes effect after two consecutive
+    /// checks have seen it, so you can replace a certificate and its key one at a time.
     public var reloadInterval: Duration
 
-    /// Makes a configuration; files are read when the server starts.
+    /// Creates a configuration; files are read when the server starts.
     public init(
         identity: FlightTLSIdentity, clientCertificates: ClientCertificates = .none,
         minimumVersion: FlightTLSVersion = .tls12, allowsPlaintext: Bool = false,

@@ -1,29 +1,29 @@
-/// Who one end of a TLS connection is: a certificate chain and its private key.
+/// A TLS identity: a certificate chain and its private key.
 public struct FlightTLSIdentity: Sendable, Hashable {
-    /// The certificate first, then those that lead to a root.
+    /// The leaf certificate, followed by any intermediate certificates.
     public var certificateChain: FlightPEM
-    /// The certificate's key, not encrypted.
+    /// The certificate's unencrypted private key.
     public var privateKey: FlightPEM
 
-    /// Makes an identity; nothing is read yet.
+    /// Creates an identity without reading any files.
     public init(certificateChain: FlightPEM, privateKey: FlightPEM) {
         self.certificateChain = certificateChain
         self.privateKey = privateKey
     }
 }
 
-/// Which authorities are trusted to sign the other end's certificate.
+/// The certificate authorities (CAs) trusted to sign the peer's certificate.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum FlightTrustRoots: Sendable, Hashable {
-    /// Those of the operating system.
+    /// The operating system's trust store.
     case system
-    /// Only these.
+    /// Only the given root certificates.
     case pem(FlightPEM)
 }
 
-/// The lowest version of TLS that is spoken.
+/// A minimum TLS version.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif

@@ -4,11 +4,11 @@ extension FlightServer: Service {
     /// How long calls that are open may go on when the server's task or service group ends.
     private static let gracePeriod = Duration.seconds(30)
 
-    /// Starts to listen, and returns when the server was shut down.
+    /// Starts listening and returns when the server has shut down.
     ///
-    /// The graceful shutdown of the surrounding service group, and cancelling the task, shut it down gracefully, with
-    /// 30 seconds for the calls that are open.
-    /// - Throws: what ``start()`` throws.
+    /// A graceful shutdown of the enclosing service group, or cancellation of the task, stops the
+    /// server gracefully, allowing open calls 30 seconds to finish.
+    /// - Throws: Any error that ``start()`` throws.
     public func run() async throws(FlightError) {
         try await start()
         await withTaskCancellationOrGracefulShutdownHandler {

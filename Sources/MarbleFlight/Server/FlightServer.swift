@@ -4,7 +4,7 @@ import NIOConcurrencyHelpers
 public import NIOCore
 public import NIOPosix
 
-/// A server of `arrow.flight.protocol.FlightService`.
+/// A server for `arrow.flight.protocol.FlightService`.
 ///
 /// ```swift
 /// let server = FlightServer(
@@ -14,9 +14,9 @@ public import NIOPosix
 /// await server.stop(gracefully: .seconds(30))
 /// ```
 ///
-/// The same port answers plain HTTP, over HTTP/1.1 and HTTP/2: `POST /api/flight/do_action` with
-/// `{"type": "…", "body": …}` calls an action of the service and answers in JSON, and `GET` shows
-/// ``FlightServerConfiguration/resources``.
+/// The same port also serves plain HTTP/1.1 and HTTP/2 requests. `POST /api/flight/do_action` with
+/// `{"type": "…", "body": …}` performs one of the service's actions and responds with JSON, and
+/// `GET` serves ``FlightServerConfiguration/resources``.
 public final class FlightServer: Sendable {
     private enum Phase { case idle, starting, running, stopped }
 
@@ -38,7 +38,7 @@ public final class FlightServer: Sendable {
     private let budget: BufferBudget
     private let metrics: FlightMetrics
 
-    /// Makes a server that isn't listening yet.
+    /// Creates a server that isn't listening yet.
     public init(
         configuration: FlightServerConfiguration, service: some FlightService,
         eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
@@ -82,12 +82,13 @@ public final class FlightServer: Sendable {
             tls: tls, counters: counterValues, logger: logger)
     }
 
-    /// The port that the server listens on; `nil` unless it is running, and on a Unix domain socket.
+    /// The port that the server listens on, or `nil` if it isn't running or listens on a Unix
+    /// domain socket.
     public var boundPort: Int? {
         state.withLockedValue { $0.listeners.first?.localAddress?.port }
     }
 
-    /// What the server has done so far, and what is open.
+    /// The server's current connection and call statistics.
     public var counters: FlightServerCounters {
         var counters = counterValues.withLockedValue { $0 }
         counters.connectionsOpen = connections.count
@@ -96,9 +97,9 @@ public final class FlightServer: Sendable {
         return counters
     }
 
-    /// Starts to listen.
-    /// - Throws: ``FlightError`` that says which address can't be listened on, or which file of TLS
-    ///   can't be used, why, and what to do.
+    /// Starts listening.
+    /// - Throws: ``FlightError`` if the address can't be bound or a TLS file can't be used. The
+    ///   message identifies the address or file, the cause, and the remedy.
     public func start() async throws(FlightError) {
         let isFirst = state.withLockedValue { state in
             guard state.phase == .idle else { return false }
@@ -149,9 +150,9 @@ public final class FlightServer: Sendable {
             ])
     }
 
-    /// Stops listening, asks all clients to disconnect (GOAWAY), waits until their calls are over, and
-    /// closes.
-    /// - Parameter gracePeriod: How long calls may go on; what is open then is cut off.
+    /// Stops listening, sends GOAWAY to all clients, waits for their calls to finish, and closes
+    /// the connections.
+    /// - Parameter gracePeriod: How long open calls may continue before they are terminated.
     public func stop(gracefully gracePeriod: Duration = .zero) async {
         let (listeners, wasRunning) = state.withLockedValue { state in
             defer { state.phase = .stopped }

@@ -1,4 +1,4 @@
-/// What a ``FlightServer`` has done since it was made, and what is open.
+/// The cumulative counters and current gauges of a ``FlightServer``.
 public struct FlightServerCounters: Sendable, Hashable {
     /// Connections that were accepted.
     public internal(set) var connectionsAccepted = 0
@@ -8,16 +8,16 @@ public struct FlightServerCounters: Sendable, Hashable {
     public internal(set) var plaintextRefused = 0
     /// Connections that are open now.
     public internal(set) var connectionsOpen = 0
-    /// Connections that may be open at a time, given how many files the process may have open.
+    /// The maximum number of concurrent connections, given the process's open-file limit.
     public internal(set) var connectionsMax = 0
-    /// Calls that came in, also those that authentication refused.
+    /// Calls that were received, including those that failed authentication.
     public internal(set) var callsStarted = 0
     /// Requests that weren't calls of this service (wrong content type, method, …).
     public internal(set) var callsRefused = 0
-    /// Times that credentials were presented, or missing, and refused.
+    /// Authentication failures caused by invalid or missing credentials.
     public internal(set) var authenticationsFailed = 0
     /// Calls that are open now.
     public internal(set) var callsOpen = 0
-    /// The memory that is held for messages that have arrived in part. Bytes.
+    /// The memory held for partially received messages, in bytes.
     public internal(set) var partialMessageByteCount = 0
 }

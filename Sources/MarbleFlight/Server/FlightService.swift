@@ -1,35 +1,38 @@
-/// What a Flight server does: one method for each of `arrow.flight.protocol.FlightService`.
+/// The implementation of a Flight server, with one method for each RPC of
+/// `arrow.flight.protocol.FlightService`.
 ///
-/// Every method has a default that answers `UNIMPLEMENTED`. A ``FlightError`` that is thrown becomes the
-/// call's status, `CancellationError` becomes `CANCELLED`, any other error `INTERNAL`. A call's task is
-/// cancelled when the client cancels, its deadline passes, or its connection breaks.
+/// The default implementations respond with `UNIMPLEMENTED`. A thrown ``FlightError`` becomes the
+/// call's status, `CancellationError` becomes `CANCELLED`, and any other error becomes `INTERNAL`.
+/// A call's task is cancelled when the client cancels, the deadline expires, or the connection
+/// breaks.
 public protocol FlightService: Sendable {
-    /// The hot path: a delegate that takes the call on its event loop, instead of the async method.
+    /// Returns a delegate that handles the call on its event loop instead of in the async method.
+    /// Use it for hot paths.
     ///
-    /// Called on the event loop when the request's headers are there and no message yet. The first
-    /// message comes to ``FlightStreamDelegate/flightStream(_:received:)``. The delegate must
-    /// ``FlightStream/finish(_:)`` the stream.
-    /// - Returns: `nil` for the async method, which is the default.
+    /// Called on the event loop after the request headers arrive and before any message. The first
+    /// message is delivered to ``FlightStreamDelegate/flightStream(_:received:)``. The delegate
+    /// must call ``FlightStream/finish(_:)`` on the stream.
+    /// - Returns: A delegate, or `nil` (the default) to use the async method.
     func streamDelegate(for call: FlightCall) -> (any FlightStreamDelegate)?
 
-    /// The least role that a caller needs for a method, on a server that has an authenticator.
+    /// Returns the minimum role required to call a method on a server that has an authenticator.
     ///
-    /// Called on the event loop. The default is ``FlightRole/writer`` for `DoPut` and `DoExchange` and
-    /// ``FlightRole/reader`` for everything else. What an action or a ticket needs beyond that is for the
-    /// method itself to check, with ``FlightCallContext/require(_:for:)``.
+    /// Called on the event loop. The default is ``FlightRole/writer`` for `DoPut` and `DoExchange`,
+    /// and ``FlightRole/reader`` for all other methods. If a specific action or ticket requires a
+    /// higher role, check it in the method with ``FlightCallContext/require(_:for:)``.
     func requiredRole(for method: FlightMethod, metadata: FlightMetadata) -> FlightRole
 
-    /// Answers the messages of a handshake. Not called on a server that has an authenticator, which
-    /// answers itself.
+    /// Handles a handshake. Not called on a server that has an authenticator, which handles
+    /// handshakes itself.
     func handshake(
         requests: FlightReader<FlightHandshakeRequest>,
         responses: FlightWriter<FlightHandshakeResponse>, context: FlightCallContext
     ) async throws
-    /// Writes the flights that meet the criteria.
+    /// Writes the flights that match the criteria.
     func listFlights(
         _ criteria: FlightCriteria, flights: FlightWriter<FlightInfo>, context: FlightCallContext
     ) async throws
-    /// Returns what is known about a flight and where to fetch it.
+    /// Returns information about a flight, including its endpoints.
     func getFlightInfo(
         _ descriptor: FlightDescriptor, context: FlightCallContext
     ) async throws -> FlightInfo
@@ -41,21 +44,21 @@ public protocol FlightService: Sendable {
     func getSchema(
         _ descriptor: FlightDescriptor, context: FlightCallContext
     ) async throws -> FlightSchemaResult
-    /// Writes the data that a ticket stands for.
+    /// Writes the data that a ticket identifies.
     func doGet(
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws
-    /// Takes data; the descriptor is in the first message.
+    /// Receives data; the descriptor is in the first message.
     func doPut(
         reader: FlightReader<FlightData>, writer: FlightWriter<FlightPutResult>,
         context: FlightCallContext
     ) async throws
-    /// Takes and sends data; the descriptor is in the first message.
+    /// Receives and sends data; the descriptor is in the first message.
     func doExchange(
         reader: FlightReader<FlightData>, writer: FlightWriter<FlightData>,
         context: FlightCallContext
     ) async throws
-    /// Carries out an action and writes its results.
+    /// Performs an action and writes its results.
     func doAction(
         _ action: FlightAction, writer: FlightWriter<FlightResult>, context: FlightCallContext
     ) async throws

@@ -12,19 +12,19 @@ import NIOCore
 /// health.set(.serving)
 /// ```
 ///
-/// A server that shuts down isn't serving any more, whatever is set. Source: gRPC,
-/// `doc/health-checking.md`.
+/// A server that is shutting down reports that it isn't serving, regardless of the status that was
+/// set. Source: gRPC, `doc/health-checking.md`.
 public final class FlightHealth: Sendable {
-    /// A reported status. Raw values are those of the wire.
+    /// A health status. Raw values are the numbers on the wire.
     #if hasAttribute(nonexhaustive)
         @nonexhaustive(warn)
     #endif
     public enum Status: UInt64, Sendable, Hashable {
-        /// Nobody has said yet.
+        /// The status hasn't been determined yet.
         case unknown = 0
-        /// It takes calls.
+        /// The service is accepting calls.
         case serving = 1
-        /// It takes no calls now.
+        /// The service isn't accepting calls.
         case notServing = 2
     }
 
@@ -40,17 +40,18 @@ public final class FlightHealth: Sendable {
     /// How often the health is checked while a client watches; `nil` if changes are set.
     let checkInterval: TimeAmount?
 
-    /// Makes the health of one server whose changes are reported by ``set(_:for:)``.
+    /// Creates the health state for one server, to be updated with ``set(_:for:)``.
     public init(_ status: Status = .serving) {
         state = NIOLockedValueBox(State(statuses: ["": status]))
         check = nil
         checkInterval = nil
     }
 
-    /// Makes the health of one server that is checked when a client asks for it.
+    /// Creates the health state for one server, to be evaluated when a client requests it.
     /// - Parameters:
-    ///   - interval: How often it is checked while a client watches.
-    ///   - check: Returns the health of the whole server, without blocking; called from any thread.
+    ///   - interval: The polling interval while a client is watching.
+    ///   - check: Returns the health of the whole server. It may be called from any thread and must
+    ///     not block.
     public init(interval: Duration = .seconds(1), check: @escaping @Sendable () -> Status) {
         state = NIOLockedValueBox(State(statuses: [:]))
         self.check = check
@@ -59,9 +60,9 @@ public final class FlightHealth: Sendable {
 
     /// Sets the status that is reported from now on.
     /// - Parameters:
-    ///   - status: The service's state.
-    ///   - service: A name that clients ask for; the empty one and
-    ///     `arrow.flight.protocol.FlightService` both stand for the whole server.
+    ///   - status: The service's status.
+    ///   - service: The service name that clients query. The empty string and
+    ///     `arrow.flight.protocol.FlightService` both refer to the whole server.
     public func set(_ status: Status, for service: String = "") {
         let name = Self.name(of: service)
         let watchers = state.withLockedValue { state in

@@ -13,8 +13,8 @@ extension FlightClient {
         }
     }
 
-    /// Asks for more time to read an endpoint that expires.
-    /// - Returns: The endpoint to use from now on.
+    /// Requests an extension of an endpoint's expiration time.
+    /// - Returns: The renewed endpoint, which replaces the original.
     public func renewFlightEndpoint(
         _ endpoint: FlightEndpoint, options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> FlightEndpoint {
@@ -23,10 +23,10 @@ extension FlightClient {
         }
     }
 
-    /// Changes options of this client's session, which is started if there is none.
+    /// Sets options on this client's session, starting a session if necessary.
     ///
-    /// Servers know a session by a cookie: use ``FlightCookies``.
-    /// - Returns: What wasn't set, by name, and why.
+    /// Servers identify a session by a cookie, so configure the client with ``FlightCookies``.
+    /// - Returns: The error for each option that wasn't set, keyed by option name.
     public func setSessionOptions(
         _ values: [String: FlightSessionValue], options: FlightCallOptions = FlightCallOptions()
     ) async throws(FlightError) -> [String: FlightSessionError] {

@@ -4,7 +4,7 @@ import NIOCore
 // The actions' messages (Arrow, `format/Flight.proto`), which travel in the bodies of `Action` and `Result`.
 
 extension FlightStandardAction {
-    /// The action's name, as `ListActions` tells it.
+    /// The action's name, as returned by `ListActions`.
     public var type: String {
         switch self {
         case .cancelFlightInfo: "CancelFlightInfo"
@@ -15,8 +15,8 @@ extension FlightStandardAction {
         }
     }
 
-    /// Reads an action; `nil` for one that Flight doesn't define.
-    /// - Throws: `invalidArgument` if its body isn't what its type needs.
+    /// Decodes an action, or returns `nil` if it isn't a standard Flight action.
+    /// - Throws: `invalidArgument` if the body is invalid for the action's type.
     public init?(_ action: FlightAction) throws(FlightError) {
         switch action.type {
         case "CancelFlightInfo":
@@ -52,27 +52,27 @@ extension FlightStandardAction {
 // MARK: Results
 
 extension FlightResult {
-    /// Answers `CancelFlightInfo`.
+    /// Creates the result of `CancelFlightInfo`.
     public init(_ status: FlightCancelStatus) { self.init(status: status.rawValue) }
 
-    /// Answers `RenewFlightEndpoint`.
+    /// Creates the result of `RenewFlightEndpoint`.
     public init(_ endpoint: FlightEndpoint) { self.init(body: endpoint.encoded()) }
 
-    /// Answers `SetSessionOptions`, with the options that weren't set.
+    /// Creates the result of `SetSessionOptions` from the errors for the options that weren't set.
     public init(_ errors: [String: FlightSessionError]) {
         var writer = ProtobufWriter()
         writer.map(errors) { FlightResult(status: $0.rawValue).body }
         self.init(body: writer.buffer)
     }
 
-    /// Answers `GetSessionOptions`.
+    /// Creates the result of `GetSessionOptions`.
     public init(_ options: [String: FlightSessionValue]) {
         var writer = ProtobufWriter()
         writer.map(options) { $0.encoded() }
         self.init(body: writer.buffer)
     }
 
-    /// Answers `CloseSession`.
+    /// Creates the result of `CloseSession`.
     public init(_ status: FlightSessionCloseStatus) { self.init(status: status.rawValue) }
 
     private init(status: UInt64) {

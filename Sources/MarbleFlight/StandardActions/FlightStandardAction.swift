@@ -1,23 +1,25 @@
-/// An action that Flight itself defines, with its argument.
+/// An action that the Flight protocol defines, with its argument.
 ///
-/// A ``FlightClient`` has a method for each. A service that has some of them reads them by ``init(_:)`` and answers
-/// with ``FlightResult``'s initializers.
+/// ``FlightClient`` has a method for each action. A service that implements these actions decodes
+/// them with ``init(_:)`` and responds with the initializers of ``FlightResult``.
 ///
 /// Source: Arrow, `format/Flight.proto`.
 #if hasAttribute(nonexhaustive)
     @nonexhaustive(warn)
 #endif
 public enum FlightStandardAction: Sendable, Hashable {
-    /// `CancelFlightInfo`: cancels the server's work for a flight. Answered with a ``FlightCancelStatus``.
+    /// `CancelFlightInfo`: cancels the server's work on a flight. The result is a
+    /// ``FlightCancelStatus``.
     case cancelFlightInfo(FlightInfo)
-    /// `RenewFlightEndpoint`: asks for more time for an endpoint that expires. Answered with a ``FlightEndpoint``.
+    /// `RenewFlightEndpoint`: extends an endpoint's expiration time. The result is a
+    /// ``FlightEndpoint``.
     case renewFlightEndpoint(FlightEndpoint)
-    /// `SetSessionOptions`: changes options of the session, which is started if there is none. Answered with
-    /// a ``FlightSessionError`` for each name that wasn't set.
+    /// `SetSessionOptions`: sets session options, starting a session if necessary. The result has a
+    /// ``FlightSessionError`` for each option that wasn't set.
     case setSessionOptions([String: FlightSessionValue])
-    /// `GetSessionOptions`. Answered with all options.
+    /// `GetSessionOptions`: returns all session options.
     case getSessionOptions
-    /// `CloseSession`. Answered with a ``FlightSessionCloseStatus``.
+    /// `CloseSession`: closes the session. The result is a ``FlightSessionCloseStatus``.
     case closeSession
 }
 
@@ -26,13 +28,13 @@ public enum FlightStandardAction: Sendable, Hashable {
     @nonexhaustive(warn)
 #endif
 public enum FlightCancelStatus: UInt64, Sendable, Hashable {
-    /// It isn't known; ask again.
+    /// The cancellation status is unknown. Retry the request.
     case unspecified = 0
     /// The flight is cancelled.
     case cancelled = 1
-    /// It is about to be; ask again to learn when it is.
+    /// Cancellation is in progress. Repeat the request to find out when it completes.
     case cancelling = 2
-    /// It can't be cancelled.
+    /// The flight can't be cancelled.
     case notCancellable = 3
 }
 
@@ -41,15 +43,15 @@ public enum FlightCancelStatus: UInt64, Sendable, Hashable {
     @nonexhaustive(warn)
 #endif
 public enum FlightSessionValue: Sendable, Hashable {
-    /// A text.
+    /// A string.
     case string(String)
-    /// True or false.
+    /// A Boolean value.
     case bool(Bool)
-    /// A whole number.
+    /// A 64-bit signed integer.
     case int64(Int64)
-    /// A number of double precision.
+    /// A double-precision floating-point number.
     case double(Double)
-    /// A list of texts.
+    /// A list of strings.
     case strings([String])
     /// Removes the option's value.
     case unset
@@ -60,7 +62,7 @@ public enum FlightSessionValue: Sendable, Hashable {
     @nonexhaustive(warn)
 #endif
 public enum FlightSessionError: UInt64, Sendable, Hashable {
-    /// The server doesn't say.
+    /// The server didn't specify a reason.
     case unspecified = 0
     /// There is no such option.
     case invalidName = 1
@@ -75,12 +77,12 @@ public enum FlightSessionError: UInt64, Sendable, Hashable {
     @nonexhaustive(warn)
 #endif
 public enum FlightSessionCloseStatus: UInt64, Sendable, Hashable {
-    /// It isn't known; ask again.
+    /// The session's status is unknown. Retry the request.
     case unspecified = 0
     /// The session is closed.
     case closed = 1
-    /// It is about to be; ask again to learn when it is.
+    /// The session is closing. Repeat the request to find out when it has closed.
     case closing = 2
-    /// It can't be closed.
+    /// The session can't be closed.
     case notCloseable = 3
 }

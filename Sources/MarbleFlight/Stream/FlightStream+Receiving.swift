@@ -15,7 +15,7 @@ extension FlightStream {
         transport?.setReading(false)
     }
 
-    /// Goes on with the delivery of messages, on the loop's next turn.
+    /// Resumes the delivery of messages on the next event loop tick.
     public func resumeReading() {
         if isOutsideEventLoop { return eventLoop.execute { self.resumeReading() } }
         guard isReadingPaused else { return }

@@ -3,11 +3,11 @@ import NIOHPACK
 import NIOHTTP2
 
 extension FlightStream {
-    /// Queues one message. It is written together with all others of this turn of the event loop.
+    /// Queues a message, to be written together with all others queued during this event loop tick.
     ///
-    /// A body of 64 KiB or more is written as its own buffer, without a copy; everything else is copied into
-    /// one buffer. Messages that are sent after the end of the stream are dropped. One that is longer than
-    /// may be sent ends the call with `RESOURCE_EXHAUSTED`.
+    /// A body of 64 KiB or more is written as a separate buffer without copying; everything else is
+    /// copied into one buffer. Messages sent after the stream has ended are dropped. A message that
+    /// exceeds the size limit fails the call with `RESOURCE_EXHAUSTED`.
     public func send(_ data: FlightData) {
         if isOutsideEventLoop { return eventLoop.execute { self.send(data) } }
         guard phase != .closed, ending == .none else { return }
@@ -47,8 +47,8 @@ extension FlightStream {
         }
     }
 
-    /// Queues a message of opaque bytes only: on a server's `DoPut` stream a PutResult, on a `DoAction`
-    /// stream a Result.
+    /// Queues a message that contains only opaque bytes: a PutResult on a server's `DoPut` stream,
+    /// or a Result on a `DoAction` stream.
     public func send(appMetadata: ByteBuffer) {
         send(FlightData(appMetadata: appMetadata))
     }
@@ -58,8 +58,8 @@ extension FlightStream {
         send(appMetadata: appMetadata)
     }
 
-    /// On a server: ends the call, after all that was sent, with a status.
-    /// - Parameter error: The status; `nil` is `OK`.
+    /// On a server, completes the call with a status after all queued messages.
+    /// - Parameter error: The status; `nil` means `OK`.
     public func finish(_ error: FlightError? = nil) {
         if isOutsideEventLoop { return eventLoop.execute { self.finish(error) } }
         guard role == .server else { return endInput() }
@@ -69,7 +69,7 @@ extension FlightStream {
         queueForWriting()
     }
 
-    /// On a client: ends the request's messages, after all that was sent (half-close).
+    /// On a client, half-closes the call after all queued messages.
     public func endInput() {
         if isOutsideEventLoop { return eventLoop.execute { self.endInput() } }
         guard phase != .closed, ending == .none else { return }
@@ -77,7 +77,7 @@ extension FlightStream {
         queueForWriting()
     }
 
-    /// Ends the call at once; what was not yet written is dropped. The peer sees `CANCELLED`.
+    /// Cancels the call immediately and discards unwritten messages. The peer receives `CANCELLED`.
     public func cancel() {
         if isOutsideEventLoop { return eventLoop.execute { self.cancel() } }
         abort(FlightError(.cancelled, "the call was cancelled on this side"))

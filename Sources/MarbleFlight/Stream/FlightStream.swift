@@ -3,39 +3,40 @@ import NIOHPACK
 import Synchronization
 import Tracing
 
-/// One end of one call, bound to an event loop: the level below `async` that the hot path uses.
+/// One side of a call, bound to an event loop. This is the low-level API beneath the `async` API,
+/// intended for hot paths.
 ///
-/// Except for the properties that say otherwise, everything must be called on ``eventLoop``. Sending
-/// only appends to a buffer; all that was sent during one turn of the loop leaves as one write.
+/// Unless a member is documented otherwise, use it only on ``eventLoop``. Sending only appends to a
+/// buffer; everything sent during one event loop tick is flushed in a single write.
 ///
-/// The stream of a ``FlightReader`` or ``FlightWriter`` may be used anywhere: what is called outside the
-/// event loop takes effect on the loop's next turn, and its properties may be slightly out of date.
+/// The stream of a ``FlightReader`` or ``FlightWriter`` is safe to use from any thread. Calls made
+/// off the event loop take effect on its next tick, and properties may be slightly stale.
 public final class FlightStream: @unchecked Sendable {
     // Sendable because references may be passed between threads. The mutable state is only used on the event
     // loop, which debug builds assert; what tasks may read too (`isShared`) is atomic, under `lock`, or set
     // before they can.
 
-    /// The loop that the stream lives on. Callable from any thread.
+    /// The event loop that the stream is bound to. Safe to read from any thread.
     public let eventLoop: any EventLoop
-    /// What kind of call this is. Callable from any thread.
+    /// The Flight method of the call. Safe to read from any thread.
     public let method: FlightMethod
     /// The peer's address, if the stream has reached a connection.
     public internal(set) var remoteAddress: SocketAddress? {
         get { guarded { shown.remoteAddress } }
         set { guarded { shown.remoteAddress = newValue } }
     }
-    /// When the call ends with `DEADLINE_EXCEEDED` by itself.
+    /// The deadline at which the call fails with `DEADLINE_EXCEEDED`.
     public internal(set) var deadline: NIODeadline?
-    /// On a server with an authenticator: who calls.
+    /// The caller's identity, on a server that has an authenticator.
     public internal(set) var identity: FlightIdentity?
-    /// What the peer sent ahead of its messages: a server sees the request's headers, a client the
-    /// response's once they are there (``FlightStreamDelegate/flightStreamHeadersReceived(_:)``).
+    /// The peer's headers: the request headers on a server, or the response headers on a client
+    /// once they have arrived (``FlightStreamDelegate/flightStreamHeadersReceived(_:)``).
     public internal(set) var metadata: FlightMetadata {
         get { guarded { shown.metadata } }
         set { guarded { shown.metadata = newValue } }
     }
-    /// On a client: what the server sent behind its last message. Complete in
-    /// ``FlightStreamDelegate/flightStream(_:closed:)``.
+    /// On a client, the response trailers. They are complete when
+    /// ``FlightStreamDelegate/flightStream(_:closed:)`` is called.
     public internal(set) var trailingMetadata: FlightMetadata {
         get { guarded { shown.trailingMetadata } }
         set { guarded { shown.trailingMetadata = newValue } }
@@ -51,13 +52,13 @@ public final class FlightStream: @unchecked Sendable {
         set { guarded { shown.responseTrailers = newValue } }
     }
 
-    /// Whether more should be sent now. It turns false when more than the configured high watermark waits to
-    /// be sent; sending is still possible then, but memory grows.
+    /// Whether the stream is ready for more messages. It becomes false when buffered outbound data
+    /// exceeds the configured high watermark. Sending is still possible then, but memory use grows.
     public internal(set) var isWritable: Bool {
         get { writable.load(ordering: .relaxed) }
         set { writable.store(newValue, ordering: .relaxed) }
     }
-    /// The bytes that were sent and haven't been taken by the socket yet.
+    /// The number of queued bytes that haven't been written to the socket yet.
     public var pendingByteCount: Int {
         guard isShared, !eventLoop.inEventLoop else {
             return outgoing.byteCount + unwrittenByteCount

@@ -1,34 +1,37 @@
-/// Receives what happens on one ``FlightStream``, on the stream's event loop.
+/// Receives the events of a ``FlightStream`` on the stream's event loop.
 ///
-/// This is the hot path: no `await`, no closure and no allocation per message. Whatever the delegate sends
-/// from inside a callback is sent with everything else that this turn of the loop has produced, in one write.
-/// A stream holds its delegate strongly until ``flightStream(_:closed:)`` has returned.
+/// This is the hot path: it needs no `await`, closure or allocation per message. Messages that the
+/// delegate sends from a callback are flushed in one write with all other output of the same event
+/// loop tick. A stream holds a strong reference to its delegate until ``flightStream(_:closed:)``
+/// returns.
 public protocol FlightStreamDelegate: AnyObject {
-    /// On a client: the server's headers are there, in ``FlightStream/metadata``. Called once, before the
-    /// first message, unless the call ends without them.
+    /// Called on a client when the response headers are available in ``FlightStream/metadata``.
+    /// Called once, before the first message, unless the call ends without headers.
     func flightStreamHeadersReceived(_ stream: FlightStream)
 
-    /// All messages that one read of the socket brought, in order.
+    /// Delivers all messages from one socket read, in order.
     ///
-    /// The array's storage is the stream's and is reused after the call; swap it out to keep it.
-    /// Which bytes are where is said at ``FlightData``: on a client's `DoPut` stream, for instance, each
-    /// PutResult is a message with only `appMetadata`.
+    /// The stream owns the array's storage and reuses it after this method returns; swap the array
+    /// out to keep it. See ``FlightData`` for how other message types are represented. For example,
+    /// on a client's `DoPut` stream, each PutResult is a message with only `appMetadata`.
     func flightStream(_ stream: FlightStream, received messages: inout [FlightData])
 
-    /// The peer has sent its last message. A server's stream must now be finished by the delegate,
-    /// at once or later; on a client's stream ``flightStream(_:closed:)`` follows by itself.
+    /// Called when the peer has sent its last message. On a server, the delegate must then finish
+    /// the stream, immediately or later. On a client, ``flightStream(_:closed:)`` follows
+    /// automatically.
     func flightStreamInputEnded(_ stream: FlightStream)
 
     /// ``FlightStream/isWritable`` has changed.
     func flightStreamWritabilityChanged(_ stream: FlightStream)
 
-    /// The stream is over; called exactly once, last.
+    /// Called exactly once, as the last callback, when the stream closes.
     ///
     /// - Parameters:
-    ///   - stream: The stream, which can't be used any more.
-    ///   - error: On a client: the call's status, `nil` for `OK`. On a server: `nil` when the status that
-    ///     ``FlightStream/finish(_:)`` gave has gone out, else why it could not (`cancelled` by the client,
-    ///     `deadlineExceeded`, a broken connection as `unavailable`, …).
+    ///   - stream: The stream, which can no longer be used.
+    ///   - error: On a client, the call's status, or `nil` for `OK`. On a server, `nil` if the
+    ///     status passed to ``FlightStream/finish(_:)`` was sent; otherwise the reason that it
+    ///     wasn't, such as `cancelled` by the client, `deadlineExceeded`, or `unavailable` for a
+    ///     broken connection.
     func flightStream(_ stream: FlightStream, closed error: FlightError?)
 }
 

@@ -2,7 +2,7 @@
     import Glibc
 #endif
 
-/// The memory allocator of the process, as far as Flight's speed depends on it.
+/// Tuning of the process's memory allocator for Flight throughput.
 public enum FlightAllocator {
     /// glibc gets blocks from this size on from the system each time (`mmap`), however much freed memory it
     /// has. This is the highest threshold that it allows.
@@ -17,13 +17,15 @@ public enum FlightAllocator {
         private static let optionMapThreshold: CInt = -3
     #endif
 
-    /// Has the process keep freed memory instead of giving it back to the system at once.
+    /// Configures the process to retain freed memory instead of returning it to the system
+    /// immediately.
     ///
-    /// Messages of a megabyte come and go thousands of times a second; glibc's defaults return each of
-    /// them to the system, and most of a receiver's time is then spent on page faults (measured: three
-    /// times the system time, half the throughput). Call it once when a program starts. Only programs
-    /// should, since it holds for the whole process. Does nothing where the C library isn't glibc.
-    /// - Parameter byteCountMax: How much free memory at most is kept per arena. Bytes.
+    /// Megabyte-sized messages are allocated and freed thousands of times per second. By default
+    /// glibc returns each one to the system, so a receiver spends most of its time on page faults
+    /// (measured: three times the system time and half the throughput). Call this method once at
+    /// startup. It affects the whole process, so libraries shouldn't call it. It does nothing if
+    /// the C library isn't glibc.
+    /// - Parameter byteCountMax: The maximum free memory to retain per arena, in bytes.
     public static func keepFreedMemory(byteCountMax: Int = 256 << 20) {
         #if canImport(Glibc)
             // The header with `mallopt` isn't part of the module `Glibc`.

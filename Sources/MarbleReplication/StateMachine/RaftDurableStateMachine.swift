@@ -1,18 +1,20 @@
 public import MarbleRaft
 
-/// A state machine that keeps its state on a disk by itself, in a database of its own for instance.
+/// A state machine that persists its own state, for example in its own database.
 ///
-/// It starts with the state that its disk has, and `lastApplied` says which one that is: the server applies only the
-/// entries after it. The log's prefix goes by `durableIndex`, and `snapshot()` is called only when another member
-/// needs the whole state. An entry is applied once this node's own log has it durably, so the state is never ahead of
-/// the log.
+/// The state machine starts with its persisted state and reports that state's index in
+/// `lastApplied`; the server applies only later entries. Log compaction follows `durableIndex`, and
+/// `snapshot()` is called only when another member needs the whole state. An entry is applied only
+/// after it is durable in this node's log, so the state is never ahead of the log.
 ///
-/// Whatever a crash leaves must be the state as of one entry, and `lastApplied` that entry's index: write both in one
-/// transaction, in `restore(from:index:)` too.
+/// After a crash, the persisted state must correspond to exactly one entry, and `lastApplied` must
+/// be that entry's index. Write both in one transaction, including in `restore(from:index:)`.
 public protocol RaftDurableStateMachine: RaftStateMachine {
-    /// The last entry whose effect no crash can take back, not even one of the machine; at most `lastApplied`, and
-    /// 0 where that isn't known, as after a start. The log lets go of the entries up to it.
+    /// The index of the last entry whose effect survives any crash, including a machine crash. It
+    /// is at most `lastApplied`, and 0 if unknown, such as after a start. The server may compact
+    /// the log up to this index.
     ///
-    /// Read after each `apply`, and once a second, as `apply` is called: never beside it.
+    /// The server reads this property after each `apply` and once per second, on the same executor
+    /// and never concurrently with `apply`.
     var durableIndex: RaftIndex { get }
 }

@@ -2,35 +2,35 @@ internal import Foundation
 public import MarbleRaft
 package import NIOCore
 
-/// The members of a group: who votes, who only follows, and where each is reached.
+/// The membership of a Raft group: its voters and learners, and their endpoints.
 public struct RaftMembers: Sendable, Equatable, Codable {
-    /// What a member does in its group.
+    /// A member's role in its group.
     #if hasAttribute(nonexhaustive)
         @nonexhaustive(warn)
     #endif
     public enum Kind: String, Sendable, Codable {
-        /// Votes, and counts when an entry is committed.
+        /// Votes in elections and counts toward the commit quorum.
         case voter
-        /// Gets all entries, and doesn't count.
+        /// Receives all entries but doesn't count toward any quorum.
         case learner
-        /// Was a voter until a change that isn't complete yet.
+        /// An outgoing voter that a membership change in progress is removing.
         case leaving
     }
 
     /// One member.
     public struct Member: Sendable, Equatable, Codable {
-        /// The member's ID; no other node of the group ever gets it.
+        /// The member's ID, which is never reused within the group.
         public var nodeID: RaftNodeID
-        /// `host:port`, where the others reach it.
+        /// The `host:port` that the member's peers connect to.
         public var endpoint: String
-        /// What it does.
+        /// The member's role.
         public var kind: Kind
-        /// Whether it keeps the log alone, without a state; it stays so.
+        /// Whether the member is a witness, which stores the log but no state. This never changes.
         public var isWitness: Bool
         /// Which data directory is the member's; nil before a leader that had met it changed the members.
         var incarnation: UInt64?
 
-        /// Names a member.
+        /// Creates a member.
         public init(
             nodeID: RaftNodeID, endpoint: String, kind: Kind, isWitness: Bool = false
         ) {
@@ -40,7 +40,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
             self.isWitness = isWitness
         }
 
-        /// Whether the two have the same ID and endpoint, and do the same.
+        /// Returns whether two members have the same ID, endpoint, kind and witness status.
         public static func == (first: Member, second: Member) -> Bool {
             (first.nodeID, first.endpoint, first.kind, first.isWitness)
                 == (second.nodeID, second.endpoint, second.kind, second.isWitness)
@@ -52,7 +52,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
             case isWitness = "witness"
         }
 
-        /// Reads a member.
+        /// Decodes a member.
         public init(from decoder: any Decoder) throws {
             let values = try decoder.container(keyedBy: CodingKeys.self)
             self.init(
@@ -63,7 +63,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
             incarnation = try values.decodeIfPresent(UInt64.self, forKey: .incarnation)
         }
 
-        /// Writes a member.
+        /// Encodes the member.
         public func encode(to encoder: any Encoder) throws {
             var values = encoder.container(keyedBy: CodingKeys.self)
             try values.encode(nodeID, forKey: .nodeID)
@@ -76,9 +76,9 @@ public struct RaftMembers: Sendable, Equatable, Codable {
 
     /// The members in the order of their IDs.
     public private(set) var members: [Member]
-    /// While voters change, those of before.
+    /// The voters of the old configuration during a membership change (joint consensus).
     public private(set) var outgoingVoters: [RaftNodeID]
-    /// The last ID that was given to a member, whether that still belongs to the group or not.
+    /// The last ID that was assigned to a member, even if that member has since been removed.
     public private(set) var lastNodeID: RaftNodeID
 
     private enum CodingKeys: String, CodingKey {
@@ -87,7 +87,8 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         case lastNodeID = "last_node_id"
     }
 
-    /// The members with which a group is founded: voters, numbered from 1.
+    /// Creates a group's initial membership, in which all members are voters with IDs starting at
+    /// 1.
     public init(founding endpoints: [String]) {
         members = endpoints.enumerated().map { position, endpoint in
             Member(nodeID: RaftNodeID(position) + 1, endpoint: endpoint, kind: .voter)
@@ -129,7 +130,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
 
     // MARK: Changes
 
-    /// With a new learner, which gets the next ID.
+    /// Returns the membership with a new learner, which is assigned the next ID.
     public func adding(_ endpoint: String, isWitness: Bool = false) -> RaftMembers {
         var next = self
         next.lastNodeID += 1
@@ -139,7 +140,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         return next
     }
 
-    /// With a member that does something else, or is reached elsewhere.
+    /// Returns the membership with a member's kind or endpoint changed.
     public func changing(
         _ nodeID: RaftNodeID, to kind: Kind? = nil, endpoint: String? = nil
     ) -> RaftMembers {
@@ -160,7 +161,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         return next
     }
 
-    /// Without a member.
+    /// Returns the membership without the given member.
     public func removing(_ nodeID: RaftNodeID) -> RaftMembers {
         var next = self
         next.members.removeAll { $0.nodeID == nodeID }

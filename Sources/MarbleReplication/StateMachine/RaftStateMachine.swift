@@ -1,41 +1,43 @@
 public import MarbleRaft
 public import NIOCore
 
-/// What a Raft group replicates: a user's own state, changed only by committed entries.
+/// The application state that a Raft group replicates. Only committed entries change it.
 ///
-/// The server calls `apply`, `snapshot` and `restore` one at a time, from one executor, never from
-/// the event loop where Raft runs. `apply` must be deterministic: the same entries give the same
-/// state on every node, whatever the machine, the time, or the version.
+/// The server calls `apply`, `snapshot` and `restore` serially from one executor, never from the
+/// event loop that runs Raft. `apply` must be deterministic: the same entries must produce the same
+/// state on every node, regardless of machine, time or version.
 public protocol RaftStateMachine: AnyObject, Sendable {
-    /// Index of the last entry whose effect is part of this state; 0 for a state that starts empty
-    /// with the process. The server restores a snapshot and replays the log from here. A state that outlives its
-    /// process must be a ``RaftDurableStateMachine``.
+    /// The index of the last entry applied to this state, or 0 for a state that starts empty in
+    /// each process. The server restores a snapshot and replays the log from this index. A state
+    /// that outlives its process must be a ``RaftDurableStateMachine``.
     var lastApplied: RaftIndex { get }
 
     /// Applies committed commands in log order.
     ///
-    /// - Parameter entries: entries of kind `.command`, ascending, each index seen exactly once.
-    ///   Indices may skip: no-ops aren't passed on.
-    /// - Returns: one outcome for each entry, in order; it is handed to whoever proposed the entry
-    ///   on this node. An empty buffer where there is nothing to say.
+    /// - Parameter entries: Entries of kind `.command` in ascending order, each delivered exactly
+    ///   once. Indices may have gaps, because no-op entries are omitted.
+    /// - Returns: One outcome for each entry, in order. If the entry was proposed on this node, its
+    ///   proposer receives the outcome. Use an empty buffer if there is no result.
     func apply(_ entries: [RaftEntry]) -> [ByteBuffer]
 
-    /// Captures the state as of the last applied entry. It must be quick (share, don't copy): no
-    /// entry is applied meanwhile. The capture is written out later, beside further applies.
+    /// Captures the state as of the last applied entry. No entries are applied during this call, so
+    /// it must be fast: share data instead of copying it. The capture is written later, while
+    /// further entries are applied.
     func snapshot() throws -> any RaftSnapshotCapture
 
-    /// Replaces the whole state by a snapshot's.
+    /// Replaces the whole state with a snapshot.
     ///
     /// - Parameters:
-    ///   - snapshot: the chunks that a capture has written, on this or another node.
-    ///   - index: the log index that the snapshot covers; `lastApplied` afterwards.
+    ///   - snapshot: The chunks that a capture wrote, on this node or another.
+    ///   - index: The last log index that the snapshot covers, which becomes `lastApplied`.
     func restore(from snapshot: any RaftSnapshotSource, index: RaftIndex) throws
 }
 
-/// A state captured at an index, to be written out while the state machine goes on.
+/// A state captured at a log index, which is written out while the state machine continues to apply
+/// entries.
 public protocol RaftSnapshotCapture: Sendable {
-    /// Hands the state over in chunks, in order. They may be of any size, but each is in memory as a whole, here
-    /// and when it is read back: a few MiB are a good size.
+    /// Writes the state to the sink as a sequence of chunks. Chunks may be of any size, but each is
+    /// held in memory in full when it is written and when it is read. A few MiB is a good size.
     func write(to sink: (ByteBuffer) throws -> Void) throws
 }
 

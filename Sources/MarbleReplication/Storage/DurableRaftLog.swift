@@ -4,8 +4,9 @@ public import MarbleRaft
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
-/// The log store of production: all groups of a node in one log on disk, whose format is in
-/// `docs/formats/log.md`. One write and one sync make durable whatever has gathered.
+/// The production log store, which keeps all of a node's groups in one log on disk. Pending changes
+/// become durable with one write and one sync (group commit). `docs/formats/log.md` describes the
+/// format.
 public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
     // Unchecked: `RaftLogStore` promises that one thread at a time calls.
     private let log: ReplicatedLog
@@ -14,10 +15,10 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
     /// a damaged one, which looks the same.
     package let cutByteCount: Int
 
-    /// Opens the log in a directory, or begins one there.
+    /// Opens the log in a directory, creating it if necessary.
     ///
-    /// - Throws: `RaftError` with code `.storage` when the log is damaged anywhere but in a tail that
-    ///   was never synced; the message names the file and the place.
+    /// - Throws: `RaftError` with code `.storage` if the log is corrupt anywhere except in an
+    ///   unsynced tail. The message identifies the file and position.
     public convenience init(directory: String) throws(RaftError) {
         try self.init(
             fileSystem: PosixFileSystem(), directory: directory, fillsSegments: true)

@@ -2,10 +2,10 @@ internal import DequeModule
 public import MarbleRaft
 internal import NIOCore
 
-/// A log store that forgets everything with the process: for tests, and for state that may be lost.
+/// An in-memory log store, for tests and for state that may be lost when the process exits.
 ///
-/// A node that has lost its log must not vote as the member that it was, so a group on this store
-/// survives the restart of its members only as long as a majority runs.
+/// A node that has lost its log must not vote under its former identity, so a group that uses this
+/// store survives restarts only while a majority of its members keeps running.
 public final class MemoryRaftLog: RaftLogStore, @unchecked Sendable {
     private struct Group {
         var state = RaftHardState(term: 0, votedFor: nil)
@@ -17,10 +17,10 @@ public final class MemoryRaftLog: RaftLogStore, @unchecked Sendable {
 
     private var groups: [RaftGroupID: Group] = [:]
 
-    /// Makes an empty log.
+    /// Creates an empty log.
     public init() {}
 
-    /// True: there is nothing to wait for.
+    /// Always true, because syncing performs no I/O.
     public var isSyncShort: Bool { true }
 
     public func recovery(group: RaftGroupID) throws(RaftError) -> RaftLogRecovery {

@@ -1,21 +1,22 @@
 public import MarbleRaft
 
-/// What a store found of a group when it was opened; all of it is durable.
+/// The durable state of a group that a store recovered when it was opened.
 public struct RaftLogRecovery: Sendable, Equatable {
-    /// The newest term that was kept.
+    /// The latest persisted term.
     public var term: RaftTerm
-    /// Whom this node has voted for in that term.
+    /// The node that this node voted for in that term.
     public var votedFor: RaftNodeID?
-    /// The log is compacted through this index, whose entry had `baseTerm`; 0 and 0 for a whole log.
+    /// The index through which the log is compacted; that entry's term was `baseTerm`. Both are 0
+    /// if the log has never been compacted.
     public var baseIndex: RaftIndex
     /// The term of the entry at `baseIndex`.
     public var baseTerm: RaftTerm
-    /// The terms of the entries after the base, as runs, ascending.
+    /// The run-length encoded terms of the entries after the base, in ascending order.
     public var termRuns: [RaftTermRun]
-    /// `baseIndex` for an empty log.
+    /// The index of the last entry, or `baseIndex` if the log is empty.
     public var lastIndex: RaftIndex
 
-    /// Makes what a store of your own has found; nothing, unless it is given.
+    /// Creates a recovered state for a custom store. The defaults describe an empty log.
     public init(
         term: RaftTerm = 0, votedFor: RaftNodeID? = nil, baseIndex: RaftIndex = 0,
         baseTerm: RaftTerm = 0, termRuns: [RaftTermRun] = [], lastIndex: RaftIndex = 0
@@ -36,23 +37,23 @@ public struct RaftLogRecovery: Sendable, Equatable {
     }
 }
 
-/// Where the logs of a node's groups, their terms and votes are kept.
+/// Storage for the logs, terms and votes of a node's Raft groups.
 ///
-/// All calls block, and come from one thread at a time. Changes are durable once `sync` has
-/// returned, all of them in the order in which they were made; before that, a crash may lose any
-/// tail of them. After `sync` has thrown, the store takes no further change.
+/// All methods block and are called from one thread at a time. Changes become durable in order, and
+/// all are durable once `sync` returns; before that, a crash may lose any suffix of them. After
+/// `sync` throws, the store accepts no further changes.
 public protocol RaftLogStore: AnyObject, Sendable {
-    /// What the group has on the disk; an empty log, term 0 and no vote for one never seen.
+    /// Returns a group's persisted state. An unknown group has an empty log, term 0 and no vote.
     func recovery(group: RaftGroupID) throws(RaftError) -> RaftLogRecovery
-    /// Keeps the group's current term and vote.
+    /// Stores the group's current term and vote.
     func setHardState(group: RaftGroupID, _ state: RaftHardState) throws(RaftError)
     /// Appends entries; the first one's index must be the log's last + 1.
     func append(group: RaftGroupID, _ entries: [RaftEntry]) throws(RaftError)
     /// Removes the entries from `index` on, if there are any.
     func truncateSuffix(group: RaftGroupID, from index: RaftIndex) throws(RaftError)
-    /// Forgets the entries up to `index`, which a durable snapshot covers. Where `index` lies
-    /// beyond the last entry, or the entry there has another term, the log starts again, empty,
-    /// after it.
+    /// Discards the entries through `index`, which a durable snapshot covers. If `index` is past
+    /// the last entry, or the entry at that index has a different term, the log is reset to an
+    /// empty log that continues after it.
     func compactPrefix(group: RaftGroupID, through index: RaftIndex, term: RaftTerm)
         throws(RaftError)
     /// Makes all changes durable.
@@ -62,30 +63,30 @@ public protocol RaftLogStore: AnyObject, Sendable {
     func sync() throws(RaftError)
     /// Whether so little space is left that the node should refuse proposals.
     var isSpaceLow: Bool { get }
-    /// Tries again to get the space that is missing.
+    /// Retries reserving the disk space that the store lacks.
     func reserveSpace() throws(RaftError)
-    /// Whether the next `sync` does nothing but write a little and wait for the disk once, so that
-    /// on a fast disk it takes a fraction of a millisecond.
+    /// Whether the next `sync` needs only a small write and a single disk flush, which takes a
+    /// fraction of a millisecond on a fast disk.
     var isSyncShort: Bool { get }
     /// Makes everything durable and closes the store.
     func close() throws(RaftError)
-    /// Reads entries `first...last` in order: at least one, and no more once `byteCountMax`
-    /// payload bytes are reached.
+    /// Reads the entries `first...last` in order. Returns at least one entry, and stops once the
+    /// payloads reach `byteCountMax` bytes.
     func entries(
         group: RaftGroupID, from first: RaftIndex, through last: RaftIndex, byteCountMax: Int
     ) throws(RaftError) -> [RaftEntry]
 }
 
 extension RaftLogStore {
-    /// False: a store that knows no such thing.
+    /// The default implementation, which returns false.
     public var isSpaceLow: Bool { false }
     /// Does nothing.
     public func reserveSpace() throws(RaftError) {}
-    /// False: a store that knows no such thing.
+    /// The default implementation, which returns false.
     public var isSyncShort: Bool { false }
     /// Does nothing.
     public func close() throws(RaftError) {}
 }
 
-/// A Raft group's number; a node hosts many groups, each with its own log and leader.
+/// The ID of a Raft group. A node hosts many groups, each with its own log and leader.
 public typealias RaftGroupID = UInt64
