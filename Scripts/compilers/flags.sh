@@ -3,7 +3,7 @@
 
 # Modules that are off the path of reads and writes.
 export MARBLE_UNOPTIMIZED="ArgumentParser ArgumentParserToolInfo AsyncAlgorithms ComplexModule Configuration CryptoExtras \
-InMemoryTracing JWTKit marble NIOEmbedded NIOHTTP1 NIOHTTP2 OrderedCollections ServiceLifecycle SwiftASN1 SystemPackage X509"
+InMemoryTracing JWTKit marble MarbleBackup NIOEmbedded NIOHTTP1 NIOHTTP2 OrderedCollections ServiceLifecycle SwiftASN1 SystemPackage X509"
 
 # quick_flags SCRATCH: sets the array `quick` to the flags for a build in that absolute folder, and puts the compilers of
 # this folder in SCRATCH/toolchain.
