@@ -72,7 +72,9 @@ package final class SQLRemoteRows: SQLTableSource {
     }
 
     /// Why the node stopped sending rows; nil if it did not fail.
-    package var failure: FlightError? { batches.failure.flatMap { $0.code == .cancelled ? nil : $0 } }
+    package var failure: FlightError? {
+        batches.failure.flatMap { $0.code == .cancelled ? nil : $0 }
+    }
 
     package func read(_ columns: [Int]) -> any SQLBatchSource {
         Selected(batches: batches, columns: columns, observe: observe)

@@ -89,7 +89,7 @@ enum FlightSQLInfo {
         (556, flag(true)),  // SQL_MAX_ROW_SIZE_INCLUDES_BLOBS
         (562, number(3)),  // SQL_DEFAULT_TRANSACTION_ISOLATION: repeatable read
         (563, flag(true)),  // SQL_TRANSACTIONS_SUPPORTED
-        (564, mask(1 << 3 | 1 << 4)),  // SQL_SUPPORTED_TRANSACTIONS_ISOLATION_LEVELS: also serializable
+        (564, mask(1 << 3 | 1 << 4)),  // SQL_SUPPORTED_TRANSACTIONS_ISOLATION_LEVELS
         (565, flag(true)),  // SQL_DATA_DEFINITION_CAUSES_TRANSACTION_COMMIT
         (566, flag(false)),  // SQL_DATA_DEFINITIONS_IN_TRANSACTIONS_IGNORED
         (567, mask(0b11)),  // SQL_SUPPORTED_RESULT_SET_TYPES: unspecified, forward only
