@@ -37,7 +37,7 @@ package final class SQLFiles {
     package func writeParquet(_ rows: SQLRemoteRows, to path: String) throws(FlightError) {
         let source = database.add(rows)
         defer { database.remove(source) }
-        let target = "'\(path.replacing("'", with: "''"))'"
+        let target = path.sqlText
         do throws(FlightError) {
             try database.connect().run(
                 "COPY (FROM \(SQLScanFunction.name)(\(source))) TO \(target) (FORMAT parquet, USE_TMP_FILE false)"
