@@ -18,6 +18,11 @@ from rig.processes import binary
 UTC = dt.UTC
 
 
+def gzipped(content):
+    """Without the time, which would give a test another name in each worker."""
+    return gzip.compress(content, mtime=0)
+
+
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("cluster"), size=1) as cluster:
@@ -88,7 +93,7 @@ def test_files_are_imported_again_into_a_new_generation(files, statement):
 
 def test_a_file_is_identified_by_its_content(files):
     files.load(files.add("a.csv", "id\n1\n"))
-    assert "already" in files.load(files.add("copy.csv.gz", gzip.compress(b"id\n1\n")))
+    assert "already" in files.load(files.add("copy.csv.gz", gzipped(b"id\n1\n")))
     files.load(files.add("a.csv", "id\n2\n"))
     files.load(files.add("b.csv", "id\n3\n"), files.add("c.csv", "id\n3\n"))
     assert files.column("id") == [1, 2, 3, 3]
@@ -158,7 +163,7 @@ ROWS = {"id": [1, 2], "name": ["café – €", None], "price": [1.5, 1234.25]}
         (CLEAN.encode("cp1252"), "read as Windows-1252"),
         (CLEAN.encode("utf-16"), "UTF-16LE"),
         (CLEAN.encode("utf-16-be"), "UTF-16BE"),
-        (gzip.compress(CLEAN[:20].encode()) + gzip.compress(CLEAN[20:].encode()), "CSV"),
+        (gzipped(CLEAN[:20].encode()) + gzipped(CLEAN[20:].encode()), "CSV"),
         (pa.compress(CLEAN.encode(), "zstd", asbytes=True), "CSV"),
         (CLEAN.replace("\n", "\r\n", 1).replace("5\n", "5\r", 1) + "\n  ", "CSV"),
         ("Sales,,\n,,\n" + CLEAN, "the first 2 lines are skipped"),
@@ -206,7 +211,7 @@ def test_a_new_table_holds_what_the_file_says(files, name, content, rows):
         ("a.csv", "a,b\nx,y\na,b\nz,w\n", "line 3: the header is repeated"),
         ("a.csv", "a\né\n".encode() + b"\xe9\n", "line 3: the text is not valid UTF-8"),
         ("a.csv", "a\nПривет\n".encode("cp1251"), "--encoding"),
-        ("a.csv.gz", gzip.compress(b"a\n1\n")[:-4], "damaged or incomplete"),
+        ("a.csv.gz", gzipped(b"a\n1\n")[:-4], "damaged or incomplete"),
         ("a.jsonl", '{"a": 1}\n{"a": 1, "a": 2}\n', 'line 2: column "a" occurs twice'),
         ("a.jsonl", '{"a": 1}\n{"a": 1,}\n', "a.jsonl, line 2"),
         ("a.json", '[{"a": 1},\n{"a": 2}', "not closed"),
