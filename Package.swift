@@ -7,6 +7,7 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .treatAllWarnings(as: .error),
+    .define("Security", .when(traits: ["Network"])),
 ]
 
 /// Tests are built for release, as what they run is; optimising the tests themselves would take longer than they run.
@@ -15,9 +16,9 @@ let testSettings =
 
 /// What needs other packages. A program that uses only `MarbleArrow`, `MarbleQuery` or `MarbleRaft` leaves the trait out, and
 /// fetches none.
-let networked = TargetDependencyCondition.when(traits: ["Plaintext"])
+let networked = TargetDependencyCondition.when(traits: ["Network", "Plaintext"])
 /// What needs BoringSSL, which takes longer to compile than everything else. Only the demo leaves it out.
-let secured = TargetDependencyCondition.when(traits: ["Security"])
+let secured = TargetDependencyCondition.when(traits: ["Network"])
 let auth = Target.Dependency.target(name: "MarbleAuth", condition: secured)
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: networked)
@@ -81,13 +82,11 @@ let package = Package(
         .executable(name: "marble-bench", targets: ["marble-bench"]),
     ],
     traits: [
+        // Neither enables the other: SwiftPM passes several traits to the compiler in random order, and then recompiles.
+        .trait(name: "Network", description: "All but MarbleArrow, MarbleQuery and MarbleRaft."),
         .trait(
-            name: "Network", description: "All but MarbleArrow, MarbleQuery and MarbleRaft.",
-            enabledTraits: ["Plaintext", "Security"]),
-        .trait(name: "Plaintext", description: "Network without Security."),
-        .trait(
-            name: "Security", description: "TLS, authentication, and encrypted or S3 backups.",
-            enabledTraits: ["Plaintext"]),
+            name: "Plaintext",
+            description: "Network without TLS, authentication, and encrypted or S3 backups."),
         .default(enabledTraits: ["Network"]),
     ],
     dependencies: [

@@ -67,7 +67,7 @@ package struct BackupLocation: Sendable {
 
     #if !Security
         private static func unavailable(_ feature: String) -> BackupError {
-            BackupError(.configuration, SecurityTrait.refusal(of: feature))
+            BackupError(.configuration, PlaintextBuild.refusal(of: feature))
         }
     #endif
 }

@@ -1,4 +1,4 @@
-// What stands in for TLS in a build without the trait `Security`: loading a context fails, so no
+// What stands in for TLS in a build with the trait `Plaintext`: loading a context fails, so no
 // connection ever has TLS, and none that was meant to have it is opened without.
 
 #if !Security
@@ -6,7 +6,7 @@
     import NIOCore
 
     struct TLSContext: Sendable {
-        static let refusal = FlightError(.failedPrecondition, SecurityTrait.refusal(of: "TLS"))
+        static let refusal = FlightError(.failedPrecondition, PlaintextBuild.refusal(of: "TLS"))
 
         private init() {}
 

@@ -55,7 +55,7 @@ public struct NodeSecurity: Sendable, Equatable {
     #if !Security
         /// - Throws: always: the configuration error for a feature that this build lacks.
         package static func refuse(_ feature: String) throws(ServerError) {
-            throw ServerError(.configuration, SecurityTrait.refusal(of: feature))
+            throw ServerError(.configuration, PlaintextBuild.refusal(of: feature))
         }
     #endif
 

@@ -102,7 +102,7 @@ internal import NIOCore
         }
     }
 #else
-    /// A build without the trait `Security` has no credentials, and refuses the settings for them.
+    /// A build with the trait `Plaintext` has no credentials, and refuses the settings for them.
     final class NodeCredentials: Sendable {
         let peerConfiguration = FlightClientConfiguration(host: "", port: 0)
 

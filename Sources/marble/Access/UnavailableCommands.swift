@@ -1,4 +1,4 @@
-// The commands that a build without the trait `Security` refuses by name.
+// The commands that a build with the trait `Plaintext` refuses by name.
 
 #if !Security
     import ArgumentParser
