@@ -21,4 +21,5 @@ for release in $releases; do
     earlier+=("$folder/marble")
 done
 MARBLE_EARLIER=$(IFS=:; echo "${earlier[*]}") \
-    .venv/bin/python -m pytest Tests/EndToEnd/test_mixed_versions.py
+    .venv/bin/python -m pytest Tests/EndToEnd/test_mixed_versions.py \
+    Tests/EndToEnd/test_sql_isolation.py::test_writes_are_atomic_while_the_leader_runs_the_release_before

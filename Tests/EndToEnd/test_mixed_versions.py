@@ -30,6 +30,9 @@ def name(program):
 
 each_release = pytest.mark.parametrize("earlier", EARLIER, ids=name)
 release_before = pytest.mark.parametrize("earlier", EARLIER[-1:], ids=name)
+# Version 0.2.0 brought changes by SQL, changes of the members, and backups.
+BEFORE_0_2 = [each for each in EARLIER if name(each) != "4c91bd0"]
+last_before_0_2 = pytest.mark.parametrize("earlier", BEFORE_0_2[-1:], ids=name)
 
 
 def old_cluster(make_cluster, earlier):
@@ -154,7 +157,7 @@ def update_and_take_back(cluster, earlier):
     return node.start()
 
 
-@release_before
+@last_before_0_2
 def test_a_node_that_is_taken_back_stops_at_what_it_does_not_know(make_cluster, earlier):
     node = update_and_take_back(make_cluster(flags=FAST), earlier)
     with pytest.raises(flight.FlightUnavailableError):
@@ -167,7 +170,7 @@ def test_a_node_that_is_taken_back_stops_at_what_it_does_not_know(make_cluster, 
     assert names[:5] == ["new"] * 5
 
 
-@release_before
+@last_before_0_2
 def test_a_node_that_is_taken_back_says_what_it_does_not_know(make_cluster, earlier):
     # The only node surely has the entry in its log.
     node = update_and_take_back(make_cluster(size=1, flags=FAST), earlier)
@@ -242,17 +245,18 @@ def test_both_versions_lead_and_follow(make_cluster, earlier):
         for each in cluster.nodes:
             assert ids(each) == list(range(first))
     # What only one version knows is refused until all have it.
-    with pytest.raises(Exception, match="not all nodes know"):
-        act(new, "add_member", {"endpoint": "127.0.0.1:9"})
-    with pytest.raises(Exception, match="not all nodes know witnesses"):
-        act(new, "add_member", {"endpoint": "127.0.0.1:9", "witness": True})
+    if earlier in BEFORE_0_2:
+        with pytest.raises(Exception, match="not all nodes know"):
+            act(new, "add_member", {"endpoint": "127.0.0.1:9"})
+        with pytest.raises(Exception, match="not all nodes know witnesses"):
+            act(new, "add_member", {"endpoint": "127.0.0.1:9", "witness": True})
     for node in cluster.nodes:
         node.kill()
     cluster.start()
     assert ids(cluster.nodes[2]) == list(range(first))
 
 
-@each_release
+@pytest.mark.parametrize("earlier", BEFORE_0_2, ids=name)
 def test_a_backup_names_a_node_that_has_none(make_cluster, tmp_path, earlier):
     node = old_cluster(make_cluster, earlier).nodes[0]
     with pytest.raises(subprocess.CalledProcessError) as refusal:
