@@ -1,4 +1,4 @@
-/// The version of the database that this code is, as `marble --version` and `status` say it.
+/// The MarbleDB version, as reported by `marble --version` and `status`.
 public enum MarbleVersion {
     /// The tag that this version gets when it is released (`docs/internals/releasing.md`).
     public static let current = "0.3.0"

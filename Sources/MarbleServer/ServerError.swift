@@ -1,4 +1,4 @@
-/// Why a node, or a command about nodes, can't do what was asked.
+/// An error from a node, or from a command that manages nodes.
 public struct ServerError: Error, Sendable, CustomStringConvertible {
     public enum Code: String, Sendable {
         /// A setting is missing or unusable; the message names it and says where it may be set.
@@ -19,7 +19,7 @@ public struct ServerError: Error, Sendable, CustomStringConvertible {
     }
 
     public var code: Code
-    /// What happened to what, and what to do about it.
+    /// What failed, why, and what to do.
     public var message: String
     public var cause: (any Error)?
 

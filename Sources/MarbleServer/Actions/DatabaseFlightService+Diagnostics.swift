@@ -133,7 +133,7 @@ extension DatabaseFlightService {
             guard try await !raft.successors.isEmpty || !raft.isLeader else {
                 throw FlightError(
                     .failedPrecondition,
-                    "no other node is well enough to lead; see marble status")
+                    "no other node is healthy enough to become leader; see marble status")
             }
             try await raft.transferLeadership()
         }

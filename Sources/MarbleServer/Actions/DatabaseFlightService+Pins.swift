@@ -114,7 +114,7 @@ extension DatabaseFlightService {
         }
         let answer = try results.first.map { try JSONValue(parsing: $0.body, subject: "the pin") }
         guard let pinned = answer?["index"]?.integerValue else {
-            throw FlightError(.internal, "the leader has pinned no state")
+            throw FlightError(.internal, "the leader returned no pinned snapshot")
         }
         try await waitUntilApplied(UInt64(pinned))
         return (UInt64(pinned), end)

@@ -83,7 +83,7 @@ extension DatabaseFlightService {
             let known = NodeSetting.allCases.filter(\.declaration.canChange).map(\.rawValue)
             throw FlightError(
                 .invalidArgument,
-                "there is no setting \(JSONValue.quoted(name)); those that can change are \(known.joined(separator: ", "))"
+                "there is no setting \(JSONValue.quoted(name)); the settings that can change at run time are \(known.joined(separator: ", "))"
             )
         }
         guard let text = given.settingText else {
@@ -111,14 +111,16 @@ extension DatabaseFlightService {
         on setting: NodeSetting, _ configuration: NodeConfiguration
     ) -> [String] {
         var notes = [
-            "this lasts until the node ends; for later starts, \(configuration.remedy(for: setting))"
+            "the change lasts until the node restarts; to make it permanent, \(configuration.remedy(for: setting))"
         ]
         if [.sqlMemoryByteCountMax, .sqlSpillByteCountMax, .sqlStatementCountMax].contains(setting)
         {
-            notes.append("it takes effect with the first statement that finds no other one at work")
+            notes.append(
+                "the change takes effect when a statement starts while no other statement is running"
+            )
         }
         if NodeSetting.common.contains(setting) {
-            notes.append("all nodes should have the same value: change it on the others, too")
+            notes.append("all nodes should have the same value: change it on the other nodes too")
         }
         return notes
     }
@@ -153,7 +155,8 @@ extension DatabaseFlightService {
         guard let origin = configuration.origin else {
             throw FlightError(
                 .failedPrecondition,
-                "this node's settings come from the program that runs it; change them one by one")
+                "this node's settings come from the program that embeds it and can't be reloaded; change them individually"
+            )
         }
         let new = try await NodeConfiguration.load(
             flags: origin.flags, environment: origin.environment, file: origin.filePath)
@@ -176,7 +179,7 @@ extension DatabaseFlightService {
             let message = FlightError(answering: error).message
             callLog.audit(.reloadSettings, signal: signal, error: message)
             logger.error(
-                "the settings can't be reloaded, and stay as they were",
+                "failed to reload the settings; the previous settings remain in effect",
                 metadata: ["error": "\(message)"])
         }
     }

@@ -9,10 +9,11 @@ extension DatabaseFlightService {
     static let standardActions = [
         FlightActionType(
             type: "CancelFlightInfo",
-            description: "Lets go of the state that a flight with several endpoints is read from."),
+            description: "Releases the snapshot that a flight with several endpoints reads from."),
         FlightActionType(
             type: "RenewFlightEndpoint",
-            description: "Keeps the state of an endpoint longer; other tickets don't expire."),
+            description:
+                "Extends the lifetime of an endpoint's snapshot; other tickets don't expire."),
     ]
 
     /// - Returns: `nil` for any other action.

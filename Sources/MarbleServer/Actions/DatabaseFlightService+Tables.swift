@@ -87,7 +87,8 @@ extension DatabaseFlightService {
         if let other {
             guard schemaText == nil, renamed == nil, defaults == nil else {
                 throw FlightError(
-                    .invalidArgument, "\"rename_to\" stands alone: other columns are another call")
+                    .invalidArgument,
+                    "\"rename_to\" can't be combined with column changes; use a separate call")
             }
             let command = try database.renameTableCommand(name: name, to: other)
             return Self.answer(table: other, index: try await commit(command).index)
@@ -98,7 +99,7 @@ extension DatabaseFlightService {
         guard formerNames.count == renamed?.members?.count ?? (renamed == nil ? 0 : -1) else {
             throw FlightError(
                 .invalidArgument,
-                "\"renamed\" must be an object with columns' new names and, as texts, their former ones"
+                "\"renamed\" must be an object that maps new column names to old names (strings)"
             )
         }
         guard defaults?.rowCount ?? 1 == 1 else {
@@ -128,7 +129,7 @@ extension DatabaseFlightService {
             guard let operation = RowOperation(rawValue: name), let rows else {
                 throw FlightError(
                     .invalidArgument,
-                    "\"operation\" may be upsert, insert or delete, not \"\(name)\"")
+                    "\"operation\" must be upsert, insert or delete, not \"\(name)\"")
             }
             writes.append(TableWrite(table: table, operation: operation, rows: rows))
         }
@@ -155,7 +156,8 @@ extension DatabaseFlightService {
             return try ArrowRecordBatch(stream: ByteBuffer(bytes: bytes))
         } catch {
             throw FlightError(
-                .invalidArgument, "\(name) is no Arrow IPC stream: \(error.message)", cause: error)
+                .invalidArgument, "\(name) is not an Arrow IPC stream: \(error.message)",
+                cause: error)
         }
     }
 
@@ -199,7 +201,7 @@ extension DatabaseFlightService {
             throw FlightError(
                 .invalidArgument,
                 "\"schema\" isn't an Arrow schema: \(error.message); send the base64 of the"
-                    + " schema as an IPC message, in Python of schema.serialize()",
+                    + " schema as an IPC message, which schema.serialize() returns in Python",
                 cause: error)
         }
         return message

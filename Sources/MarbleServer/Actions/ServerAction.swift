@@ -35,7 +35,7 @@ enum ServerAction: String, CaseIterable {
         guard let action = ServerAction(rawValue: type) else {
             let known = Self.allCases.map(\.rawValue).joined(separator: ", ")
             throw FlightError(
-                .unimplemented, "there is no action \"\(type)\"; there are \(known)")
+                .unimplemented, "there is no action \"\(type)\"; the actions are \(known)")
         }
         self = action
     }
@@ -60,17 +60,17 @@ enum ServerAction: String, CaseIterable {
     /// What a caller should do when it is unknown whether the action took effect.
     var remedyForUnknownOutcome: String {
         switch self {
-        case .createTable: "call it again: ALREADY_EXISTS then says that the table is there"
-        case .dropTable: "call it again: NOT_FOUND then says that the table is gone"
-        case .pinBackup, .unpinBackup, .recordBackup, .retainLog: "call it again"
-        case .alterTable: "look at the table's columns"
-        case .writeTables: "look whether its rows are there"
-        case .transferLeadership: "marble status says who leads"
+        case .createTable: "retry the action; ALREADY_EXISTS then means that the table exists"
+        case .dropTable: "retry the action; NOT_FOUND then means that the table was dropped"
+        case .pinBackup, .unpinBackup, .recordBackup, .retainLog: "retry the action"
+        case .alterTable: "check the table's columns"
+        case .writeTables: "check whether the rows were written"
+        case .transferLeadership: "check the current leader with marble status"
         case .addMember, .promoteMember, .removeMember, .replaceMember:
-            "marble members says who belongs to the cluster"
+            "check the membership with marble members"
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
             .reloadSettings, .pin, .unpin, .compact, .session, .truncateTable, .cancelStatement:
-            "call it again"
+            "retry the action"
         }
     }
 

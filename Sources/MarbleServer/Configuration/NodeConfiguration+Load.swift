@@ -5,14 +5,14 @@ internal import MarbleEnvironment
 internal import MarbleJSON
 
 extension NodeConfiguration {
-    /// Reads the configuration: what `flags` set wins over the environment's `MARBLE_…` variables,
-    /// and those over the configuration file. Blanks and line ends around a value don't count.
+    /// Loads the configuration. `flags` take precedence over the `MARBLE_…` environment variables,
+    /// and those over the configuration file. Whitespace around a value is ignored.
     ///
     /// - Parameters:
-    ///   - flags: what the command line says.
-    ///   - environment: the process's environment variables.
-    ///   - file: path of the configuration file; nil takes `MARBLE_CONFIG`, or none.
-    /// - Throws: a configuration error that names the setting and says what to do.
+    ///   - flags: The settings from the command line.
+    ///   - environment: The process's environment variables.
+    ///   - file: The path of the configuration file; `nil` uses `MARBLE_CONFIG`, if set.
+    /// - Throws: A configuration error that names the setting and the remedy.
     public static func load(
         flags: NodeSettings, environment: [String: String], file: String?
     ) async throws(ServerError) -> NodeConfiguration {
@@ -97,14 +97,14 @@ private struct NodeConfigurationLoader {
         guard !configuration.isWitness || joined != nil || configuration.isMember else {
             throw ServerError(
                 .configuration,
-                "witness (--witness) needs join (--join): start the nodes with tables first, and give the endpoint of one of them"
+                "witness (--witness) needs join (--join): start the data nodes first, then specify the endpoint of one of them"
             )
         }
         configuration.isNewCluster = try await boolean(.newCluster) ?? false
         guard !configuration.isNewCluster || joined == nil else {
             throw ServerError(
                 .configuration,
-                "new_cluster (--new-cluster) begins a cluster, and join (--join) enters one that runs: give only one of them"
+                "new_cluster (--new-cluster) bootstraps a cluster, and join (--join) joins a running cluster; specify only one of them"
             )
         }
         configuration.leaseReads = try await boolean(.leaseReads) ?? false
@@ -178,7 +178,7 @@ private struct NodeConfigurationLoader {
             guard let wanted = NodeSecurity.ClientAuthentication(rawValue: text) else {
                 throw ServerError(
                     .configuration,
-                    "tls_client_auth is one of none, optional, required, not \"\(text)\"")
+                    "tls_client_auth must be one of none, optional, required, not \"\(text)\"")
             }
             tls.clientAuthentication = wanted
         }
@@ -188,7 +188,8 @@ private struct NodeConfigurationLoader {
     private func path(_ key: NodeSetting) async throws(ServerError) -> String? {
         let text = try await string(key)
         guard text != "" else {
-            throw ServerError(.configuration, "\(key.rawValue) is empty; give the path of a file")
+            throw ServerError(
+                .configuration, "\(key.rawValue) is empty; specify the path of a file")
         }
         return text
     }
@@ -213,7 +214,7 @@ private struct NodeConfigurationLoader {
         let value = key.declaration.placeholder.map { " \($0)" } ?? ""
         return ServerError(
             .configuration,
-            "\(key.rawValue) is missing: give --\(key.flagName)\(value), \(key.environmentName) in the"
+            "\(key.rawValue) is missing: specify --\(key.flagName)\(value), \(key.environmentName) in the"
                 + " environment, or \"\(key.rawValue)\" in the configuration file")
     }
 

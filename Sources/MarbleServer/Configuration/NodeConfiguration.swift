@@ -2,51 +2,51 @@ public import Logging
 public import MarbleCluster
 internal import MarbleEnvironment
 
-/// All settings of a node, checked.
+/// The validated settings of a node.
 public struct NodeConfiguration: Sendable {
-    /// Where this node listens; one of `nodeEndpoints`.
+    /// The address that this node listens on; one of `nodeEndpoints`.
     public var endpoint: Endpoint
-    /// Where clients reach this node, if that isn't `endpoint`: behind NAT, or in a container.
+    /// The address that clients use, if it differs from `endpoint`, as with NAT or containers.
     public var advertisedEndpoint: Endpoint?
     /// The address to listen on, such as `0.0.0.0`; nil for the host of `endpoint`.
     public var listenHost: String?
     /// Further host names by which browsers may reach a node without TLS and authentication; `*` allows all.
     public var allowedHosts: [String] = []
-    /// The initial members, in the order that gives them their IDs, the same on all nodes.
+    /// The initial members, in the same order on all nodes. The order determines the node IDs.
     public var nodeEndpoints: [Endpoint]
-    /// Whether a new cluster begins with a majority of its nodes (`RaftClusterConfig.isNewCluster`).
+    /// Whether to bootstrap a new cluster with only a majority of its nodes (`RaftClusterConfig.isNewCluster`).
     public var isNewCluster = false
     /// Any member of the cluster that this node joins when its data directory is new.
     public var joinedEndpoint: Endpoint?
-    /// Whether it joins as a witness, which votes and keeps no tables.
+    /// Whether the node joins as a witness, which votes but stores no tables.
     public var isWitness = false
     /// The cluster's name: nodes of other clusters are refused.
     public var clusterID: String
     public var dataDirectory: String
     public var electionTimeout: Duration
     public var heartbeatInterval: Duration
-    /// A snapshot is made whenever this many entries were applied since the last.
+    /// The number of log entries applied between snapshots.
     public var snapshotDistance: Int
     public var enablePreVote: Bool
-    /// Whether a leader answers reads without asking the others (`RaftClusterConfig.leaseReads`).
+    /// Whether the leader serves reads under a lease, without contacting a quorum (`RaftClusterConfig.leaseReads`).
     public var leaseReads = false
-    /// A leader hands over to a node that has a higher one; from 0 to 1000.
+    /// The election priority, from 0 to 1000. The leader transfers leadership to a node with a higher value.
     public var leaderPriority = 0
-    /// How many bytes of snapshots and tables' files the node sends a second; 0 for no limit.
+    /// The rate limit for sending snapshots and table files, in bytes per second; 0 for no limit.
     public var transferBytesPerSecond = 0
     /// A request larger than this is refused.
     public var messageByteCountMax: Int
-    /// About how many bytes of rows may be in memory before they are in files; nil for a quarter of the machine's
-    /// memory.
+    /// The approximate memory budget for rows not yet flushed to table files, in bytes; `nil` for a quarter of the
+    /// machine's or container's memory.
     public var memoryByteCountMax: Int?
-    /// About how many bytes the newest changes of tables may take that clients can go back to.
+    /// The approximate memory budget for recent changes that subscribers can resume from, in bytes.
     public var changesByteCountMax = 64 << 20
-    /// About how many bytes of log entries are retained for an archiver that is behind.
+    /// The approximate size of the log that is retained for a lagging archiver, in bytes.
     public var archiveLogByteCountMax = Self.archiveLogByteCountMaxDefault
     public var logLevel: Logger.Level
-    /// The levels of the components that don't have `logLevel`.
+    /// Per-component log levels, which override `logLevel`.
     public var logLevels: [LogComponent: Logger.Level]
-    /// TLS, and who may call.
+    /// The TLS and authentication settings.
     public var security: NodeSecurity
     /// How the node runs SQL.
     public var sql = NodeSQL()
@@ -63,7 +63,7 @@ public struct NodeConfiguration: Sendable {
     /// A batch of 1 GiB, and the rest of its message.
     static let messageByteCountMaxLimit = (1 << 30) + (1 << 20)
 
-    /// The node's place in the list of initial members, from 1; 0 for a node that isn't one.
+    /// The node's position in the list of initial members, starting at 1; 0 if it is not an initial member.
     public var nodeID: UInt64 {
         UInt64((nodeEndpoints.firstIndex(of: endpoint) ?? -1) + 1)
     }
@@ -114,14 +114,14 @@ public struct NodeConfiguration: Sendable {
         let list = nodeEndpoints.map(\.description).joined(separator: ",")
         try check(
             Set(nodeEndpoints).count == nodeEndpoints.count,
-            "node_endpoints (--nodes) names an endpoint twice: \(list)")
+            "node_endpoints (--nodes) lists an endpoint twice: \(list)")
         try check(
             joinedEndpoint != endpoint || isMember,
-            "join (--join) names this node itself; give the endpoint of another one that runs")
+            "join (--join) names this node itself; specify the endpoint of another running node")
         try check(
             nodeEndpoints.contains(endpoint) || joinedEndpoint != nil || isMember,
-            "endpoint \(endpoint) isn't in the node list \(list); give --endpoint as it is written"
-                + " in --nodes, or add this node to --nodes; a new node of a running cluster takes --join"
+            "endpoint \(endpoint) isn't in the node list \(list); specify --endpoint as it is written"
+                + " in --nodes, or add this node to --nodes; to add a node to a running cluster, use --join"
         )
         try Self.check(clusterID: clusterID)
         try check(!dataDirectory.isEmpty, "data_dir (--data-dir) is empty")

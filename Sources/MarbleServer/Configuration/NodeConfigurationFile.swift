@@ -35,7 +35,7 @@ struct NodeConfigurationFile {
         guard case .object(let members) = root else {
             throw ServerError(
                 .configuration,
-                "the configuration file \(path) holds \(root.kind); it must hold one JSON"
+                "the configuration file \(path) contains \(root.kind); it must contain one JSON"
                     + " object")
         }
         var values: [AbsoluteConfigKey: ConfigValue] = [:]
@@ -45,7 +45,7 @@ struct NodeConfigurationFile {
                 throw ServerError(
                     .configuration,
                     "the configuration file \(path): unknown key \"\(member.key)\";"
-                        + " known are \(known)")
+                        + " the valid keys are \(known)")
             }
             guard let content = Self.content(of: member.value, kind: key.declaration.kind) else {
                 throw ServerError(

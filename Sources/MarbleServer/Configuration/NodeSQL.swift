@@ -1,16 +1,16 @@
 internal import MarbleEnvironment
 
-/// How a node runs SQL: in a process of its own, by DuckDB.
+/// The settings of a node's SQL engine, DuckDB, which runs in a separate process.
 public struct NodeSQL: Sendable, Equatable {
-    /// The program `marble`, which the process runs; nil for a node that has no SQL.
+    /// The path of the `marble` executable that the process runs; `nil` disables SQL.
     public var program: String?
-    /// DuckDB's library; nil: `libduckdb.so` beside the program, else the system's.
+    /// The path of the DuckDB library; `nil` uses `libduckdb.so` next to the executable, then the system library path.
     public var libraryPath: String?
-    /// Memory for all statements together, in bytes.
+    /// The memory limit shared by all statements, in bytes.
     public var memoryByteCountMax: Int
-    /// How much of larger joins and sorts may lie on the disk, in bytes.
+    /// The disk space that large joins and sorts may spill to, in bytes.
     public var spillByteCountMax: Int
-    /// How many statements run at a time; others wait.
+    /// The maximum number of concurrent statements; further statements are queued.
     public var statementCountMax = 128
     /// The time after which a statement is cancelled; zero for no limit.
     public var statementTimeout = Duration.zero
@@ -25,7 +25,7 @@ public struct NodeSQL: Sendable, Equatable {
         return settings
     }
 
-    /// A quarter of the memory that the process may use, and four times as much on the disk.
+    /// Creates the default settings: a quarter of the process's memory limit, and four times that for spilling.
     public init() {
         let memory = Int(clamping: ProcessMemory.limitByteCount)
         memoryByteCountMax = max(memory / 4, 256 << 20)

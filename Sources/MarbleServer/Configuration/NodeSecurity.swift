@@ -1,10 +1,10 @@
 internal import MarbleFlight
 
-/// How a node protects what travels to and from it, and who may call it.
+/// A node's TLS and authentication settings.
 ///
-/// What the settings mean together is described in `docs/operations/security.md`.
+/// `docs/operations/security.md` describes how the settings interact.
 public struct NodeSecurity: Sendable, Equatable {
-    /// What is asked of clients that connect with TLS.
+    /// Whether TLS clients must present a certificate.
     public enum ClientAuthentication: String, Sendable, CaseIterable {
         /// No certificate.
         case none
@@ -14,11 +14,11 @@ public struct NodeSecurity: Sendable, Equatable {
         case required
     }
 
-    /// The files of TLS (PEM).
+    /// The TLS certificate and key files (PEM).
     public struct TLS: Sendable, Equatable {
         public var certificatePath: String
         public var keyPath: String
-        /// The authorities that sign the certificates of nodes and clients; nil: those of the system.
+        /// The CA certificates that verify nodes and clients; `nil` uses the system trust store.
         public var rootCertificatesPath: String?
         public var clientAuthentication: ClientAuthentication
 
@@ -33,20 +33,20 @@ public struct NodeSecurity: Sendable, Equatable {
         }
     }
 
-    /// nil: everything travels in the clear.
+    /// The TLS settings; `nil` uses plaintext connections.
     public var tls: TLS?
-    /// The file of the access list; with it, every call needs credentials.
+    /// The access list file. If set, every call requires credentials.
     public var accessListPath: String?
-    /// The file with the keys of an issuer of JSON web tokens; with it, too, every call needs credentials.
+    /// The file with the keys that verify JSON Web Tokens. If set, every call requires credentials.
     public var jwtKeysPath: String?
     public var jwtIssuer: String?
     public var jwtAudience: String?
-    /// The file of a secret that all nodes share, so that a login at one is valid on all of them.
+    /// The file with a secret shared by all nodes, which makes a login valid on every node.
     public var sessionKeyPath: String?
     /// The file of the token that this node presents to the other nodes.
     public var peerTokenPath: String?
 
-    /// Without TLS, and open to everyone.
+    /// Creates settings without TLS or authentication.
     public init() {}
 
     /// Whether calls need credentials.
@@ -72,17 +72,17 @@ public struct NodeSecurity: Sendable, Equatable {
             try check(
                 tls.clientAuthentication == .none || tls.rootCertificatesPath != nil,
                 "tls_client_auth \(tls.clientAuthentication.rawValue) needs tls_root_certs_path: the"
-                    + " authorities that sign the clients' certificates")
+                    + " CA certificates that verify client certificates")
         }
         try check(
             jwtKeysPath != nil || (jwtIssuer == nil && jwtAudience == nil),
             "auth_jwt_issuer and auth_jwt_audience need auth_jwt_keys_path")
         try check(
             sessionKeyPath == nil || accessListPath != nil,
-            "auth_session_key_path needs auth_tokens_path: only users in an access list log in")
+            "auth_session_key_path needs auth_tokens_path: only users in an access list can log in")
         try check(
             peerTokenPath == nil || accessListPath != nil,
-            "auth_peer_token_path needs auth_tokens_path: the access list must know the token")
+            "auth_peer_token_path needs auth_tokens_path: the access list must contain the token")
         let isKnownByCertificate = tls.map { $0.clientAuthentication != .none } ?? false
         try check(
             !needsCredentials || nodeCount == 1 || (peerTokenPath ?? "") != ""

@@ -61,7 +61,7 @@ package enum NodeSetting: String, CaseIterable, Sendable {
             switch self {
             case .text: "a string"
             case .list: "an array of strings"
-            case .number: "a whole number"
+            case .number: "an integer"
             case .boolean: "true or false"
             }
         }

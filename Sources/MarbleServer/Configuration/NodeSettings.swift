@@ -1,6 +1,6 @@
 internal import Configuration
 
-/// What one source (the command line, say) sets; nil is left to the next source.
+/// The settings from one source, such as the command line. A `nil` value defers to the next source.
 public struct NodeSettings: Sendable {
     public var endpoint: String?
     public var advertisedEndpoint: String?
@@ -24,7 +24,7 @@ public struct NodeSettings: Sendable {
     public var changesByteCountMax: Int?
     public var archiveLogByteCountMax: Int?
     public var logLevel: String?
-    /// Each `component=level`.
+    /// Log levels per component, each in the form `component=level`.
     public var logLevels: [String]?
     public var sqlLibraryPath: String?
     public var sqlMemoryByteCountMax: Int?

@@ -88,7 +88,7 @@ struct CommitRouter: Sendable {
 
     private static func number(_ bytes: inout ByteBuffer) throws(FlightError) -> UInt64 {
         guard let number = bytes.readInteger(endianness: .little, as: UInt64.self) else {
-            throw FlightError(.invalidArgument, "a message about a commit is too short")
+            throw FlightError(.invalidArgument, "the commit message from another node is truncated")
         }
         return number
     }
@@ -100,7 +100,7 @@ struct CommitRouter: Sendable {
         guard commit.publication == nil, commit.emptiedTables.isEmpty else {
             throw FlightError(
                 .failedPrecondition,
-                "this requires all nodes to run this version; upgrade the others",
+                "this operation requires all nodes to run this version; upgrade the other nodes",
                 reason: .upgradeRequired)
         }
         let tables = commit.reads.tablesWithRows

@@ -27,7 +27,7 @@ extension DatabaseFlightService {
                 guard !isForwarded else {
                     throw FlightError(
                         .unavailable,
-                        "node \(nodeID) isn't the leader any more, \(leader.endpoint) is; try again",
+                        "node \(nodeID) is no longer the leader; the leader is \(leader.endpoint); try again",
                         reason: .noLeader
                     )
                 }
@@ -59,7 +59,7 @@ extension DatabaseFlightService {
             guard !isWitness else {
                 throw FlightError(
                     .unavailable,
-                    "no node with tables leads, and node \(nodeID) is a witness: start the nodes that are down, and check with marble status what the others lack",
+                    "no data node is the leader, and node \(nodeID) is a witness; start the nodes that are down, and check the others with marble status",
                     reason: .noLeader
                 )
             }

@@ -14,7 +14,7 @@ extension DatabaseFlightService {
         case .scan: true
         case .system(let request): request.flight == .tables
         case .sql, .flightSQL: throw await needsTables("SQL")
-        case .changes: throw await needsTables("following changes")
+        case .changes: throw await needsTables("a change subscription")
         case .backup: throw await needsTables("a backup")
         }
     }
@@ -31,7 +31,7 @@ extension DatabaseFlightService {
         let others = nodes.isEmpty ? "another node" : nodes.joined(separator: " or ")
         return FlightError(
             .unavailable,
-            "node \(nodeID) is a witness, which has no tables: \(what) is for \(others)")
+            "node \(nodeID) is a witness, which has no tables: \(what) must use \(others)")
     }
 
     /// Has the leader do something that can be done again, and waits for another one where it can't be reached.

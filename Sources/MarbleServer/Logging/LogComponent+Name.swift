@@ -6,7 +6,8 @@ extension LogComponent {
         guard let component = LogComponent(rawValue: name) else {
             let known = LogComponent.allCases.map(\.rawValue).joined(separator: ", ")
             throw ServerError(
-                .configuration, "\(setting): there is no component \"\(name)\"; there are \(known)")
+                .configuration,
+                "\(setting): there is no component \"\(name)\"; the components are \(known)")
         }
         self = component
     }
@@ -37,7 +38,7 @@ extension Logger.Level {
         guard let level = Logger.Level(rawValue: name) else {
             let known = Logger.Level.allCases.map(\.rawValue).joined(separator: ", ")
             throw ServerError(
-                .configuration, "\(setting) is one of \(known), not \"\(name)\"")
+                .configuration, "\(setting) must be one of \(known), not \"\(name)\"")
         }
         self = level
     }

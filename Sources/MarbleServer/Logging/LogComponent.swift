@@ -1,4 +1,4 @@
-/// A part of a node that logs under its own name and has its own level.
+/// A component of a node, with its own logger name and log level.
 public enum LogComponent: String, Sendable, CaseIterable {
     /// The node: its start and end, and what clients ask of it.
     case node

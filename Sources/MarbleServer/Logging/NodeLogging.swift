@@ -12,8 +12,8 @@ public final class NodeLogging: Sendable {
     private let makeHandler: @Sendable (String) -> any LogHandler
 
     /// - Parameters:
-    ///   - level: of the components that aren't in `levels`.
-    ///   - makeHandler: makes the handler that writes the lines of a component, given its label
+    ///   - level: The level of the components that aren't in `levels`.
+    ///   - makeHandler: Creates the log handler of a component, given its label
     ///     (`marble.raft`); the handler's own level is ignored.
     public init(
         level: Logger.Level = .info, levels: [LogComponent: Logger.Level] = [:],
@@ -23,7 +23,7 @@ public final class NodeLogging: Sendable {
         self.makeHandler = makeHandler
     }
 
-    /// From which level on a component's lines are written.
+    /// Returns the minimum level that a component logs.
     public func level(of component: LogComponent) -> Logger.Level {
         state.withLockedValue { $0.levels[component] ?? $0.level }
     }
@@ -39,7 +39,7 @@ public final class NodeLogging: Sendable {
         state.withLockedValue { $0 = State(level: level, levels: levels) }
     }
 
-    /// Changes the level of a component, or of all.
+    /// Changes the level of one component, or of all components.
     public func setLevel(_ level: Logger.Level, of component: LogComponent?) {
         state.withLockedValue { state in
             if let component {
@@ -51,7 +51,7 @@ public final class NodeLogging: Sendable {
         }
     }
 
-    /// The logger of a component. Loggers made before follow a change of level as well.
+    /// Returns the logger of a component. Level changes also apply to existing loggers.
     public func logger(_ component: LogComponent) -> Logger {
         let label = "marble.\(component.rawValue)"
         var base = makeHandler(label)

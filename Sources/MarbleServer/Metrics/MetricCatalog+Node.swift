@@ -61,7 +61,7 @@ extension MetricCatalog {
             "change_subscriptions", meaning: "Active change subscriptions.",
             details: "See [change data capture](../usage/changes.md)"),
         counter(
-            "sql_statements", by: "outcome", meaning: "SQL statements that have ended.",
+            "sql_statements", by: "outcome", meaning: "SQL statements that have finished.",
             details: "The outcomes are `ok`, `failed`, `conflict`, `cancelled` and `timeout`"),
         times(
             "sql_statement_duration",

@@ -26,12 +26,12 @@ public final class MarbleNode: Service {
     private let service: DatabaseFlightService
     private let credentials: NodeCredentials
 
-    /// Makes a node; no data is opened and nothing listened on before `start()`.
+    /// Creates a node. No data is opened and no port is bound until `start()`.
     ///
     /// - Parameters:
-    ///   - logging: makes the loggers of the node's parts.
-    ///   - metrics: gets the node's metrics, and is shown at `/metrics` with all else that it has.
-    /// - Throws: a configuration error that names a file of credentials which can't be used.
+    ///   - logging: Creates the loggers of the node's components.
+    ///   - metrics: The registry for the node's metrics. All of its metrics are served at `/metrics`.
+    /// - Throws: A configuration error that names the unusable credentials file.
     public convenience init(
         configuration: NodeConfiguration, logging: NodeLogging,
         metrics: MetricsRegistry = MetricsRegistry()
@@ -111,10 +111,10 @@ public final class MarbleNode: Service {
         database.onFilesFailure { failure in
             if let failure {
                 logger.error(
-                    "new rows stay in memory: the tables' files can't be written",
+                    "failed to write table files; new rows stay in memory",
                     metadata: ["reason": "\(failure.message)"])
             } else {
-                logger.notice("the tables' files are written again")
+                logger.notice("writing table files has resumed")
             }
         }
     }
@@ -130,10 +130,10 @@ public final class MarbleNode: Service {
             eventLoopGroup: MultiThreadedEventLoopGroup.singleton)
     }
 
-    /// Listens, opens the data directory, and recovers what it holds; returns when clients can call. Until then the port
+    /// Binds the port, opens and recovers the data directory, and returns when clients can call. Until then, the port
     /// answers health checks, and refuses other calls.
     ///
-    /// - Throws: why the node can't run, and what to do about it.
+    /// - Throws: An error that states why the node can't run and what to do.
     public func start() async throws(ServerError) {
         try checkDataDirectory()
         if listens {
@@ -155,13 +155,13 @@ public final class MarbleNode: Service {
         }
     }
 
-    /// Waits until a linearizable read has worked on this node.
+    /// Waits until a linearizable read has succeeded on this node.
     ///
-    /// A cluster's first start needs all of its nodes (but see `NodeConfiguration.isNewCluster`), and any other one a majority, which may be
-    /// started one after the other. So this also returns, and the log says what the node waits for, when it has no connection
-    /// to a majority after an election timeout, and when there is no leader after three.
+    /// A cluster's first start requires all of its nodes (but see `NodeConfiguration.isNewCluster`); later starts require a
+    /// majority. Because nodes may be started one at a time, this method also returns, and logs what the node is waiting for,
+    /// if no majority is connected after one election timeout or there is no leader after three.
     ///
-    /// - Returns: false where the node stops before that.
+    /// - Returns: `false` if the node stops first.
     public func waitUntilReady() async -> Bool {
         await service.waitUntilReady()
     }
@@ -174,7 +174,7 @@ public final class MarbleNode: Service {
         await service.reloadSettings(signal: signal)
     }
 
-    /// Hands the leadership over, finishes the open calls, and closes the data directory.
+    /// Transfers leadership, finishes the open calls, and closes the data directory.
     public func stop() async {
         service.prepareToStop()
         await raft.stop()
@@ -182,9 +182,9 @@ public final class MarbleNode: Service {
         credentials.stop()
     }
 
-    /// Keeps a started node up until a graceful shutdown is asked for, the task is cancelled, or it fails.
+    /// Runs a started node until a graceful shutdown is requested, the task is cancelled, or the node fails.
     ///
-    /// - Throws: why the node failed, its disk for instance.
+    /// - Throws: The cause of the node's failure, such as a disk error.
     public func run() async throws {
         let failure = await withTaskCancellationOrGracefulShutdownHandler {
             await raft.waitForEnd()
@@ -218,7 +218,7 @@ public final class MarbleNode: Service {
         guard !isUnfinished else {
             throw ServerError(
                 .dataDirectory,
-                "the data directory \(directory) has only a part of a backup; run marble restore again"
+                "the data directory \(directory) contains an incompletely restored backup; run marble restore again"
             )
         }
     }

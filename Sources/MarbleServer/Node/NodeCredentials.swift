@@ -32,7 +32,8 @@ internal import NIOCore
             }
             if security.needsCredentials, security.tls == nil {
                 logger.warning(
-                    "credentials travel in the clear, and who listens can use them: set enable_ssl")
+                    "credentials are sent in plaintext, so anyone on the network can read them; set enable_ssl"
+                )
             }
         }
 

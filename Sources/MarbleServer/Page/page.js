@@ -44,7 +44,7 @@ function bytes(number) {
 
 if (window.top !== window) {
     // A page from elsewhere could lay its own pictures over the buttons here, and have people press them.
-    const link = make("a", { href: location.href, target: "_blank", rel: "noopener" }, "window of its own");
+    const link = make("a", { href: location.href, target: "_blank", rel: "noopener" }, "separate window");
     document.body.replaceChildren(make("p", {}, "This page works only in a ", link, "."));
     throw new Error("The page is in a frame.");
 }
@@ -96,10 +96,10 @@ async function callText(type, body, { signal, credentials = authorization } = {}
     } catch {
         // Something else than a node has answered.
     }
-    const message = error?.message ?? `The answer has the HTTP status ${response.status}.`;
+    const message = error?.message ?? `The node returned HTTP status ${response.status}.`;
     if (response.status === 401 && credentials === authorization) {
         // To a page that has sent none, the node explains headers.
-        needLogin(credentials ? message : "This node asks who you are.", type === "sql");
+        needLogin(credentials ? message : "This node requires authentication.", type === "sql");
     }
     throw new CallError(response.status, error?.code ?? "UNKNOWN", message, error?.reason);
 }
@@ -160,13 +160,13 @@ function openLogin() {
 
 function tokenHeader() {
     const token = $("token").value.trim();
-    if (!/^[\x21-\x7e]+$/.test(token)) throw new Error("A token has only letters, digits and signs, and no spaces.");
+    if (!/^[\x21-\x7e]+$/.test(token)) throw new Error("A token can contain only printable ASCII characters, without spaces.");
     return `Bearer ${token}`;
 }
 
 function passwordHeader() {
     const user = $("user").value;
-    if (user.includes(":")) throw new Error("A user's name has no colon.");
+    if (user.includes(":")) throw new Error("A user name can't contain a colon.");
     const characters = new TextEncoder().encode(`${user}:${$("password").value}`);
     return `Basic ${btoa(String.fromCharCode(...characters))}`;
 }
@@ -337,7 +337,7 @@ class ResultReader {
     }
 
     take(character) {
-        if (this.peek() !== character) throw new Error("The node's answer can't be read.");
+        if (this.peek() !== character) throw new Error("The node's response can't be parsed.");
         this.at++;
     }
 
@@ -365,7 +365,7 @@ class ResultReader {
     skipString() {
         for (;;) {
             this.at = this.text.indexOf('"', this.at + 1);
-            if (this.at < 0) throw new Error("The node's answer was cut off.");
+            if (this.at < 0) throw new Error("The node's response was truncated.");
             let backslashes = 0;
             while (this.text[this.at - 1 - backslashes] === "\\") backslashes++;
             if (backslashes % 2 === 0) break;
@@ -385,7 +385,7 @@ class ResultReader {
             let depth = 0;
             do {
                 const character = this.text[this.at];
-                if (character === undefined) throw new Error("The node's answer was cut off.");
+                if (character === undefined) throw new Error("The node's response was truncated.");
                 if (character === '"') {
                     this.skipString();
                     continue;
@@ -491,10 +491,10 @@ async function run(text) {
         showResult(null);
         const which = statements.length > 1 ? `Statement ${position + 1} of ${statements.length}` : "The statement";
         if (error.name === "AbortError") {
-            const doubt = isQuery(statements[position]) ? "" : " What it changes may be changed all the same.";
+            const doubt = isQuery(statements[position]) ? "" : " Its changes may still have been committed.";
             say($("summary"), `${which} was cancelled after ${elapsed()}.${doubt}`);
         } else {
-            const role = error.status === 403 ? " Your role isn't enough for this." : "";
+            const role = error.status === 403 ? " Your role doesn't permit this statement." : "";
             say($("summary"), `${which} failed after ${elapsed()}.${role}`);
             say($("error"), error.message);
         }
@@ -688,7 +688,7 @@ async function copy(text, button) {
         button.focus();
     }
     const label = button.textContent;
-    button.textContent = isCopied ? "Copied" : "The browser refuses it";
+    button.textContent = isCopied ? "Copied" : "Blocked by the browser";
     button.disabled = true;
     setTimeout(() => {
         button.textContent = label;
@@ -860,7 +860,7 @@ function plotted() {
         return { column: each, points };
     });
     const values = series.flatMap(({ points }) => points.filter(({ value }) => value !== null));
-    if (values.length === 0) return "There is nothing to plot: the chosen columns have no values together.";
+    if (values.length === 0) return "There is nothing to plot: no row has values in the chosen columns.";
     return { kind, position, column, isScale, labels, series, values };
 }
 
@@ -1090,9 +1090,9 @@ const isLagKnown = ({ match_index }) => typeof match_index === "number";
 function memberItem(member, group, isHere) {
     const { node_id, endpoint, kind, membership, witness, healthy, reason } = member;
     const facts = [];
-    if (node_id === group.leader?.node_id) facts.push("leads");
-    else if (kind === "learner") facts.push("learns");
-    else if (healthy && group.leader) facts.push("follows");
+    if (node_id === group.leader?.node_id) facts.push("leader");
+    else if (kind === "learner") facts.push("learner");
+    else if (healthy && group.leader) facts.push("follower");
     if (isHere) facts.push("this node");
     if (witness) facts.push("a witness, without tables");
     if (membership === "leaving") facts.push("leaving");
@@ -1115,8 +1115,8 @@ function showMembers({ node_id, groups: [group] }) {
     const ill = group.members.filter((member) => !member.healthy).length;
     const all = count(group.members.length, "node");
     const health = ill === 0 ? `${all}, all healthy.` : `${ill} of ${all} not healthy.`;
-    const lead = group.leader ? `Node ${group.leader.node_id} leads` : "No node leads, so nothing can be written";
-    const lag = group.leader && !group.members.every(isLagKnown) ? ", and its page has the others' lag" : "";
+    const lead = group.leader ? `Node ${group.leader.node_id} is the leader` : "There is no leader, so writes are unavailable";
+    const lag = group.leader && !group.members.every(isLagKnown) ? "; its page shows the replication lag of the other nodes" : "";
     say($("cluster-note"), `${health} ${lead}${lag}.`);
 }
 
@@ -1150,7 +1150,7 @@ function showHealth({ ready, components }) {
     const flaws = Object.entries(components)
         .filter(([name, { healthy }]) => !healthy && !name.startsWith("peer "))
         .map(([name, { reason }]) => (reason ? `${name} (${reason})` : name));
-    const state = ready ? "This node works, but isn't healthy" : "This node isn't ready";
+    const state = ready ? "This node is serving, but isn't healthy" : "This node isn't ready";
     say($("health"), flaws.length === 0 ? null : `${state}: ${flaws.join(", ")}`);
 }
 

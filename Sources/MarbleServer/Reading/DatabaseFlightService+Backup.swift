@@ -38,7 +38,7 @@ extension DatabaseFlightService {
         } catch let error as StoreError {
             throw FlightError(
                 error.code == .noSpace ? .resourceExhausted : .unavailable,
-                "node \(nodeID) can't write the newest rows to the files that a backup is made of: \(error.message)",
+                "node \(nodeID) can't flush the newest rows to table files for the backup: \(error.message)",
                 cause: error)
         }
     }

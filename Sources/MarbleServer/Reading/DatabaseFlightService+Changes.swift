@@ -26,7 +26,7 @@ struct ChangesRequest {
         guard follows || index != nil else {
             throw FlightError(
                 .invalidArgument,
-                "\"follow\": false needs \"after\": the index after which changes are wanted")
+                "\"follow\": false needs \"after\": the index after which to return changes")
         }
     }
 
@@ -75,7 +75,7 @@ extension DatabaseFlightService {
             if try await send(subscription, request.table, from: &index, to: writer) { continue }
             if let end, ContinuousClock.now > end {
                 throw FlightError(
-                    ChangeFeedError.interrupted("show your credentials again"),
+                    ChangeFeedError.interrupted("the subscription must authenticate again"),
                     table: request.table, index: index, nodeID: nodeID)
             }
             // Nothing is new only if the other nodes say so, too.
@@ -146,32 +146,32 @@ extension FlightError {
         case .forgotten(_, let begin):
             self.init(
                 .outOfRange,
-                "node \(nodeID) doesn't keep all changes of table \(table) after index \(index) any more, only those after \(begin): read the table, and go on after the index of that read",
+                "node \(nodeID) no longer retains all changes of table \(table) after index \(index), only those after \(begin); read the table, then resume after the index of that read",
                 reason: .changesUnavailable
             )
         case .unknown(_, let end):
             self.init(
                 .outOfRange,
-                "the log ends at index \(end), before \(index): it is another cluster's, or was restored from a backup; read table \(table) again, and go on after the index of that read",
+                "the log ends at index \(end), before \(index): the index is from another cluster, or this cluster was restored from a backup; read table \(table) again, then resume after the index of that read",
                 reason: .changesUnavailable
             )
         case .renamed(let changed):
             self.init(
                 .outOfRange,
-                "table \(table) has another name since index \(changed): read it again, and go on after the index of that read",
+                "table \(table) was renamed at index \(changed); read the table again, then resume after the index of that read",
                 reason: .changesUnavailable
             )
         case .columnsChanged(let changed):
             self.init(
                 .outOfRange,
-                "table \(table) has other columns since index \(changed): subscribe anew after that index, or read the table, and go on after the index of that read",
+                "the columns of table \(table) changed at index \(changed); subscribe again after that index, or read the table, then resume after the index of that read",
                 reason: .changesUnavailable
             )
         case .dropped:
             self.init(.notFound, "table \(table) was dropped", reason: .tableNotFound)
         case .interrupted(let reason):
             self.init(
-                .unavailable, "\(reason): go on after index \(index), at another node or here")
+                .unavailable, "\(reason); resume after index \(index) on any node")
         }
     }
 }

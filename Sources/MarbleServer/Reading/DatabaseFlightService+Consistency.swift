@@ -43,8 +43,8 @@ extension DatabaseFlightService {
             guard ContinuousClock.now < deadline else {
                 throw FlightError(
                     .unavailable,
-                    "node \(nodeID) has applied index \(raft.appliedIndex), the ticket asks"
-                        + " for \(index); ask another node, or a new ticket")
+                    "node \(nodeID) has applied index \(raft.appliedIndex), but the ticket requires"
+                        + " index \(index); use another node, or request a new ticket")
             }
             do {
                 try await Task.sleep(for: Self.pinnedIndexPollInterval)

@@ -42,7 +42,7 @@ extension DatabaseFlightService {
                             ticket: FlightTicket(request.json), locations: locations(for: context))
                     ], isOrdered: true)
             case .backup:
-                throw FlightError(.invalidArgument, "a backup is no flight: it is read with do_get")
+                throw FlightError(.invalidArgument, "a backup is not a flight; read it with do_get")
             case .scan(let request):
                 try await linearize()
                 let locations = locations(for: context)

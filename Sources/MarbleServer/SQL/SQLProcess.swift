@@ -72,10 +72,10 @@ actor SQLProcess {
             throw error
         } catch let error as FlightError where error.code == .unavailable {
             guard !error.isAnswer, await hasEnded(client) else { throw error }
-            logger.warning("the SQL process has ended; the next statement starts it again")
+            logger.warning("the SQL process exited; the next statement restarts it")
             throw FlightError(
                 .resourceExhausted,
-                "the SQL process has ended while running the statement, most likely because statements took too much memory (sql_memory_bytes); the next statement restarts it",
+                "the SQL process exited while running the statement, most likely because statements used too much memory (sql_memory_bytes); the next statement restarts it",
                 reason: .outOfMemory,
                 cause: error)
         }
@@ -119,7 +119,7 @@ actor SQLProcess {
         guard let program = settings.program else {
             throw FlightError(
                 .unimplemented,
-                "SQL runs in the program marble, and this node doesn't know where that is: give its path when you open the database (marbleProgram), or read tables without SQL"
+                "SQL requires the marble executable, whose path is not configured; specify it when you open the database (marbleProgram), or read tables without SQL"
             )
         }
         // What a process that was killed has left.
@@ -147,7 +147,7 @@ actor SQLProcess {
             guard text.hasPrefix(SQLSockets.readyLine) else {
                 throw FlightError(
                     .failedPrecondition,
-                    text.isEmpty ? "the SQL process ended at its start" : text)
+                    text.isEmpty ? "the SQL process exited during startup" : text)
             }
         } catch {
             await server.stop(gracefully: .zero)
@@ -160,7 +160,7 @@ actor SQLProcess {
         // Each process would have series of its own.
         configuration.metricsFactory = NOOPMetricsHandler.instance
         let client = FlightClient(configuration: configuration, logger: logger)
-        logger.info("SQL runs", metadata: ["process": "\(process.processIdentifier)"])
+        logger.info("SQL process started", metadata: ["process": "\(process.processIdentifier)"])
         running = Running(
             settings: settings, process: process, client: client, server: server,
             directory: directory, input: input)
@@ -184,7 +184,7 @@ actor SQLProcess {
         guard mkdtemp(&template) != nil else {
             throw FlightError(
                 .unavailable,
-                "no directory can be made in /tmp: \(String(cString: strerror(errno)))")
+                "can't create a directory in /tmp: \(String(cString: strerror(errno)))")
         }
         return String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }

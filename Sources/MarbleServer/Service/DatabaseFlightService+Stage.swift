@@ -41,7 +41,7 @@ extension DatabaseFlightService {
             let isPatient = now < start + configuration.electionTimeout
             guard now < deadline, isPatient || isConnectedToMajority else {
                 logger.notice(
-                    "listening, but not ready: no linearizable read has worked yet",
+                    "listening, but not ready: no linearizable read has succeeded yet",
                     metadata: ["waits_for": "\(obstacles)"])
                 return true
             }
@@ -70,7 +70,8 @@ extension DatabaseFlightService {
         gate.releaseAll()
         database.endSubscriptions("node \(nodeID) is stopping")
         let error = FlightError(
-            .unavailable, "node \(nodeID) is stopping and takes no more; write to another node")
+            .unavailable,
+            "node \(nodeID) is stopping and accepts no more writes; write to another node")
         Task { [puts] in
             try? await Task.sleep(for: Self.lastWritesLimit)
             puts.end(error)

@@ -137,7 +137,8 @@ package final class DatabaseFlightService: FlightService {
         context: FlightCallContext
     ) async throws {
         throw FlightError(
-            .unimplemented, "do_exchange is for peers; write with do_put, read with do_get")
+            .unimplemented,
+            "do_exchange is reserved for cluster nodes; write with do_put, read with do_get")
     }
 
     /// Runs a call's body, and turns its error into a status.

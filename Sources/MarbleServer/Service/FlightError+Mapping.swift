@@ -83,8 +83,8 @@ extension FlightError {
             code,
             "batch \(batch) (counted from 0): \(message). The batches before it are committed, "
                 + (isOutcomeUnknown
-                    ? "of those behind it the outcome is unknown, too"
-                    : "none behind it is written"),
+                    ? "and the outcome of later batches is also unknown"
+                    : "and no later batch was written"),
             reason: reason, details: details, cause: cause)
     }
 }

@@ -18,7 +18,7 @@ struct NodeHealth {
     private(set) var components: [Component]
 
     /// A node that takes no new calls.
-    static let stopping = NodeHealth(notServing: "the node is stopping; use another one")
+    static let stopping = NodeHealth(notServing: "the node is stopping; use another node")
 
     private init(components: [Component]) {
         self.components = components
@@ -36,7 +36,7 @@ struct NodeHealth {
     ///   - filesFailure: what keeps the tables' rows from being written to files; nil if nothing does.
     init(_ raft: RaftServer?, filesFailure: StoreError?) {
         guard let raft else {
-            self = NodeHealth(notServing: "the node is starting; wait for it")
+            self = NodeHealth(notServing: "the node is starting; wait until it is ready")
             return
         }
         let secondCluster = raft.secondClusterEndpoints
@@ -58,7 +58,7 @@ struct NodeHealth {
             filesFailure.map { failure in
                 HealthStatus.unhealthy(
                     reason:
-                        "new rows stay in memory, as their files can't be written: \(failure.message)"
+                        "new rows stay in memory because table files can't be written: \(failure.message)"
                 )
             } ?? .healthy
         components.append(Component(name: "tables", status: files, isNeeded: false))
@@ -70,14 +70,14 @@ struct NodeHealth {
         if let reason = raft.learnerReason {
             return .unhealthy(
                 reason:
-                    "the node is a learner, which follows, serves reads, and doesn't vote: \(reason)"
+                    "the node is a learner, which replicates and serves reads but doesn't vote: \(reason)"
             )
         }
         let awaited = raft.endpointsAwaitedLate
         guard !awaited.isEmpty else { return .healthy }
         return .unhealthy(
             reason:
-                "the cluster has begun without this node, which votes once it has met all members: start \(awaited.joined(separator: ", ")), or remove what won't come"
+                "the cluster was bootstrapped without this node, which can't vote until it has contacted all members; start \(awaited.joined(separator: ", ")), or remove the members that are permanently unavailable"
         )
     }
 
@@ -85,7 +85,7 @@ struct NodeHealth {
         guard open >= max else { return .healthy }
         return .unhealthy(
             reason:
-                "\(open) connections are open, and further clients are refused over \(max); close connections that aren't used, or raise the node's limit of open files (ulimit -n)"
+                "\(open) connections are open, and new clients are refused above \(max); close idle connections, or raise the node's open file limit (ulimit -n)"
         )
     }
 

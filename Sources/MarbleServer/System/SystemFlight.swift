@@ -19,7 +19,7 @@ enum SystemFlight: String, CaseIterable {
         guard let flight = SystemFlight(rawValue: name) else {
             let known = Self.allCases.map(\.rawValue).joined(separator: ", ")
             throw FlightError(
-                .notFound, "there is no system flight \"\(name)\"; there are \(known)")
+                .notFound, "there is no system flight \"\(name)\"; the system flights are \(known)")
         }
         self = flight
     }
@@ -135,7 +135,7 @@ struct SystemRequest {
                 throw FlightError(
                     .invalidArgument,
                     "the system flight \"\(flight.rawValue)\" has no column \"\(name)\";"
-                        + " it has \(known)")
+                        + " its columns are \(known)")
             }
             positions.append(position)
         }

@@ -164,10 +164,10 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
         client.finish(
             FlightError(
                 .unavailable,
-                "the connection to the leader \(leader) broke (\(error.message)): of table"
-                    + " \"\(table)\" the batches before batch \(resultCount) (counted from 0) are"
-                    + " committed, the outcome of those from there on is unknown; write them again"
-                    + " with a session and the same sequence numbers, which takes effect once",
+                "the connection to the leader \(leader) broke (\(error.message)): for table"
+                    + " \"\(table)\", the batches before batch \(resultCount) (counted from 0) are"
+                    + " committed, and for the remaining batches the outcome is unknown; write them again"
+                    + " with a session and the same sequence numbers, which makes the retry idempotent",
                 reason: .outcomeUnknown, cause: error))
     }
 }

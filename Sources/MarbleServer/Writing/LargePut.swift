@@ -19,8 +19,8 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
 
     static let noMemory = FlightError(
         .resourceExhausted,
-        "the large batches that wait to be written take all the memory that there is for them; try again "
-            + "later, or send smaller batches, with pyarrow write_table(table, max_chunksize=100000)"
+        "the memory budget for queued large batches is exhausted; try again "
+            + "later, or send smaller batches, for example with pyarrow's write_table(table, max_chunksize=100000)"
     )
 
     private let put: LeaderPut
@@ -178,8 +178,8 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
         guard error.code == .outcomeUnknown else { return FlightError(error) }
         return FlightError(
             .unavailable,
-            "this node stopped leading the group before it had all of the batch; nothing of it was "
-                + "written: write it again", reason: .noLeader, cause: error)
+            "this node lost leadership before it received the whole batch; the batch was not "
+                + "written, so write it again", reason: .noLeader, cause: error)
     }
 
     // MARK: End

@@ -195,7 +195,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
             nextBatch,
             FlightError(
                 .resourceExhausted,
-                "more than \(Self.unreadResultByteCountMax) bytes of PutResults wait for this"
+                "more than \(Self.unreadResultByteCountMax) bytes of PutResults are unread by this"
                     + " client; read them while writing"))
     }
 

@@ -81,7 +81,7 @@ struct LeaderWrites: Sendable {
             try await propose(command)
             throw FlightError(
                 .notFound,
-                "table \"\(write.table)\" has got types for its null columns; write again",
+                "the null columns of table \"\(write.table)\" have been assigned types; write again",
                 reason: .tableAltered)
         }
     }

@@ -128,7 +128,7 @@ extension PutStream {
             return end(
                 FlightError(
                     .invalidArgument,
-                    "the first message of a do_put has no descriptor; give PATH [table]"))
+                    "the first message of a do_put has no descriptor; specify PATH [table]"))
         }
         if case .command(let command) = descriptor, FlightSQLCommand.isCommand(command) {
             return beginSQL(command)
@@ -149,7 +149,7 @@ extension PutStream {
             guard held.count < 16 else {
                 return end(
                     FlightError(
-                        .invalidArgument, "the stream's first messages hold no schema"))
+                        .invalidArgument, "the stream's first messages contain no schema"))
             }
             return
         }
@@ -259,7 +259,7 @@ extension PutStream {
             return end(
                 FlightError(
                     .resourceExhausted,
-                    "more than \(byteCountMax) bytes came up to the stream's first batch; "
+                    "more than \(byteCountMax) bytes were received up to the stream's first batch; "
                         + "send fewer dictionaries, or plain columns"))
         }
         isChecking = true

@@ -36,7 +36,7 @@ import Testing
     @Test func `a change keeps the rules of the start`() async throws {
         var configuration = try await load()
         for (setting, text, reason) in [
-            (.leaderPriority, "1001", "from 0 to 1000"), (.snapshotDistance, "few", "whole number"),
+            (.leaderPriority, "1001", "from 0 to 1000"), (.snapshotDistance, "few", "an integer"),
             (.logLevel, "loud", "trace, debug"), (.logLevels, "rft=debug", "no component"),
             (.memoryByteCountMax, "1", "at least"),
         ] as [(NodeSetting, String, String)] {
