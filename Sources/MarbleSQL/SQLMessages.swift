@@ -31,7 +31,8 @@ package struct SQLRequest: Codable, Sendable {
         do throws(ArrowError) {
             self.parameters = Data(try parameters.stream().readableBytesView)
         } catch {
-            throw FlightError(.invalidArgument, "the parameters: \(error.message)", cause: error)
+            throw FlightError(
+                .invalidArgument, "invalid parameters: \(error.message)", cause: error)
         }
     }
 
@@ -41,7 +42,8 @@ package struct SQLRequest: Codable, Sendable {
         do throws(ArrowError) {
             return try ArrowRecordBatch(stream: ByteBuffer(bytes: parameters))
         } catch {
-            throw FlightError(.invalidArgument, "the parameters: \(error.message)", cause: error)
+            throw FlightError(
+                .invalidArgument, "invalid parameters: \(error.message)", cause: error)
         }
     }
 }

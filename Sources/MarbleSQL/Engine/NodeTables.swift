@@ -170,7 +170,7 @@ final class NodeBatches: SQLBatchSource {
                 }
             files[rows.path] = file
             guard let schema, rows.batch < file.batchCount else {
-                throw ArrowError(.malformed, "it has no batch \(rows.batch)")
+                throw ArrowError(.malformed, "batch \(rows.batch) does not exist")
             }
             let columns = schema.fields.compactMap { file.schema.index(of: $0.name) }
             let whole = try file.batch(at: rows.batch).select(columns).with(schema: schema)

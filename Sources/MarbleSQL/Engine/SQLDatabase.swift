@@ -73,14 +73,15 @@ package final class SQLDatabase: @unchecked Sendable {
         }
         for (name, value) in settings {
             guard duckdb.set_config(configuration, name, value) == 0 else {
-                throw FlightError(.internal, "DuckDB doesn't take \(value) for its setting \(name)")
+                throw FlightError(
+                    .internal, "DuckDB rejected the value \(value) for the setting \(name)")
             }
         }
         var message: UnsafeMutablePointer<CChar>?
         guard duckdb.open_ext(nil, &handle, configuration, &message) == 0 else {
             defer { duckdb.free(message) }
             throw FlightError(
-                .internal, "DuckDB doesn't start: \(message.map { String(cString: $0) } ?? "")")
+                .internal, "DuckDB failed to start: \(message.map { String(cString: $0) } ?? "")")
         }
         let connection = try connect()
         try SQLScanFunction.register(on: connection, for: self)
@@ -99,7 +100,7 @@ package final class SQLDatabase: @unchecked Sendable {
     func connect() throws(FlightError) -> SQLConnection {
         var connection: duckdb_connection?
         guard let handle, duckdb.connect(handle, &connection) == 0, let connection else {
-            throw FlightError(.resourceExhausted, "DuckDB takes no more connections")
+            throw FlightError(.resourceExhausted, "DuckDB can't open another connection")
         }
         return SQLConnection(connection)
     }

@@ -37,7 +37,7 @@ package final class SQLEngineService: FlightService {
         _ action: FlightAction, writer: FlightWriter<FlightResult>, context: FlightCallContext
     ) async throws {
         guard action.type == SQLRequest.describeAction else {
-            throw FlightError(.unimplemented, "there is no action \(action.type)")
+            throw FlightError(.unimplemented, "unknown action \(action.type)")
         }
         let request = try action.body.decoded(SQLRequest.self)
         let parameters = try request.parameterRows()

@@ -72,7 +72,7 @@ final class SQLQuery: @unchecked Sendable {
             let list = names.map { "\"\($0)\"" }.joined(separator: " and ")
             throw FlightError(
                 .invalidArgument,
-                "SQL can't tell the columns \(list) of table \"\(table.name)\" apart, and would take \(name) for \"\(names[0])\": rename one with the action alter_table, or read the table with a ticket and its \"where\""
+                "SQL can't distinguish the columns \(list) of table \"\(table.name)\", and would resolve \(name) to \"\(names[0])\"; rename one with the action alter_table, or read the table with a ticket and its \"where\""
             )
         }
     }
@@ -245,7 +245,7 @@ final class SQLQuery: @unchecked Sendable {
             var error = tables.lazy.compactMap(\.failure).first ?? error
             if error.reason == .outOfMemory {
                 error.message +=
-                    "; all statements of a node share its sql_memory_bytes and sql_spill_bytes: ask for less at once, or set more"
+                    "; all statements of a node share its sql_memory_bytes and sql_spill_bytes: run smaller or fewer concurrent statements, or raise these settings"
             }
             throw error
         }

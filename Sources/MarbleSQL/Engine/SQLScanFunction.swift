@@ -27,7 +27,7 @@ enum SQLScanFunction {
         duckdb.table_function_set_function(function) { SQLScanFunction.fill($0, $1) }
         duckdb.table_function_supports_projection_pushdown(function, true)
         guard duckdb.register_table_function(connection.handle, function) == 0 else {
-            throw FlightError(.internal, "DuckDB doesn't take the function \(name)")
+            throw FlightError(.internal, "DuckDB failed to register the function \(name)")
         }
     }
 
@@ -51,7 +51,8 @@ enum SQLScanFunction {
         guard let context = duckdb.bind_get_extra_info(info) else { return }
         let database = Unmanaged<SQLDatabase>.fromOpaque(context).takeUnretainedValue()
         guard let source = database.source(number) else {
-            return duckdb.bind_set_error(info, "\(name) is for the tables of a statement")
+            return duckdb.bind_set_error(
+                info, "\(name) is an internal function and can't be called directly")
         }
         do {
             let connection = try database.connect()

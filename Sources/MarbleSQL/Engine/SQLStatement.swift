@@ -28,7 +28,7 @@ final class SQLStatement {
             throw FlightError(
                 .invalidArgument,
                 count == 0
-                    ? "there is no statement in the text" : "run \(count) statements one by one")
+                    ? "the SQL text contains no statement" : "run \(count) statements one by one")
         }
         guard
             duckdb.prepare_extracted_statement(connection.handle, statements, 0, &handle) == 0
@@ -52,7 +52,7 @@ final class SQLStatement {
         on connection: SQLConnection
     ) throws(FlightError) -> idx_t {
         guard !sql.utf8.contains(0) else {
-            throw .syntax("the statement has a character with the code 0")
+            throw .syntax("the statement contains a NUL character")
         }
         let count = duckdb.extract_statements(connection.handle, sql, &statements)
         if count != 1, let message = duckdb.extract_statements_error(statements),

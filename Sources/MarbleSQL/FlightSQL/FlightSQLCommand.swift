@@ -34,7 +34,7 @@ package enum FlightSQLCommand: Sendable, Equatable {
             }
         }
         guard type.hasPrefix(Self.typePrefix) else {
-            throw FlightError(.invalidArgument, "\(type) is no message of Flight SQL")
+            throw FlightError(.invalidArgument, "\(type) is not a Flight SQL message")
         }
         let name = String(type.dropFirst(Self.typePrefix.count))
         let fields = try FlightSQLFields(value)
@@ -137,7 +137,7 @@ package struct FlightSQLFields: Sendable {
 
     private static func text(_ bytes: ByteBuffer) throws(FlightError) -> String {
         guard let text = String(validating: bytes.readableBytesView, as: UTF8.self) else {
-            throw FlightError(.invalidArgument, "a text in a Flight SQL message isn't UTF-8")
+            throw FlightError(.invalidArgument, "a string in a Flight SQL message isn't UTF-8")
         }
         return text
     }
@@ -208,7 +208,7 @@ package enum FlightSQLAction: Sendable, Equatable {
             type: "CreatePreparedStatement",
             description: "Flight SQL: prepares a statement, to be run with parameters."),
         FlightActionType(
-            type: "ClosePreparedStatement", description: "Flight SQL: forgets a prepared statement."
+            type: "ClosePreparedStatement", description: "Flight SQL: closes a prepared statement."
         ),
         FlightActionType(
             type: "BeginTransaction", description: "Flight SQL: begins a transaction."),
@@ -216,13 +216,14 @@ package enum FlightSQLAction: Sendable, Equatable {
             type: "EndTransaction",
             description: "Flight SQL: commits a transaction, or rolls it back."),
         FlightActionType(
-            type: "SetSessionOptions", description: "Flight: there are no options, and it says so."),
+            type: "SetSessionOptions",
+            description: "Flight: rejects every option, because no session options are supported."),
         FlightActionType(
             type: "GetSessionOptions",
-            description: "Flight: says a session's options, of which there are none."),
+            description: "Flight: returns the session options, which are always empty."),
         FlightActionType(
             type: "CloseSession",
-            description: "Flight: rolls back the transactions that were begun by the connection."),
+            description: "Flight: rolls back the transactions that the connection started."),
     ]
 
     private static let others: Set = [
@@ -242,7 +243,7 @@ package enum FlightSQLAction: Sendable, Equatable {
             let (commit, rollback): (UInt64, UInt64) = (1, 2)
             guard let action = fields.numbers[2], [commit, rollback].contains(action) else {
                 throw FlightError(
-                    .invalidArgument, "EndTransaction says neither commit nor rollback")
+                    .invalidArgument, "EndTransaction specifies neither commit nor rollback")
             }
             self = .endTransaction(try fields.text(1), commits: action == commit)
         case "SetSessionOptions":

@@ -103,8 +103,8 @@ struct StatementReader {
     private func expectEnd(of statement: String) throws(FlightError) {
         guard position < end else { return }
         throw .unsupported(
-            "\(statement) with \(tokens.text(position..<end)) behind the table's name",
-            "it takes one table at a time")
+            "\(statement) with \(tokens.text(position..<end)) after the table name",
+            "specify one table per statement")
     }
 
     /// Takes the statement's end from `RETURNING` on, and returns what it wants of the rows.
@@ -133,7 +133,8 @@ struct StatementReader {
         let alias = try tokens.isWord(position, "AS") ? alias() : nil
         guard !isReplacing || !tokens.areWords(position, ["BY", "NAME"]) else {
             throw .unsupported(
-                "INSERT OR REPLACE … BY NAME", "name the columns in parentheses behind the table")
+                "INSERT OR REPLACE … BY NAME",
+                "name the columns in parentheses after the table name")
         }
         let returning = try takeReturning()
         var conflict: String?
@@ -259,7 +260,7 @@ struct StatementReader {
         guard !keys.isEmpty else {
             throw FlightError(
                 .failedPrecondition,
-                "table \"\(table)\" has no primary key, so only all of its rows can be deleted; write those that are to stay to a new table",
+                "table \"\(table)\" has no primary key, so individual rows can't be deleted; delete all rows, or write the rows to keep to a new table",
                 reason: .noPrimaryKey
             )
         }
@@ -370,7 +371,8 @@ struct StatementReader {
         else {
             throw .unsupported(
                 "ALTER TABLE … \(tokens.text(action..<end))",
-                "it can add, drop and rename columns, change their types, and rename the table")
+                "ALTER TABLE can add, drop and rename columns, change their types, and rename the table"
+            )
         }
         let clauses = ColumnClauses(tokens: tokens)
         try clauses.check(position..<end, depth: 0)
