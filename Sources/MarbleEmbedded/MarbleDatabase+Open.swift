@@ -45,7 +45,7 @@ extension MarbleDatabase {
                 let members = nodes.isEmpty ? known?.members ?? [] : nodes
                 throw MarbleDatabaseError(
                     .invalidConfiguration,
-                    "\(directory) is for a node of a cluster (\(members.joined(separator: ", "))), which others reach: give its endpoint, and all nodes"
+                    "\(directory) belongs to a node of a cluster (\(members.joined(separator: ", "))); specify the node's endpoint and the list of all nodes"
                 )
             }
             let own = try Endpoint(endpoint ?? known?.endpoint ?? noEndpoint)
