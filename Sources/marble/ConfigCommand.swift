@@ -77,8 +77,8 @@ struct ConfigCommand: AsyncParsableCommand {
             ) { answer in
                 let (value, previous) = (answer["value"], answer["previous"])
                 let change =
-                    "\(name) of node \(ConfigCommand.text(answer["node_id"])) is \(ConfigCommand.text(value)) now"
-                return ["\(change), and was \(ConfigCommand.text(previous))"]
+                    "\(name) of node \(ConfigCommand.text(answer["node_id"])) is now \(ConfigCommand.text(value))"
+                return ["\(change) (was \(ConfigCommand.text(previous)))"]
                     + (answer["notes"]?.arrayValue ?? []).compactMap(\.stringValue)
             }
         }
@@ -100,7 +100,7 @@ struct ConfigCommand: AsyncParsableCommand {
                     }
                 }
                 let found =
-                    lines("changed", "is now") + lines("waiting", "waits for a restart, to be")
+                    lines("changed", "is now") + lines("waiting", "requires a restart to become")
                 return found.isEmpty ? ["nothing has changed"] : found
             }
         }

@@ -35,7 +35,7 @@ struct RecoverCommand: ParsableCommand {
         for flaw in flaws { try StandardOutput.line("damaged: \(flaw)") }
         if !flaws.isEmpty {
             try StandardOutput.line(
-                "a node that is alone can't fetch these files: copy them from the folder tables of another node before it starts"
+                "a single node can't repair these files; copy them from another node's tables directory before you start it"
             )
         }
         for line in found.lines(isRecovered: yes) { try StandardOutput.line(line) }
@@ -53,20 +53,20 @@ extension LostQuorum {
         ]
         if isOutsider {
             return lines + [
-                "the node is no member: it was removed, or had only begun to follow; recover another one's directory"
+                "the node is not a member: it was removed, or had not finished joining; recover another node's directory"
             ]
         } else if isWitness {
             return lines + [
-                "the node is a witness, and has no tables: recover another one's directory"
+                "the node is a witness and has no tables; recover another node's directory"
             ]
         } else if members[nodeID]?.kind == .learner {
-            lines.append("the node is a learner: voters may have more")
+            lines.append("the node is a learner: voters may have more entries")
         }
-        if hasForgotten { lines.append("the node had lost a part of its data before") }
+        if hasForgotten { lines.append("the node previously lost part of its data") }
         lines.append(
             isRecovered
-                ? "node \(nodeID) is the only member now. Start it; others join it with marble serve --join, each with an empty data directory. Never start the other members' old directories again."
-                : "with --yes, the node goes on alone with these entries: later ones, which only other members had, are lost, and so are these members. Do it only if a majority never comes back."
+                ? "node \(nodeID) is now the only member. Start it, then add other nodes with marble serve --join, each with an empty data directory. Never start the other members' old directories again."
+                : "with --yes, the node becomes a single-node cluster with these entries: the other members are removed, and later entries that only they had are lost. Do this only if the quorum is permanently lost."
         )
         return lines
     }

@@ -109,14 +109,14 @@ struct ServeCommand: AsyncParsableCommand {
         ) { StreamLogHandler.standardError(label: $0) }
         let logger = logging.logger(.node)
         logger.info(
-            "marble starts",
+            "marble is starting",
             metadata: [
                 "version": "\(MarbleVersion.current)",
                 "data_dir": "\(configuration.dataDirectory)",
                 "endpoint": "\(configuration.endpoint)",
                 "cluster": "\(configuration.clusterID)",
             ])
-        logger.info("the node may have files open", metadata: ["limit": "\(fileLimit)"])
+        logger.info("open file limit", metadata: ["limit": "\(fileLimit)"])
         let metrics = MetricsRegistry()
         MetricsSystem.bootstrap(metrics)
         let node = try MarbleNode(
@@ -132,7 +132,7 @@ struct ServeCommand: AsyncParsableCommand {
         } catch let error as ServerError {
             throw error
         } catch {
-            throw ServerError(.node, "the node ended: \(error)", cause: error)
+            throw ServerError(.node, "the node failed: \(error)", cause: error)
         }
     }
 
@@ -141,8 +141,8 @@ struct ServeCommand: AsyncParsableCommand {
     private static func endOnUnreadablePages() {
         signal(SIGBUS) { _ in
             let message: StaticString = """
-                marble: error: a table file was cut short, or the disk can't read it; start this node again, which \
-                fetches a short file from another one. If it ends again, replace the node and its disk
+                marble: error: a table file is truncated or unreadable; restart this node, which \
+                repairs a truncated file from another node. If it fails again, replace the node and its disk
 
                 """
             _ = write(STDERR_FILENO, message.utf8Start, message.utf8CodeUnitCount)
@@ -159,7 +159,7 @@ struct ServeCommand: AsyncParsableCommand {
                 let count = read(STDIN_FILENO, &bytes, bytes.count)
                 if count == 0 || (count < 0 && errno != EINTR) { break }
             }
-            StandardOutput.error("marble: standard input has ended, so the node stops")
+            StandardOutput.error("marble: standard input was closed; stopping the node")
             kill(getpid(), SIGTERM)
         }
     }
@@ -177,7 +177,7 @@ private struct NodeService: Service {
             // A start may wait for other nodes.
             try await cancelWhenGracefulShutdown { try await node.start() }
         } catch  where Task.isShuttingDownGracefully {
-            return logger.notice("the node was stopped before it had started")
+            return logger.notice("the node was stopped during startup")
         }
         async let announcement: Void = announce()
         try await node.run()
@@ -205,7 +205,7 @@ private struct NodeService: Service {
         } catch {
             // Clients need the node, whoever started it.
             logger.error(
-                "the node is ready, but can't say so on standard output",
+                "the node is ready, but can't report it on standard output",
                 metadata: ["error": "\(error)"])
         }
     }

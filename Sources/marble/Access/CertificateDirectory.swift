@@ -34,7 +34,7 @@
                 guard isThere else {
                     guard mayMake else {
                         throw FlightError(
-                            .notFound, "there is no authority yet, so nothing to renew")
+                            .notFound, "there is no CA yet, so there is nothing to renew")
                     }
                     return (
                         try CertificateAuthority(now: now, expiry: now + Self.authorityLifetime),
@@ -46,7 +46,7 @@
                 guard now < authority.identity.expiry else {
                     throw FlightError(
                         .failedPrecondition,
-                        "the authority has ended: make another one in another directory")
+                        "the CA certificate has expired; create a new CA in another directory")
                 }
                 return (authority, false)
             } catch {
@@ -92,7 +92,8 @@
                 try FileManager.default.createDirectory(
                     atPath: path, withIntermediateDirectories: true)
             } catch {
-                throw ServerError(.configuration, "\(path) can't be made: \(error)", cause: error)
+                throw ServerError(
+                    .configuration, "\(path) can't be created: \(error)", cause: error)
             }
             let suffix = ".\(getpid()).tmp"
             defer { for file in files { unlink(file.path + suffix) } }
@@ -111,7 +112,7 @@
                     throw ServerError(
                         .configuration,
                         isThere
-                            ? "\(file.path) is there already: with --renew it is replaced"
+                            ? "\(file.path) already exists; use --renew to replace it"
                             : "\(file.path) can't be written: \(reason)")
                 }
                 if !replaces { written.append(file.path) }

@@ -41,7 +41,7 @@
 
         func validate() throws {
             guard !nodes.isEmpty || !clients.isEmpty || renew else {
-                throw ValidationError("name the nodes, or clients with --client")
+                throw ValidationError("specify at least one node, or a client with --client")
             }
             guard (1...3650).contains(days) else {
                 throw ValidationError("--days must be from 1 to 3650")
@@ -75,7 +75,7 @@
             table.rows.append([
                 files.path(CertificateDirectory.authorityName, "pem"),
                 Self.day(authority.identity.expiry),
-                "the authority, which nodes and clients must know",
+                "the CA, which nodes and clients must trust",
             ])
             for (name, identity) in issued {
                 let subject = wanted[name]
@@ -97,11 +97,11 @@
                 guard name != CertificateDirectory.authorityName else {
                     throw ServerError(
                         .configuration,
-                        "\(name) is the name of the authority's own files: take another"
+                        "\(name) is reserved for the CA's files; choose another name"
                     )
                 }
                 guard subjects.updateValue(subject, forKey: name) == nil else {
-                    throw ServerError(.configuration, "\(subject.name) is there twice")
+                    throw ServerError(.configuration, "\(subject.name) is specified twice")
                 }
             }
             for node in nodes {
@@ -110,7 +110,7 @@
                     guard let host = CertificateHost(String(text)) else {
                         throw ServerError(
                             .configuration,
-                            "\"\(text)\" is no host: give a name such as node1.example.com, or an address, without a port"
+                            "\"\(text)\" is not a valid host; specify a name such as node1.example.com, or an address, without a port"
                         )
                     }
                     hosts.append(host)
@@ -121,7 +121,7 @@
                 guard let subject = CertificateSubject(client: client) else {
                     throw ServerError(
                         .configuration,
-                        "\"\(client)\" is no client's name: it has 1 to 64 characters, no spaces or slashes, and doesn't begin with a full stop"
+                        "\"\(client)\" is not a valid client name; use 1 to 64 characters without spaces, slashes or a leading period"
                     )
                 }
                 try add(subject)

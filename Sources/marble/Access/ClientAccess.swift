@@ -35,7 +35,7 @@ struct ClientAccess: ParsableArguments {
 
     func validate() throws {
         guard (certificatePath == nil) == (keyPath == nil) else {
-            throw ValidationError("--tls-cert and --tls-key go together")
+            throw ValidationError("--tls-cert and --tls-key must be specified together")
         }
         guard certificatePath == nil || tls || rootPath != nil else {
             throw ValidationError("--tls-cert needs --tls or --tls-root")
@@ -92,14 +92,14 @@ struct ClientAccess: ParsableArguments {
     private static let remedies: [(general: String, own: String)] = [
         (
             "send the header authorization: Bearer TOKEN, or log in with user and password",
-            "name a file that holds a token with --token-file, or set MARBLE_TOKEN"
+            "specify a token file with --token-file, or set MARBLE_TOKEN"
         ),
         (
             "connect with TLS",
-            "use --tls-root with the file of its authority, or --tls if the system knows that"
+            "use --tls-root with the CA certificate, or --tls if the CA is in the system trust store"
         ),
-        ("connect without TLS", "leave out --tls and --tls-root"),
-        ("check the trusted roots", "name its authority with --tls-root"),
+        ("connect without TLS", "omit --tls and --tls-root"),
+        ("check the trusted roots", "specify the CA certificate with --tls-root"),
         ("give the client a certificate and its key", "use --tls-cert and --tls-key"),
     ]
 

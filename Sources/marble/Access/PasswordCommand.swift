@@ -22,7 +22,7 @@
             guard password.utf8.count >= 8 else {
                 throw ServerError(
                     .configuration,
-                    "no password of at least 8 bytes comes from standard input; type it, or pipe it in"
+                    "expected a password of at least 8 bytes on standard input; type it, or pipe it in"
                 )
             }
             let hash: PasswordHash
@@ -51,7 +51,7 @@
                 return String(try SavedText.text(bytes).prefix { !$0.isNewline })
             } catch {
                 throw ServerError(
-                    .configuration, "what comes from standard input \(error.message)", cause: error)
+                    .configuration, "standard input \(error.message)", cause: error)
             }
         }
     }

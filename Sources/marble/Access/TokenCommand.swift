@@ -38,13 +38,13 @@
             guard let expiry = AccessListText.expiry(text) else {
                 throw ServerError(
                     .configuration,
-                    "--expires \(text) is no date: give a day, such as 2030-01-31, or a time, such as"
+                    "--expires \(text) is not a valid date; specify a date, such as 2030-01-31, or a timestamp, such as"
                         + " 2030-01-31T12:00:00Z")
             }
             guard expiry > Date() else {
                 throw ServerError(
                     .configuration,
-                    "--expires \(text) is in the past (a day begins at midnight UTC): no node would take"
+                    "--expires \(text) is in the past (a day begins at midnight UTC): no node would accept"
                         + " the token")
             }
         }

@@ -33,8 +33,8 @@ struct ArrowConvertCommand: ParsableCommand {
         if let limit, limit < 0 { throw ValidationError("--limit must not be negative.") }
         guard to != nil || ArrowOutput.Format(output: output) != nil else {
             throw ValidationError(
-                "\(output) doesn't say whether to write a file (.arrow, .feather) or a stream "
-                    + "(.arrows); say --to file or --to stream.")
+                "the name \(output) doesn't indicate whether to write a file (.arrow, .feather) or a stream "
+                    + "(.arrows); specify --to file or --to stream.")
         }
     }
 
@@ -64,12 +64,12 @@ extension ArrowCompression {
         default:
             let parts = argument.split(separator: ":", omittingEmptySubsequences: false)
             guard parts.count == 2, parts[0] == "zstd", let level = Int(parts[1]) else {
-                throw ValidationError("there are none, lz4, zstd and zstd:LEVEL")
+                throw ValidationError("the compression must be none, lz4, zstd or zstd:LEVEL")
             }
             let levels = Self.zstdLevels
             guard levels.contains(level) else {
                 throw ValidationError(
-                    "zstd has levels from \(levels.lowerBound) to \(levels.upperBound)")
+                    "the zstd level must be from \(levels.lowerBound) to \(levels.upperBound)")
             }
             self = .zstd(level: level)
         }

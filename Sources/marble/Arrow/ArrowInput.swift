@@ -51,7 +51,7 @@ struct ArrowInput {
                 guard let found = reader.schema else {
                     throw ArrowToolError(
                         message: first.count == 0
-                            ? "it is empty" : "it is cut off inside of its schema")
+                            ? "the input is empty" : "the input is truncated within its schema")
                 }
                 schema = found
                 source = .stream(reader, pieces: rest)
@@ -89,14 +89,14 @@ struct ArrowInput {
                     guard next.hasSameFields(as: schema) else {
                         throw ArrowToolError(
                             message:
-                                "another stream follows in it, which has other columns: \(next); "
-                                + "read each by itself")
+                                "the input contains a second stream with different columns: \(next); "
+                                + "read each stream separately")
                     }
                 case .end: reader.beginNextStream()
                 case nil:
                     if let pieces, try Self.append(from: pieces, to: &reader) { continue }
                     guard reader.isAtMessageBoundary else {
-                        throw ArrowToolError(message: "the stream is cut off inside of a message")
+                        throw ArrowToolError(message: "the stream is truncated within a message")
                     }
                     return nil
                 }
@@ -119,7 +119,7 @@ struct ArrowInput {
         // What a link leads to may be a pipe, which can't be mapped.
         if let mapped = try? ArrowBuffer(mappingFileAt: path) { return (mapped, nil) }
         guard let handle = FileHandle(forReadingAtPath: path) else {
-            throw ArrowToolError(message: "it can't be opened for reading")
+            throw ArrowToolError(message: "the file can't be opened for reading")
         }
         return (.empty, handle)
     }

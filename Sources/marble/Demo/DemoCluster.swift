@@ -91,7 +91,7 @@ struct DemoCluster: Service {
         ServerError(
             .process,
             """
-            node \(node.number) (\(node.endpoint)) didn't start (\(how)); it says:
+            node \(node.number) (\(node.endpoint)) didn't start (\(how)); its log ends with:
             \(node.logTail())
             If a port is in use, choose another first port with marble demo --port PORT.
             """)
@@ -124,7 +124,7 @@ struct DemoCluster: Service {
         try StandardOutput.line(
             """
             cluster \(Self.clusterID) is up: \(list)
-            data and logs: \(directory)\(isTemporary ? " (removed at the end)" : "")
+            data and logs: \(directory)\(isTemporary ? " (removed on exit)" : "")
 
             Write to it from Python (pip install pyarrow):
 
@@ -137,7 +137,7 @@ struct DemoCluster: Service {
                 writer.close()
                 print(client.do_get(flight.Ticket('{"table": "trades"}')).read_all())
 
-            Ctrl-C ends it.
+            Press Ctrl-C to stop.
             """)
     }
 
@@ -149,11 +149,11 @@ struct DemoCluster: Service {
                 guard let ending = node.ending else { continue }
                 ended.insert(node.number)
                 StandardOutput.error(
-                    "marble: node \(node.number) (\(node.endpoint)) ended with \(ending); its log"
+                    "marble: node \(node.number) (\(node.endpoint)) exited with \(ending); its log"
                         + " is \(node.logPath). Start it again with:\n  \(node.commandLine)")
             }
             guard ended.count < nodes.count else {
-                throw ServerError(.process, "no node is left; see the logs in \(directory)")
+                throw ServerError(.process, "all nodes have exited; see the logs in \(directory)")
             }
             try await Task.sleep(for: Self.pollInterval)
         }

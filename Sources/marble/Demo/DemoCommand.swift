@@ -52,7 +52,7 @@ struct DemoCommand: AsyncParsableCommand {
         } catch let error as ExitCode {
             throw error
         } catch {
-            throw ServerError(.process, "the demo ended: \(error)", cause: error)
+            throw ServerError(.process, "the demo failed: \(error)", cause: error)
         }
     }
 }

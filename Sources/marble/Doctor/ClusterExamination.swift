@@ -55,20 +55,22 @@ struct ClusterExamination: Sendable {
         if voterCount > 1, voters.count(where: { !$0.member.isWitness }) == 1 {
             findings.append(
                 .warning(
-                    "cluster", "only one voting node has tables: without it, all data is lost",
-                    "add another node with tables, and promote it"))
+                    "cluster",
+                    "only one voting node stores tables; if it is lost, all data is lost",
+                    "add another data node, and promote it"))
         }
         if voterCount == 1 {
             findings.append(
                 .warning(
-                    "cluster", "with one voting node, nothing works while it is down",
-                    "add two nodes, and promote them, if that matters"))
+                    "cluster",
+                    "with one voting node, the cluster is unavailable while that node is down",
+                    "for fault tolerance, add two nodes and promote them"))
         } else if voterCount % 2 == 0 {
             findings.append(
                 .warning(
                     "cluster",
-                    "\(voterCount) voting nodes survive the loss of \(voterCount / 2 - 1), as \(voterCount - 1) would",
-                    "add or remove one"))
+                    "\(voterCount) voting nodes survive the loss of \(voterCount / 2 - 1), the same as \(voterCount - 1) voting nodes",
+                    "add or remove one voter"))
         }
         return findings
     }
@@ -88,7 +90,7 @@ struct ClusterExamination: Sendable {
         }
         compare("the version", "finish the upgrade, one node at a time") { $0.version }
         for setting in Set(statuses.flatMap(\.1.settings.keys)).sorted() {
-            compare(setting, "set it alike on all nodes, and restart them one at a time") {
+            compare(setting, "set the same value on all nodes, and restart them one at a time") {
                 $0.settings[setting]
             }
         }
@@ -101,8 +103,8 @@ struct ClusterExamination: Sendable {
             findings.append(
                 .warning(
                     "clocks",
-                    "node \(nodeID)'s clock is \(Self.seconds(abs(difference))) \(difference > 0 ? "ahead of" : "behind") node \(firstID)'s, which confuses logs, and certificates and tokens that end",
-                    "have chrony or another time service run on both machines"))
+                    "node \(nodeID)'s clock is \(Self.seconds(abs(difference))) \(difference > 0 ? "ahead of" : "behind") node \(firstID)'s, which affects log timestamps and the expiry of certificates and tokens",
+                    "run chrony or another time synchronization service on both machines"))
         }
         return findings
     }
@@ -122,8 +124,8 @@ struct ClusterExamination: Sendable {
                     node.isReachable
                         ? nil
                         : node.member.nodeID == examinedNodeID
-                            ? "start it, and read its log: if the node ends, that names the reason"
-                            : "see whether it runs; then run marble doctor --config with its settings on its machine"
+                            ? "start the node; if it exits, its log gives the reason"
+                            : "check that the node is running, then run marble doctor --config with its settings on its machine"
                 )
             ]
         }
@@ -158,7 +160,7 @@ struct ClusterExamination: Sendable {
         {
             findings.append(
                 .warning(
-                    subject, "it has \(Int(open)) of \(Int(most)) files and connections open",
+                    subject, "\(Int(open)) of \(Int(most)) file descriptors are in use",
                     "raise the limit: LimitNOFILE in the systemd unit, or ulimit -Hn"))
         }
         if let end = metrics.total("flight_server_certificate_expiry_timestamp_seconds"), end > 0 {
@@ -168,16 +170,16 @@ struct ClusterExamination: Sendable {
             findings.append(
                 .problem(
                     subject,
-                    "its disk has damaged files of tables, and good ones haven't come from another node yet",
-                    "if that lasts, start all nodes, and see whether transfer_bytes_per_second holds them back; marble store verify DATA_DIR names the files"
+                    "the node has damaged table files that have not yet been repaired from another node",
+                    "if this persists, start all nodes and check whether transfer_bytes_per_second throttles the repair; marble store verify DATA_DIR names the files"
                 ))
         }
         if (metrics.total("credentials_reload_failures_total") ?? 0) > 0 {
             findings.append(
                 .warning(
                     subject,
-                    "since its start, a changed certificate, key or access list couldn't be used at first",
-                    "its log names the file, and whether it is in use now"))
+                    "a changed certificate, key or access list failed to load at least once since the node started",
+                    "check the node's log for the file and whether it has been loaded since"))
         }
         return findings
     }
@@ -190,7 +192,8 @@ struct ClusterExamination: Sendable {
         let share = freeByteCount / byteCount
         let text =
             "\(byteText(Int(freeByteCount))) of \(byteText(Int(byteCount))) are free on the disk of data_dir"
-        let remedy = "free space, or move data_dir to a larger disk; a full disk ends writes"
+        let remedy =
+            "free space, or move data_dir to a larger disk; writes fail when the disk is full"
         return share < 0.05 || freeByteCount < 1e9
             ? [.problem(subject, text, remedy)]
             : share < 0.2 ? [.warning(subject, text, remedy)] : []
@@ -201,17 +204,17 @@ struct ClusterExamination: Sendable {
         return [
             .warning(
                 subject,
-                String(format: "its disk takes %.0f ms to make a write durable", seconds * 1000),
-                "use a local SSD for data_dir, and keep other programs' writes away from it: each commit waits for that"
+                String(format: "disk sync latency is %.0f ms", seconds * 1000),
+                "use a local SSD for data_dir, and don't share it with other programs that write; every commit waits for a sync"
             )
         ]
     }
 
     static func certificate(_ subject: String, _ end: Date, now: Date) -> [Finding] {
         let days = Int((end.timeIntervalSince(now) / 86_400).rounded(.down))
-        let remedy = "renew it; the node takes the new file without a restart"
-        if days < 0 { return [.problem(subject, "its certificate has ended", remedy)] }
+        let remedy = "renew the certificate; the node loads the new file without a restart"
+        if days < 0 { return [.problem(subject, "its certificate has expired", remedy)] }
         guard days < 30 else { return [] }
-        return [.warning(subject, "its certificate ends in \(days) days", remedy)]
+        return [.warning(subject, "its certificate expires in \(days) days", remedy)]
     }
 }

@@ -70,7 +70,7 @@ struct DoctorCommand: AsyncParsableCommand {
                 hasRun
                     ? .problem(
                         "cluster", "no node answers",
-                        "start the nodes; their logs say why they ended")
+                        "start the nodes; their logs show why they exited")
                     : .warning("cluster", "no node answers yet", "start the nodes"))
         }
         return findings

@@ -65,7 +65,7 @@ struct MachineExamination {
 
     private static func unknown(_ endpoint: Endpoint) -> Finding {
         .problem(
-            "network", "\(endpoint.host) has no address on this machine",
+            "network", "\(endpoint.host) can't be resolved on this machine",
             "add the name to DNS or /etc/hosts, or use an address")
     }
 
@@ -90,8 +90,8 @@ struct MachineExamination {
         if Self.isLoopback(own), others.contains(where: { !Self.isLoopback($0) }) {
             let finding = Finding.problem(
                 "endpoint",
-                "\(endpoint.host) is \(own.ipAddress ?? "") on this machine, where no other machine reaches it",
-                "correct the line with the name in /etc/hosts, or use addresses in node_endpoints")
+                "\(endpoint.host) resolves to \(own.ipAddress ?? "") on this machine, a loopback address that other machines can't reach",
+                "correct the entry for this name in /etc/hosts, or use addresses in node_endpoints")
             return Result(findings: [finding])
         }
         let code = Self.listen(own)
@@ -121,8 +121,8 @@ struct MachineExamination {
             }
             let finding = Finding.problem(
                 "endpoint",
-                "something listens at \(endpoint), and can't be asked with these settings: \(error.message)",
-                "if it is the node, restart it with them, or correct them; if it is another program (ss -ltnp names it), choose another port"
+                "a process listens at \(endpoint), but can't be queried with these settings: \(error.message)",
+                "if it is the node, restart it with these settings, or correct them; if it is another program (ss -ltnp identifies it), choose another port"
             )
             return Result(findings: [finding])
         }
@@ -137,14 +137,14 @@ struct MachineExamination {
         case EADDRNOTAVAIL:
             .problem(
                 "endpoint",
-                "\(endpoint.host) is \(address.ipAddress ?? ""), which is no address of this machine",
-                "use a name or address of this machine; where clients come in by another one, name that in advertised_endpoint"
+                "\(endpoint.host) resolves to \(address.ipAddress ?? ""), which is not an address of this machine",
+                "use a name or address of this machine; if clients connect through a different address, specify it in advertised_endpoint"
             )
         default:
             .problem(
                 "endpoint",
-                "\(endpoint) can't be listened on: \(String(cString: strerror(code)))",
-                code == EACCES ? "use a port from 1024 on" : nil)
+                "can't listen on \(endpoint): \(String(cString: strerror(code)))",
+                code == EACCES ? "use port 1024 or higher" : nil)
         }
     }
 
@@ -184,11 +184,11 @@ struct MachineExamination {
             return [
                 isRefused
                     ? .warning(
-                        "network", "nothing listens at \(endpoint), though its machine answers",
-                        "start the node there, or see whether it listens on another address")
+                        "network", "nothing listens at \(endpoint), although the host is reachable",
+                        "start the node there, or check whether it listens on another address")
                     : .problem(
                         "network", "\(endpoint) doesn't answer within 3 s",
-                        "see whether its machine runs, and whether a firewall lets port \(endpoint.port) through"
+                        "check that the host is running and that no firewall blocks port \(endpoint.port)"
                     )
             ]
         }
@@ -209,8 +209,8 @@ struct MachineExamination {
             return [
                 .problem(
                     "disk",
-                    "nothing can be written to \(path)\(isNew ? ", where data_dir is to be made" : ""): \(String(cString: strerror(errno)))",
-                    "if it isn't for lack of space, run marble doctor as the node's user, and give it the directory"
+                    "can't write to \(path)\(isNew ? ", where data_dir would be created" : ""): \(String(cString: strerror(errno)))",
+                    "check the free space, run marble doctor as the node's user, and make that user the owner of the directory"
                 )
             ]
         }
@@ -225,12 +225,14 @@ struct MachineExamination {
             findings.append(
                 .good(
                     "disk",
-                    String(format: "\(directory) makes a write durable in %.1f ms", seconds * 1000))
+                    String(format: "\(directory) has a sync latency of %.1f ms", seconds * 1000))
             )
         }
         if let isEncrypted = DiskEncryption.covers(path) {
             findings.append(
-                .good("disk", "Linux \(isEncrypted ? "encrypts" : "doesn't encrypt") its device"))
+                .good(
+                    "disk", "the device is \(isEncrypted ? "encrypted" : "not encrypted") by Linux")
+            )
         }
         return findings
     }
@@ -264,7 +266,7 @@ struct MachineExamination {
                     ? [
                         .warning(
                             "TLS",
-                            "tokens and passwords travel in the clear, and who listens can use them",
+                            "tokens and passwords are sent in plaintext, so anyone on the network can read them",
                             "set enable_ssl")
                     ] : []
             }
@@ -276,7 +278,7 @@ struct MachineExamination {
                     return [
                         .problem(
                             "TLS", "\(path) can't be read",
-                            "paths count from the directory that the node is started in; the node's user must be able to read it"
+                            "relative paths are resolved from the node's working directory; the node's user must be able to read the file"
                         )
                     ]
                 }
@@ -290,7 +292,7 @@ struct MachineExamination {
                     check.flaws.map {
                         Finding.problem(
                             "TLS", $0,
-                            "make a certificate for this node: marble certificates --help")
+                            "generate a certificate for this node: marble certificates --help")
                     } + ClusterExamination.certificate("TLS", check.expiry, now: Date())
                 guard findings.isEmpty else { return findings }
                 let day = check.expiry.formatted(.iso8601.year().month().day())

@@ -23,7 +23,7 @@ enum DuckDBLibrary {
         guard error.code == .failedPrecondition else { return error }
         var error = error
         error.message +=
-            "; get libduckdb from https://duckdb.org/install (C/C++), and put libduckdb.so beside marble, or name it in the setting sql_library_path"
+            "; get libduckdb from https://duckdb.org/install (C/C++), and put libduckdb.so beside marble, or specify its path in the setting sql_library_path"
         return error
     }
 

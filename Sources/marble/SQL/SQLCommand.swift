@@ -40,7 +40,7 @@ struct SQLCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard statement == nil || file == nil else {
-            throw ValidationError("a statement and --file exclude each other")
+            throw ValidationError("a statement and --file can't be used together")
         }
     }
 

@@ -19,7 +19,8 @@ extension ClusterOverview {
                 continue
             }
             guard isOwn(status, node.member) else {
-                let claim = "says that it is node \(status.nodeID) of cluster \(status.clusterID)"
+                let claim =
+                    "identifies itself as node \(status.nodeID) of cluster \(status.clusterID)"
                 rows.append(identity + ["-", "-", "-", "-", "-", claim])
                 continue
             }

@@ -119,9 +119,9 @@ struct ClusterOverview: Sendable {
         guard secondCluster == nil else { return "these nodes aren't one cluster" }
         guard leader != nil else {
             return
-                "the cluster takes no writes: it needs a leader, and \(voters.count - spareableCount) of its \(voters.count) voters"
+                "the cluster can't accept writes: it needs a leader, and \(voters.count - spareableCount) of its \(voters.count) voters"
         }
-        let working = "\(workingCount) of \(voters.count) voters work"
+        let working = "\(workingCount) of \(voters.count) voters are healthy"
         return spareCount == 0
             ? "\(working): the cluster stops if one fails"
             : "\(working): \(spareCount) may fail before the cluster stops"
@@ -145,31 +145,31 @@ struct ClusterOverview: Sendable {
             guard let status = node.status, !isOwn(status, node.member) else { continue }
             problems.append(
                 status.clusterID == clusterID
-                    ? "node \(node.member.nodeID) calls itself node \(status.nodeID): if it has joined anew, let it take that one's place (marble members replace \(node.member.nodeID) \(status.nodeID)); else all nodes need the same node list, in the same order"
+                    ? "node \(node.member.nodeID) identifies itself as node \(status.nodeID): if it has rejoined, replace the old member (marble members replace \(node.member.nodeID) \(status.nodeID)); otherwise, all nodes need the same node list, in the same order"
                     : "node \(node.member.nodeID) belongs to the cluster \"\(status.clusterID)\", not to \"\(clusterID)\": check both nodes' cluster IDs and node lists"
             )
         }
         let ableCount = voters.count(where: { $0.kind == "voter" })
         if leader == nil, let missing = missingFounders {
             problems.append(
-                "no node leads: a new cluster needs all its nodes once, to begin; start \(missing). Only if the cluster has never run, --new-cluster lets a majority begin; if it has, these nodes have lost their data, and the missing ones may have it"
+                "no leader: a new cluster needs all its nodes to bootstrap; start \(missing). If the cluster has never run, --new-cluster bootstraps it with a majority; if it has run, these nodes have lost their data, and the missing nodes may still have it"
             )
         } else if leader == nil {
             problems.append(
                 ableCount > voters.count / 2
-                    ? "no node leads: a majority of the nodes must run and reach each other; if so many are lost for good, see marble recover --help"
-                    : "no node leads, and none can: only \(ableCount) of \(voters.count) nodes vote; see marble recover --help"
+                    ? "no leader: a majority of the nodes must run and reach each other; if a majority is permanently lost, see marble recover --help"
+                    : "no leader can be elected: only \(ableCount) of \(voters.count) nodes vote; see marble recover --help"
             )
         } else {
             let own = voters.filter { node in node.status.map { isOwn($0, node.member) } ?? true }
             problems += own.filter { $0.kind != "voter" }.map {
-                "node \($0.member.nodeID) has lost data, and doesn't vote any more: replace it by a new one"
+                "node \($0.member.nodeID) has lost data and no longer votes; replace it with a new node"
             }
         }
         for status in ownStatuses where status.leader?.nodeID != leader?.nodeID {
             let known = status.leader.map { "node \($0.nodeID)" } ?? "no node"
             problems.append(
-                "node \(status.nodeID) takes \(known) for the leader, in term \(status.term)")
+                "node \(status.nodeID) reports \(known) as the leader in term \(status.term)")
         }
         if leader != nil, !isHealthy {
             problems.append("fewer than a majority of the nodes are voters that are ready")

@@ -45,7 +45,7 @@ struct MembersCommand: AsyncParsableCommand {
                 let majority = answer["majority"]?.integerValue
             {
                 try StandardOutput.line(
-                    "\(Self.quorum(majority, of: voters)); marble status says how they do")
+                    "\(Self.quorum(majority, of: voters)); marble status shows their health")
                 if let copies = answer["copies"]?.integerValue, copies < voters {
                     try StandardOutput.line(
                         "A witness has no tables: \(copies == 1 ? "only one voter keeps" : "\(copies) voters keep") the data"

@@ -119,11 +119,12 @@ struct NodeStatus: Sendable {
             let text =
                 switch error.code {
                 case .failedPrecondition, .invalidArgument: reason
-                default: "\(endpoint) \(error.isAnswer ? "answers" : "can't be asked"): \(reason)"
+                default:
+                    "\(endpoint) \(error.isAnswer ? "returned an error" : "can't be queried"): \(reason)"
                 }
             throw ServerError(.unreachable, text, cause: error)
         } catch {
-            throw ServerError(.unreachable, "\(endpoint) can't be asked: \(error)", cause: error)
+            throw ServerError(.unreachable, "\(endpoint) can't be queried: \(error)", cause: error)
         }
     }
 
@@ -200,7 +201,7 @@ struct NodeStatus: Sendable {
             guard component.value["healthy"]?.booleanValue == false else { return nil }
             return Problem(
                 component: component.key,
-                reason: component.value["reason"]?.stringValue ?? "it doesn't say why",
+                reason: component.value["reason"]?.stringValue ?? "no reason reported",
                 cause: component.value["cause"]?.stringValue.flatMap { ErrorReason(rawValue: $0) })
         }
         // Nodes of the first release don't say it: there, all but peers counted.
@@ -212,7 +213,7 @@ struct NodeStatus: Sendable {
     private static func unknownAnswer(_ endpoint: String) -> ServerError {
         ServerError(
             .protocolViolation,
-            "\(endpoint) answers, but not as a MarbleDB node of this version does")
+            "\(endpoint) responded, but is not a MarbleDB node of a compatible version")
     }
 }
 

@@ -48,7 +48,7 @@ struct TopCommand: AsyncParsableCommand {
                 try StandardOutput.line(isTerminal ? "\u{1B}[H\u{1B}[J\(text)" : text)
                 lookCount += 1
             } else if isTerminal {
-                try StandardOutput.line("\u{1B}[H\u{1B}[Jlooking for \(interval) s …")
+                try StandardOutput.line("\u{1B}[H\u{1B}[Jsampling for \(interval) s …")
             }
             before = (look, time)
             guard lookCount < count ?? .max else { return }

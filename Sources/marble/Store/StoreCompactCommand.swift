@@ -24,6 +24,6 @@ struct StoreCompactCommand: AsyncParsableCommand {
         _ = try await access.call(cluster) { client in
             try await client.doAction(FlightAction(type: "compact", body: body))
         }
-        try StandardOutput.line("the nodes merge the files of \(table)")
+        try StandardOutput.line("started compaction of \(table)")
     }
 }

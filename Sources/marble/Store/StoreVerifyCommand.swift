@@ -24,7 +24,7 @@ struct StoreVerifyCommand: ParsableCommand {
         for flaw in verification.flaws { try StandardOutput.line("damaged: \(flaw)") }
         for flaw in verification.otherFlaws {
             try StandardOutput.line(
-                "damaged: \(flaw); no snapshot needs it, so starting the node again mends it")
+                "damaged: \(flaw); no snapshot needs it, so restart the node to repair it")
         }
         let flawCount = verification.flaws.count + verification.otherFlaws.count
         guard flawCount == 0 else {
@@ -34,7 +34,7 @@ struct StoreVerifyCommand: ParsableCommand {
         }
         let snapshot = verification.index.map { "the snapshot at entry \($0) and" }
         try StandardOutput.line(
-            "\(snapshot ?? "there is no snapshot yet;") \(verification.fileCount) files are as they were written"
+            "\(snapshot ?? "there is no snapshot yet;") \(verification.fileCount) files are intact"
         )
     }
 }
