@@ -10,7 +10,7 @@ struct BenchMain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "marble-bench",
         abstract: "Load generators for MarbleDB and its Flight library.",
-        discussion: "Benchmarks/README.md says what the results mean.",
+        discussion: "Benchmarks/README.md explains the results.",
         subcommands: [
             FlightServerCommand.self, FlightStreamCommand.self, FlightUnaryCommand.self,
             FlightPutCommand.self, FlightGetCommand.self,

@@ -16,7 +16,7 @@ struct ArrowBenchCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "arrow",
         abstract: "Measures reading and writing of Arrow IPC streams.",
-        discussion: "A pass reads or writes the whole stream; what is counted are batches.")
+        discussion: "Each pass reads or writes the whole stream; throughput is counted in batches.")
 
     @Argument(help: "decode, validate or encode.")
     var work: Work
@@ -27,10 +27,10 @@ struct ArrowBenchCommand: ParsableCommand {
     @Option(help: "Compression to encode with: none, lz4 or zstd.")
     var compression = "none"
 
-    @Option(help: "For how long.")
+    @Option(help: "Measured time in seconds.")
     var seconds = 3.0
 
-    @Option(help: "For how long before that, without measuring.")
+    @Option(help: "Warm-up time in seconds, which is not measured.")
     var warmUp = 1.0
 
     @Flag(help: "Print JSON.")
@@ -43,7 +43,7 @@ struct ArrowBenchCommand: ParsableCommand {
             throw ValidationError("\(path) has no batches.")
         }
         guard let compression = Self.compressions[compression] else {
-            throw ValidationError("--compression is none, lz4 or zstd.")
+            throw ValidationError("--compression must be none, lz4 or zstd.")
         }
         let pass: () throws -> Void =
             switch work {

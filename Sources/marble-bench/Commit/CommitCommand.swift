@@ -6,8 +6,8 @@ struct CommitCommand: AsyncParsableCommand {
         commandName: "commit",
         abstract: "Writes entries, each a record batch of one value, on do_put streams.",
         discussion: """
-            Every client has a do_put stream of its own to the leader and keeps --in-flight entries \
-            outstanding; an entry is complete when its PutResult is there. The table is a new one \
+            Each client has its own do_put stream to the leader and keeps --in-flight entries \
+            outstanding; an entry is complete when its PutResult arrives. Entries go to a new table \
             without a primary key.
             """,
         aliases: ["commit-stream"])

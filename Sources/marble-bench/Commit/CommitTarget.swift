@@ -43,7 +43,7 @@ struct CommitTarget: Sendable {
         }
         throw BenchError(
             .unavailable,
-            "none of the endpoints says that it leads; check that a majority of the nodes runs",
+            "no endpoint reports that it is the leader; check that a majority of the nodes are running",
             cause: failure)
     }
 

@@ -7,13 +7,13 @@ struct LatencyCommand: AsyncParsableCommand {
         abstract: "Writes entries at a given rate on do_put streams (open loop).",
         discussion: """
             Entries are sent when they are due, whether or not earlier ones are complete, and their \
-            latency counts from when they were due: what a slow server delays isn't left out.
+            latency is measured from the scheduled time, which avoids coordinated omission.
             """)
 
     @Option(help: "The cluster's nodes: HOST:PORT,HOST:PORT,…")
     var endpoints: ServerAddressList
 
-    @Option(help: "Entries per second, by schedule.")
+    @Option(help: "Entries per second, on a fixed schedule.")
     var rate: Double
 
     @Option(help: "Clients, each with a do_put stream, that send in turns.")
@@ -24,7 +24,7 @@ struct LatencyCommand: AsyncParsableCommand {
     func validate() throws {
         try options.validate(streamCount: clients)
         guard rate > 0, rate <= 1e7 else {
-            throw ValidationError("--rate must be over 0 and at most 10000000")
+            throw ValidationError("--rate must be greater than 0 and at most 10000000")
         }
     }
 

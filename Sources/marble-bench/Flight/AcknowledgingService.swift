@@ -71,7 +71,8 @@ private final class EndlessGet: FlightStreamDelegate {
         else {
             return stream.finish(
                 FlightError(
-                    .invalidArgument, "a ticket is a number of bytes, at most \(Self.byteCountMax)")
+                    .invalidArgument,
+                    "the ticket must be a number of bytes, at most \(Self.byteCountMax)")
             )
         }
         let table = SampleTable.numbers

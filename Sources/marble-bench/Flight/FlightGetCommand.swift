@@ -5,7 +5,8 @@ import NIOCore
 struct FlightGetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "flight-get",
-        abstract: "Reads record batches of numbers from one do_get without end, and checks each.")
+        abstract:
+            "Reads record batches of numbers from one unbounded do_get, and validates each batch.")
 
     @Option(help: "The server: HOST:PORT.")
     var endpoint: ServerAddress

@@ -6,10 +6,10 @@ struct FlightServerCommand: AsyncParsableCommand {
         commandName: "flight-server",
         abstract: "Serves Flight calls that are only acknowledged, until SIGTERM.")
 
-    @Option(help: "TCP port on 127.0.0.1; 0 takes a free one.")
+    @Option(help: "TCP port on 127.0.0.1; 0 selects a free port.")
     var port = 5900
 
-    @Option(help: "Speak TLS with this certificate chain (PEM).")
+    @Option(help: "Use TLS with this certificate chain (PEM).")
     var tlsCert: String?
 
     @Option(help: "The certificate's key (PEM).")
@@ -17,7 +17,7 @@ struct FlightServerCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard (tlsCert == nil) == (tlsKey == nil) else {
-            throw ValidationError("--tls-cert and --tls-key go together")
+            throw ValidationError("--tls-cert and --tls-key must be specified together")
         }
     }
 

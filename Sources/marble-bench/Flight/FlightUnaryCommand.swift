@@ -5,7 +5,7 @@ import NIOCore
 struct FlightUnaryCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "flight-unary",
-        abstract: "Calls an action again and again.")
+        abstract: "Calls an action repeatedly.")
 
     @Option(help: "The server: HOST:PORT.")
     var endpoint: ServerAddress

@@ -13,7 +13,8 @@ struct BatchChecker {
             self.schema = schema
             return false
         case .dictionaryBatch:
-            throw ArrowError(.unsupportedFeature, "dictionaries are no part of the benchmarks")
+            throw ArrowError(
+                .unsupportedFeature, "dictionaries are not supported by the benchmarks")
         case .recordBatch(let header):
             guard let schema else {
                 throw ArrowError(.malformed, "a record batch came before its schema")

@@ -59,7 +59,7 @@ final class GetClient: FlightStreamDelegate, LoadClient, @unchecked Sendable {
         self.stream = nil
         if !isOver {
             load.meter.fail(
-                1, error ?? FlightError(.aborted, "the server ended a stream without end"))
+                1, error ?? FlightError(.aborted, "the server closed an unbounded stream"))
         }
         load.clientEnded()
     }

@@ -24,7 +24,7 @@ struct LoadOptions: ParsableArguments {
             throw ValidationError("--payload must be between 0 and 1 GiB")
         }
         guard seconds > 0, seconds <= 86_400, warmUp >= 0, warmUp <= 86_400 else {
-            throw ValidationError("--seconds and --warm-up must be times of at most a day")
+            throw ValidationError("--seconds and --warm-up must be durations of at most one day")
         }
         guard (1...1024).contains(connections) else {
             throw ValidationError("--connections must be between 1 and 1024")

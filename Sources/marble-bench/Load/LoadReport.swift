@@ -62,7 +62,7 @@ struct LoadReport: Encodable {
             throw BenchError(
                 .nothingCompleted,
                 "no \(operation.rawValue) was completed in \(seconds) s: "
-                    + (firstError ?? "the server didn't answer; look at its log"))
+                    + (firstError ?? "the server didn't respond; check its log"))
         }
         guard asJSON else { return printLine(text) }
         let encoder = JSONEncoder()

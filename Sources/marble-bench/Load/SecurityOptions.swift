@@ -3,7 +3,7 @@ import MarbleFlight
 
 /// How the load generators of Flight calls reach their server.
 struct SecurityOptions: ParsableArguments {
-    @Option(help: "Speak TLS, and trust this certificate (PEM).")
+    @Option(help: "Use TLS, and trust this certificate (PEM).")
     var tlsRoot: String?
 
     var tls: FlightClientTLS? {

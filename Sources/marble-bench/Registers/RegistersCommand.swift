@@ -6,7 +6,7 @@ import MarbleClient
 struct RegistersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "registers",
-        abstract: "Reads and writes single rows with MarbleClient, as standard input says.",
+        abstract: "Reads and writes single rows with MarbleClient, as requested on standard input.",
         discussion: """
             Each line is a request in JSON, and is answered by a line with the rows that were read, or \
             with an error's code and message.

@@ -14,16 +14,16 @@ struct StoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "store", abstract: "Measures the storage engine, with a key-value workload.")
 
-    @Option(help: "How many rows to write.")
+    @Option(help: "The number of rows to write.")
     var rows = 1_000_000
 
-    @Option(help: "How many rows a batch has.")
+    @Option(help: "The number of rows per batch.")
     var batchRows = 1000
 
-    @Option(help: "How many rows to read one by one.")
+    @Option(help: "The number of rows to read individually.")
     var reads = 100_000
 
-    @Option(help: "Where the files go; removed at the end.")
+    @Option(help: "The directory for the files, which is removed on exit.")
     var directory: String
 
     private static let schema = ArrowSchema([
