@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: marble
 spec:
-  # Gives each pod a name, by which the nodes find each other while they start.
+  # Gives each pod a DNS name, which the nodes use to find each other during startup.
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
@@ -22,7 +22,7 @@ metadata:
   labels:
     app.kubernetes.io/name: marble
 spec:
-  # Any node that serves.
+  # Routes to any ready node.
   selector:
     app.kubernetes.io/name: marble
   ports:
@@ -62,7 +62,7 @@ spec:
     spec:
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
-      # Variables about the service marble would look like settings.
+      # The MARBLE_* variables generated for the Service would be read as settings.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -101,7 +101,7 @@ spec:
             # kubectl port-forward connects to the pod's loopback interface. Use "::" in an IPv6 cluster.
             - name: MARBLE_LISTEN_HOST
               value: 0.0.0.0
-            # Where clients reach this pod: another address, if they are outside of the cluster.
+            # The address that clients use for this pod. Change it for clients outside the Kubernetes cluster.
             - name: MARBLE_ADVERTISED_ENDPOINT
               value: $(POD).$(DOMAIN):5001
             - name: MARBLE_NODE_ENDPOINTS
@@ -120,7 +120,7 @@ spec:
               value: /etc/marble/access-list
             - name: MARBLE_AUTH_PEER_TOKEN_PATH
               value: /etc/marble/peer-token
-            # Otherwise a quarter of what the machine has.
+            # The default is a quarter of the container's memory limit.
             - name: MARBLE_SQL_MEMORY_BYTES
               value: "1073741824"
           livenessProbe:
