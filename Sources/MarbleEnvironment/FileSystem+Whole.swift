@@ -33,7 +33,9 @@ extension File {
         guard byteCount <= UInt64(max(byteCountMax, 0)) else {
             throw FileSystemError(
                 .tooLarge, .read, path,
-                reason: "\(byteCount) bytes, at most \(byteCountMax) are read at once")
+                reason:
+                    "the file has \(byteCount) bytes, and the limit for reading it at once is \(byteCountMax)"
+            )
         }
         var bytes = [UInt8](repeating: 0, count: Int(byteCount))
         let readCount = try bytes.withUnsafeMutableBufferPointer {

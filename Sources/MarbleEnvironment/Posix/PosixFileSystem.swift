@@ -50,7 +50,7 @@ package struct PosixFileSystem: FileSystem {
                 guard try isDirectory(directory) else {
                     throw FileSystemError(
                         .notDirectory, .createDirectory, directory,
-                        reason: "a file of that name is there")
+                        reason: "a file with that name exists")
                 }
                 return
             }

@@ -102,7 +102,7 @@ struct VirtualDisk: Sendable {
         if directories[parent] == nil { try createDirectory(parent) }
         guard directories[parent]?.current[name] == nil else {
             throw Failure(
-                .notDirectory, .createDirectory, path, reason: "a file of that name is there")
+                .notDirectory, .createDirectory, path, reason: "a file with that name exists")
         }
         try operate(.createDirectory, path)
         directories[directory] = VirtualDirectory()
