@@ -30,16 +30,17 @@ package struct LogConfiguration: Sendable, Equatable {
     func check() throws(LogError) {
         guard segmentByteCount >= 4096, segmentByteCount <= 1 << 40 else {
             throw LogError(
-                .misuse, "segmentByteCount is \(segmentByteCount); give 4096 to 2^40 bytes")
+                .misuse, "segmentByteCount is \(segmentByteCount); specify 4096 to 2^40 bytes")
         }
         guard recordByteCountMax >= 1, recordByteCountMax <= Self.recordByteCountLimit else {
             throw LogError(
                 .misuse,
-                "recordByteCountMax is \(recordByteCountMax); give 1 to \(Self.recordByteCountLimit)"
+                "recordByteCountMax is \(recordByteCountMax); specify 1 to \(Self.recordByteCountLimit)"
             )
         }
         guard bufferByteCountKept >= 0 else {
-            throw LogError(.misuse, "bufferByteCountKept is \(bufferByteCountKept); give 0 or more")
+            throw LogError(
+                .misuse, "bufferByteCountKept is \(bufferByteCountKept); specify 0 or more")
         }
     }
 }

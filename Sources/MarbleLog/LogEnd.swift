@@ -35,10 +35,12 @@ struct LogEnd: Equatable {
             && last.fileByteCount - last.byteCount >= LogFormat.batchHeaderByteCount
         guard last.fileByteCount >= fileByteCount || endsWithZeros else {
             throw .damaged(
-                path, at: last.fileByteCount, "the file ends there, and had \(fileByteCount) bytes")
+                path, at: last.fileByteCount,
+                "the file ends at this offset, but previously had \(fileByteCount) bytes")
         }
         guard log.sequence >= sequence else {
-            throw .damaged(path, at: last.byteCount, "the log ends there, and has been longer")
+            throw .damaged(
+                path, at: last.byteCount, "the log ends at this offset, but was previously longer")
         }
     }
 }

@@ -58,7 +58,7 @@ package struct LogError: Error, Sendable {
         if let group { place += " (group \(group)" + (index.map { ", index \($0))" } ?? ")") }
         return LogError(
             .damaged,
-            "\(place): \(what); bytes that were durable have changed, so this node must not vote")
+            "\(place): \(what); durable data has changed, so this node must not vote")
     }
 }
 

@@ -16,8 +16,10 @@ extension ReplicatedLog {
         guard payload.count <= configuration.recordByteCountMax else {
             throw LogError(
                 .entryTooLarge,
-                "entry \(index) of group \(group) has \(payload.count) bytes, and the log takes "
-                    + "\(configuration.recordByteCountMax); split it, or raise the limit")
+                """
+                entry \(index) of group \(group) has \(payload.count) bytes, and the limit \
+                is \(configuration.recordByteCountMax); split it, or raise the limit
+                """)
         }
         let record = LogRecord(
             type: .entry, kind: kind, group: group, index: index, term: term,
@@ -132,8 +134,11 @@ extension ReplicatedLog {
         if end <= configuration.segmentByteCount / 4 * 3 { return }
         throw LogError(
             .noSpace,
-            "the disk of \(configuration.directory) is full: no further entries are taken until "
-                + "\(configuration.segmentByteCount) bytes can be reserved; free space on it",
+            """
+            the disk of \(configuration.directory) is full: no further entries are \
+            accepted until \(configuration.segmentByteCount) bytes can be reserved; \
+            free space on it
+            """,
             cause: files.spareFailure?.cause)
     }
 

@@ -140,7 +140,8 @@ extension ReplicatedLog {
             record.term == log.state.term(at: index)
         else {
             throw .damaged(
-                path, at: Int(location.offset), "another record lies there", group: log.number,
+                path, at: Int(location.offset), "a different record is stored at this offset",
+                group: log.number,
                 index: index)
         }
         let payload = start + LogFormat.recordHeaderByteCount

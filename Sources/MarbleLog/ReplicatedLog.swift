@@ -103,8 +103,10 @@ package final class ReplicatedLog {
     func poison(_ error: LogError) -> LogError {
         failure = LogError(
             .poisoned,
-            "the log takes no more calls since it failed (\(error.message)); "
-                + "restart the node once the disk is sound",
+            """
+            the log is unusable after an earlier failure (\(error.message)); repair the \
+            disk, then restart the node
+            """,
             cause: error.cause)
         guard error.code == .noSpace else { return error }
         return LogError(.ioFailure, error.message, cause: error.cause)

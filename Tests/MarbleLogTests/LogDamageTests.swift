@@ -164,7 +164,7 @@ struct LogDamageTests {
             try fileSystem.remove(Self.path(number))
             let failure = try #require(openFailure(fileSystem))
             #expect(failure.code == .damaged)
-            #expect(failure.message.contains(number == 1 ? "missing, is needed" : "is missing"))
+            #expect(failure.message.contains(number == 1 ? "required but missing" : "is missing"))
         }
     }
 

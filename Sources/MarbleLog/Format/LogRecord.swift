@@ -55,7 +55,7 @@ struct LogRecord: Equatable {
         let covered = UnsafeRawBufferPointer(rebasing: bytes[offset + 8..<payloadEnd])
         guard bytes.word32(offset + 4) == CRC32C.checksum(covered) else {
             throw Fault(
-                reason: "the checksum of a record doesn't fit", group: group, index: index)
+                reason: "a record's checksum doesn't match", group: group, index: index)
         }
         let record = try header(bytes, at: offset, end: end)
         guard bytes[payloadEnd..<offset + record.byteCount].allSatisfy({ $0 == 0 }) else {
@@ -87,7 +87,7 @@ struct LogRecord: Equatable {
     ) throws(Fault) -> (payloadByteCount: Int, group: UInt64, index: UInt64) {
         guard offset >= 0, end <= bytes.count,
             end - offset >= LogFormat.recordHeaderByteCount
-        else { throw Fault(reason: "a record's header is cut off") }
+        else { throw Fault(reason: "a record's header is truncated") }
         let payloadByteCount = Int(bytes.word32(offset + 8))
         let (group, index) = (bytes.word64(offset + 16), bytes.word64(offset + 24))
         let room = end - offset - LogFormat.recordHeaderByteCount

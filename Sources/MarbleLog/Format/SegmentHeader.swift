@@ -40,16 +40,19 @@ struct SegmentHeader: Equatable {
             throw .damaged(path, at: bytes.count, "the file ends inside the segment's header")
         }
         guard bytes.word64(0) == LogFormat.segmentMagic else {
-            throw .damaged(path, at: 0, "it doesn't begin as a segment of a log")
+            throw .damaged(path, at: 0, "it doesn't begin with a log segment header")
         }
         guard bytes.word32(12) == checksum(bytes) else {
-            throw .damaged(path, at: 0, "the checksum of the segment's header doesn't fit")
+            throw .damaged(path, at: 0, "the checksum of the segment's header doesn't match")
         }
         guard bytes.word32(8) == LogFormat.version else {
             throw LogError(
                 .unsupportedVersion,
-                "\(path) has version \(bytes.word32(8)) of the log's format, and this program knows "
-                    + "version \(LogFormat.version); use the program that wrote it, or a later one")
+                """
+                \(path) has version \(bytes.word32(8)) of the log format, but this program \
+                supports version \(LogFormat.version); use the version that wrote it, or a \
+                later one
+                """)
         }
         let header = SegmentHeader(
             number: bytes.word64(16), identity: bytes.word64(24), firstSequence: bytes.word64(32),
@@ -58,12 +61,16 @@ struct SegmentHeader: Equatable {
         guard header.identity == identity else {
             throw LogError(
                 .foreignLog,
-                "\(path) belongs to the log \(String(header.identity, radix: 16)), not to "
-                    + "\(String(identity, radix: 16)), which this node keeps; "
-                    + "give the node its own data directory")
+                """
+                \(path) belongs to the log \(String(header.identity, radix: 16)), not to \
+                this node's log \(String(identity, radix: 16)); give the node its own data \
+                directory
+                """)
         }
         guard header.number == number else {
-            throw .damaged(path, at: 16, "it is segment \(header.number) under another's name")
+            throw .damaged(
+                path, at: 16,
+                "it contains segment \(header.number), which doesn't match its file name")
         }
         return header
     }

@@ -26,28 +26,28 @@ struct LogReplay {
         isHead: Bool
     ) throws(Fault) {
         guard isHead == (record.type == .groupState) else {
-            throw Fault(reason: "a record of its type can't stand there")
+            throw Fault(reason: "a record of this type is not valid at this position")
         }
         var group = groups.removeValue(forKey: record.group) ?? Group()
         switch record.type {
         case .entry: try group.append(record, location)
         case .copiedEntry: try group.copy(record, location)
         case .hardState:
-            guard record.term >= group.state.term else { throw Fault(reason: "a term goes back") }
+            guard record.term >= group.state.term else { throw Fault(reason: "a term decreases") }
             group.state.term = record.term
             group.state.votedFor = record.kind == 0 ? nil : record.index
         case .truncate: try group.truncate(from: record.index)
         case .compact: try group.compact(through: record.index, term: record.term)
         case .groupState:
             guard let state = LogGroupState(record, payload: payload) else {
-                throw Fault(reason: "a group's state contradicts itself")
+                throw Fault(reason: "a group's state is inconsistent")
             }
             headGroupCount += 1
             if isFirstSegment {
                 group.state = state
                 group.firstLocated = state.lastIndex + 1
             } else if group.state != state {
-                throw Fault(reason: "a group's state isn't what the segments before led to")
+                throw Fault(reason: "a group's state doesn't match the preceding segments")
             }
         }
         groups[record.group] = group
@@ -71,7 +71,7 @@ struct LogReplay {
             while index < group.firstLocated, index <= group.state.lastIndex {
                 guard let location = group.copies[index] else {
                     throw .damaged(
-                        firstPath, at: 0, "the segment before it, which is missing, is needed",
+                        firstPath, at: 0, "the preceding segment is required but missing",
                         group: number, index: index)
                 }
                 locations.append(location)
@@ -117,7 +117,7 @@ extension LogReplay.Group {
 
     fileprivate mutating func truncate(from index: UInt64) throws(LogReplay.Fault) {
         guard index > state.baseIndex, index <= state.lastIndex else {
-            throw LogReplay.Fault(reason: "entries are removed that aren't in the log")
+            throw LogReplay.Fault(reason: "a truncation removes entries that aren't in the log")
         }
         state.truncate(from: index)
         if index > firstLocated {
@@ -133,7 +133,7 @@ extension LogReplay.Group {
         through index: UInt64, term: UInt64
     ) throws(LogReplay.Fault) {
         guard index > state.baseIndex, index < .max - 1 else {
-            throw LogReplay.Fault(reason: "a compaction goes back")
+            throw LogReplay.Fault(reason: "the compaction index decreases")
         }
         if !state.continues(after: index, term: term) {
             locations.removeAll()

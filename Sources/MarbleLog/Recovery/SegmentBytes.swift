@@ -22,7 +22,7 @@ final class SegmentBytes {
         let byteCount = try next.byteCount()
         guard byteCount <= LogFormat.segmentByteCountLimit else {
             throw FileSystemError(
-                .tooLarge, .read, path, reason: "\(byteCount) bytes are more than a segment has")
+                .tooLarge, .read, path, reason: "\(byteCount) bytes exceed the size of a segment")
         }
         file?.close()
         file = next

@@ -84,7 +84,8 @@ struct SegmentScanner {
 
     private func checkEnd(_ next: SegmentHeader) throws(LogError) {
         guard next.chainSeed == chain, next.firstSequence == sequence else {
-            throw .damaged(path, at: offset, "the next segment doesn't follow from its end")
+            throw .damaged(
+                path, at: offset, "the next segment doesn't continue from the end of this segment")
         }
         do { try source.load(offset..<bytes.count) } catch { throw LogError(error) }
         let end = endOfContent()
@@ -102,7 +103,7 @@ struct SegmentScanner {
             throw fault("there is no valid batch header")
         }
         guard batch.sequence == sequence, batch.previousChain == chain else {
-            throw fault("batch \(batch.sequence) stands where batch \(sequence) must")
+            throw fault("found batch \(batch.sequence) where batch \(sequence) was expected")
         }
         let start = offset + LogFormat.batchHeaderByteCount
         guard batch.byteCount <= UInt64(bytes.count - start) else {
@@ -122,7 +123,7 @@ struct SegmentScanner {
             position += record.byteCount
         }
         guard chain == batch.chain, records.count == Int(batch.recordCount) else {
-            throw fault("the records aren't those of the batch's header")
+            throw fault("the records don't match the batch's header")
         }
         return (start..<end, chain)
     }
