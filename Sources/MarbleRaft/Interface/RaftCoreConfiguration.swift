@@ -1,4 +1,4 @@
-/// The settings of a consensus core, which don't change during its life.
+/// The settings of a consensus core, which are fixed for its lifetime.
 public struct RaftCoreConfiguration: Sendable {
     /// This node's ID; one of `voters` or `learners`.
     public var nodeID: RaftNodeID

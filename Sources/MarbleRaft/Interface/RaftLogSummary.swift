@@ -1,4 +1,4 @@
-/// What a node's durable log holds when the node starts. All of it is durable.
+/// The contents of a node's durable log at startup.
 public struct RaftLogSummary: Equatable, Sendable {
     /// The entry up to which a durable snapshot replaces the log; 0 for none.
     public var snapshotIndex: RaftIndex

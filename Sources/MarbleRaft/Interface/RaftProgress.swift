@@ -10,7 +10,7 @@ public struct RaftProgress: Equatable, Sendable {
         case snapshot
     }
 
-    /// The last entry that the peer has durably, and that agrees with the leader's.
+    /// The last entry that the peer has stored durably and that matches the leader's log.
     public var matchIndex: RaftIndex
     /// The next entry to send.
     public var nextIndex: RaftIndex
