@@ -50,7 +50,7 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
         case log, snapshot
         /// No snapshot has the entries before the log.
         case missingSnapshot
-        /// What a state machine keeps by itself.
+        /// The state machine's own durable data.
         case state
     }
 
@@ -79,15 +79,27 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
         guard !hasPeers else {
             advised.message +=
                 DurableRaftLog.isDamage(self)
-                ? "; start this node again: the others fill its log anew, and it follows without a vote until it is replaced"
-                : "; remove this node's data directory, and add the node anew: the others fill it"
+                ? """
+                ; restart this node: its log is then rebuilt from the other nodes, and it \
+                follows without a vote until it is replaced
+                """
+                : """
+                ; remove this node's data directory, and add the node again: it then \
+                receives the data from the other nodes
+                """
             return advised
         }
         advised.message +=
-            "; the cluster has no other node that could fill the directory again: make a new one of a backup (marble restore)"
+            """
+            ; the cluster has no other node to recover the data from: create a new \
+            cluster from a backup (marble restore)
+            """
         if damage == .log {
             advised.message +=
-                ", or go on with the newest snapshot, without what was written since, by removing identity.json and log; keep a copy of the directory"
+                """
+                , or remove identity.json and log to continue from the newest snapshot, \
+                which loses all later writes; keep a copy of the directory
+                """
         }
         return advised
     }

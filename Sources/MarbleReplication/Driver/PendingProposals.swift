@@ -111,6 +111,9 @@ struct PendingProposals {
 
     private static let superseded = RaftError(
         .superseded,
-        "another leader's entry took this one's place before it was committed; it has no effect, so it is safe to write it again"
+        """
+        another leader's entry replaced this entry before it was committed; the \
+        write had no effect, so it is safe to retry
+        """
     )
 }

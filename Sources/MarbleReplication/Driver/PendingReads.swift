@@ -125,7 +125,10 @@ struct PendingReads {
     private static func notApplied(_ index: RaftIndex, _ applied: RaftIndex) -> RaftError {
         RaftError(
             .unavailable,
-            "the read needs entry \(index), but this node has applied \(applied) and gets no further at present; read from another node, or try again"
+            """
+            the read needs entry \(index), but this node has applied \(applied) and is \
+            not making progress; read from another node, or try again
+            """
         )
     }
 

@@ -63,9 +63,9 @@ extension RaftDriver {
     private static func error(for rejection: RaftProposalRejection) -> RaftError {
         switch rejection {
         case .notLeader:
-            RaftError(.notLeader, "this node doesn't lead the group; write to its leader")
+            RaftError(.notLeader, "this node is not the leader; write to the leader")
         case .transferring:
-            RaftError(.unavailable, "leadership is being handed over; try again shortly")
+            RaftError(.unavailable, "a leadership transfer is in progress; try again shortly")
         }
     }
 
@@ -78,7 +78,10 @@ extension RaftDriver {
 
     private static let sequenceBroken = RaftError(
         .unavailable,
-        "a write before this one wasn't taken, or the leadership has changed since; it has no effect, so it is safe to write it again"
+        """
+        an earlier write was refused, or the leadership has changed; this write had \
+        no effect, so it is safe to retry
+        """
     )
 
     private var diskFull: RaftError {
@@ -90,7 +93,7 @@ extension RaftDriver {
     }
 
     private static let overloaded = RaftError(
-        .overloaded, "too many writes wait for their commit already; try again later")
+        .overloaded, "too many writes are waiting to be committed; try again later")
 
     /// Answers once the state machine has applied everything that was committed when this was
     /// called (ReadIndex), with the index that it has reached at least.
@@ -154,7 +157,10 @@ extension RaftDriver {
     /// What is in the log may be committed all the same: the other nodes may have it, or get it after a restart.
     private static let stoppedBeforeOutcome = RaftError(
         .outcomeUnknown,
-        "the node is shutting down before the entry was committed; the write may or may not take effect, also a moment later: retry it with a session"
+        """
+        the node is shutting down before the entry was committed; the write may or \
+        may not take effect, now or later: retry it with a session
+        """
     )
 
     private static let stopped = RaftError(

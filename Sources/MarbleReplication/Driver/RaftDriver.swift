@@ -262,7 +262,11 @@ package final class RaftDriver {
         proposals.failAll(
             RaftError(
                 .outcomeUnknown,
-                "too few nodes can write their logs\(names.isEmpty ? "" : " (\(names) can't)"); the write takes effect once a majority can, or never: see what marble status says, and retry it with a session"
+                """
+                too few nodes can write their \
+                logs\(names.isEmpty ? "" : " (\(names) can't)"); the write may still take \
+                effect once a majority can: check marble status, and retry it with a session
+                """
             ))
     }
 
@@ -435,7 +439,10 @@ package final class RaftDriver {
 
     static let lostLeadership = RaftError(
         .outcomeUnknown,
-        "this node stopped leading the group before the entry was committed; the write may or may not take effect, also a moment later: retry it with a session"
+        """
+        this node stopped leading the group before the entry was committed; the \
+        write may or may not take effect, now or later: retry it with a session
+        """
     )
 }
 

@@ -1,7 +1,7 @@
 public import MarbleRaft
 public import NIOCore
 
-/// What became of a proposal: its place in the log, and what the state machine answered.
+/// The result of a proposal: its position in the log and the state machine's outcome.
 public struct RaftProposalResult: Sendable {
     /// Tells the proposer which of its proposals this is; see `RaftProposalOwner`.
     package var token: UInt64

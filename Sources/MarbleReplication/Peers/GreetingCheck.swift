@@ -37,14 +37,24 @@ struct GreetingCheck {
         }
         guard differs else { return nil }
         return
-            "there are two clusters named \"\(settings.clusterID)\", each with its own data: \(settings.endpoint) belongs to one and \(hello.endpoint) to the other, as when new_cluster is given to a node that has lost its data directory. They stay apart; stop the nodes of the one that isn't wanted, and let them join the other with empty directories, after marble recover if that has no majority"
+            """
+            there are two clusters named "\(settings.clusterID)", each with its own \
+            data: \(settings.endpoint) belongs to one and \(hello.endpoint) to the \
+            other. This can happen when new_cluster is set on a node that has lost its \
+            data directory. The clusters won't merge; stop the nodes of the unwanted \
+            cluster, and let them join the other with empty directories (run marble \
+            recover first if that cluster has no majority)
+            """
     }
 
     /// What to do where a new node runs at the endpoint of a member.
     static func succession(of old: RaftNodeID, by new: RaftNodeID, at endpoint: String)
         -> String
     {
-        "node \(new) runs at \(endpoint) now, where node \(old) was; let it take that one's place: marble members replace \(old) \(new)"
+        """
+        node \(new) now runs at \(endpoint), the former endpoint of node \(old); \
+        replace the old node: marble members replace \(old) \(new)
+        """
     }
 
     /// How one that was removed is refused.
@@ -65,7 +75,11 @@ struct GreetingCheck {
         }
         guard hello.versionMin <= RaftHello.version, RaftHello.version <= hello.versionMax else {
             return mismatch(
-                "\(hello.endpoint) speaks versions \(hello.versionMin) to \(hello.versionMax) of the Raft wire format, this node version \(RaftHello.version); upgrade the older of the two"
+                """
+                \(hello.endpoint) supports versions \(hello.versionMin) to \
+                \(hello.versionMax) of the Raft wire format, but this node uses version \
+                \(RaftHello.version); upgrade the older of the two
+                """
             )
         }
         // It has joined at the endpoint of a member that has lost its directory, and calls itself.
@@ -91,7 +105,11 @@ struct GreetingCheck {
             start != hello.start
         {
             return mismatch(
-                "node \(hello.nodeID) runs at \(endpoint), so the data directory of the one at \(hello.endpoint) is a copy of that node's; stop this one, and remove the copy"
+                """
+                node \(hello.nodeID) runs at \(endpoint), so the data directory at \
+                \(hello.endpoint) is a copy of that node's; stop the node that uses the \
+                copy, and remove the copy
+                """
             )
         }
         // A member that came while this node was away: its leader, perhaps, from which it will hear so.

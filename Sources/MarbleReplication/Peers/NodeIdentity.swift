@@ -78,7 +78,11 @@ package struct NodeIdentity: Sendable, Equatable {
         guard !isJoining || known?.isFounder != true else {
             throw RaftError(
                 .foreignData,
-                "data directory \(directory) was restored from a backup and founds a cluster: start it with its own endpoint as the only one of the node list, and let nodes with empty data directories join it"
+                """
+                data directory \(directory) was restored from a backup and bootstraps a new \
+                cluster: start it with only its own endpoint in the node list, and let \
+                nodes with empty data directories join it
+                """
             )
         }
         if isJoining, let last = known?.lastMembers { known?.membership = last }
@@ -95,7 +99,12 @@ package struct NodeIdentity: Sendable, Equatable {
         guard let nodeID = founder?.nodeID else {
             throw RaftError(
                 .invalidConfiguration,
-                "endpoint \(endpoint) isn't in the node list (\(settings.nodeEndpoints.joined(separator: ", "))): give it as it is written there, or add it to the list of every node; a new node of a running cluster joins it instead"
+                """
+                endpoint \(endpoint) isn't in the node list \
+                (\(settings.nodeEndpoints.joined(separator: ", "))): spell it as in the \
+                list, or add it to the list of every node; to add a node to a running \
+                cluster, let it join instead
+                """
             )
         }
         guard var identity = known else {
@@ -174,7 +183,7 @@ package struct NodeIdentity: Sendable, Equatable {
                 if try fileSystem.exists(log), try fileSystem.list(log).contains(where: isSegment) {
                     throw RaftError(
                         damaged: .log,
-                        "\(path) is missing, though the directory has a log, and the node can't start on it unless you put the file back"
+                        "\(path) is missing, though the directory has a log; restore the file before starting the node"
                     )
                 }
                 return nil
@@ -218,7 +227,13 @@ package struct NodeIdentity: Sendable, Equatable {
         if let memberCount, memberCount != settings.nodeEndpoints.count {
             throw RaftError(
                 .foreignData,
-                "the node list (\(given)) has \(settings.nodeEndpoints.count) nodes, but data directory \(directory) belongs to a cluster of \(memberCount)\(known); give this node the cluster's list: its addresses may change, its nodes and their order may not. If members were added or removed while this node was away, start it with a member's endpoint to join instead of the list"
+                """
+                the node list (\(given)) has \(settings.nodeEndpoints.count) nodes, but \
+                data directory \(directory) belongs to a cluster of \(memberCount)\(known); \
+                use the cluster's list, in which addresses may change but the nodes and \
+                their order may not. If members were added or removed while this node was \
+                down, start it with a member's endpoint to join instead of the list
+                """
             )
         }
         guard self.nodeID == nodeID else {
@@ -234,7 +249,10 @@ package struct NodeIdentity: Sendable, Equatable {
         guard !isReordered else {
             throw RaftError(
                 .foreignData,
-                "the node list (\(given)) has another order than the cluster's\(known); keep its order as it was"
+                """
+                the node list (\(given)) is in a different order than the \
+                cluster's\(known); restore the original order
+                """
             )
         }
     }
@@ -242,21 +260,39 @@ package struct NodeIdentity: Sendable, Equatable {
     static func removed(_ nodeID: RaftNodeID) -> RaftError {
         RaftError(
             .foreignData,
-            "node \(nodeID) was removed from the cluster, so it stops; to take it in again as a new member, give it an empty data directory and any member's endpoint to join"
+            """
+            node \(nodeID) was removed from the cluster, so it stops; to add it again \
+            as a new member, give it an empty data directory and any member's endpoint \
+            to join
+            """
         )
     }
 
     static func diverged(_ reason: String) -> RaftError {
         RaftError(
             .storage,
-            "\(reason). This node stops, as it may be the only one that has them: keep a copy of its data directory, and remove the directory to have the node follow the others"
+            """
+            \(reason). This node stops because it may have the only copy of those \
+            entries: keep a copy of its data directory, then remove the directory so \
+            that the node follows the others
+            """
         )
     }
 
     func claimed(by claimant: String) -> RaftError {
         RaftError(
             .foreignData,
-            "there are two clusters named \"\(clusterID)\": the node at \(claimant) takes this one for a member of its own, but this node's data directory has begun another one, as one does that was emptied, restored or put back from a copy. So this node stops. To go on with the other cluster: keep a copy of the directory, which alone has what was written here; remove node \(nodeID) there (marble members remove); and start this node with an empty directory and \(claimant) to join. To go on with this one: stop the other nodes, and run marble recover on the directory"
+            """
+            there are two clusters named "\(clusterID)": the node at \(claimant) \
+            considers this node a member of its cluster, but this node's data directory \
+            has bootstrapped another cluster, which can happen after the directory is \
+            emptied, restored or replaced with a copy. This node stops. To continue \
+            with the other cluster: keep a copy of the directory, which has the only \
+            copy of the data written here; remove node \(nodeID) there (marble members \
+            remove); and start this node with an empty directory and \(claimant) to \
+            join. To continue with this cluster: stop the other nodes, and run marble \
+            recover on the directory
+            """
         )
     }
 

@@ -156,7 +156,8 @@ package struct PeerRecords: Sendable {
             let refusal = Refusal(
                 kind: .unavailable,
                 message:
-                    "node \(identity.nodeID) can't write down who its peers are; its log says why")
+                    "node \(identity.nodeID) can't persist its peer records; see its log for the cause"
+            )
             return .answer(token: token, caller: caller, .failure(refusal))
         }
     }
@@ -229,7 +230,12 @@ package struct PeerRecords: Sendable {
     package mutating func diverged(at index: RaftIndex, from core: RaftCore) {
         guard identity.divergence == nil else { return }
         let reason =
-            "entry \(index) is committed on node \(identity.nodeID), but node \(core.leader ?? 0), which leads term \(core.term), has another one there: a member has lost acknowledged entries, as one does whose data directory was put back from an old copy"
+            """
+            entry \(index) is committed on node \(identity.nodeID), but node \
+            \(core.leader ?? 0), the leader of term \(core.term), has a different entry \
+            at that index: a member has lost acknowledged entries, for example because \
+            its data directory was replaced with an old copy
+            """
         identity.divergence = reason
         waiting.append(.fail(NodeIdentity.diverged(reason)))
     }
@@ -450,7 +456,11 @@ package struct PeerRecords: Sendable {
             let refusal = Refusal(
                 kind: .mismatch,
                 message:
-                    "the node at \(settings.endpoint) has another data directory now, with which it has begun a cluster of its own; it stops, and says what to do"
+                    """
+                    the node at \(settings.endpoint) now has a different data directory, with \
+                    which it has bootstrapped a cluster of its own; that node stops and logs \
+                    what to do
+                    """
             )
             return actions.append(.answer(token: token, caller: peer, .failure(refusal)))
         }

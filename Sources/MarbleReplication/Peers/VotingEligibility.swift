@@ -131,17 +131,20 @@ extension VotingEligibility.Loss: CustomStringConvertible {
     package var description: String {
         switch self {
         case .directory:
-            "its data directory is new, but its peers know the node by another one"
+            "its data directory is new, but its peers have recorded a different one for this node"
         case .log:
             "its log is missing or older than the rest of its data directory"
         case .damagedLog:
-            "its disk has damaged its log"
+            "its log is damaged"
         case .laterStarts:
-            "its data directory is an old copy, or a copy of it has run since: its peers know of a start that it doesn't"
+            """
+            its data directory is an old copy, or a copy of it has run since: its peers \
+            have recorded a start that the directory has not
+            """
         case .entries:
             "its log lacks entries that it has acknowledged to the leader"
         case .earlier:
-            "it had lost a part of its data directory before"
+            "it previously lost part of its data directory"
         }
     }
 }

@@ -6,8 +6,8 @@ public import NIOCore
     @nonexhaustive(warn)
 #endif
 public enum RaftEntryKind: UInt8, Sendable {
-    /// A new leader's empty entry (Raft paper §8), or with a payload the group's members from there on; state machines
-    /// never see it.
+    /// A new leader's empty entry (Raft paper §8) or, with a payload, a membership change. It is
+    /// never passed to state machines.
     case noop = 0
     /// A proposal's bytes for the state machine.
     case command = 1
@@ -15,20 +15,20 @@ public enum RaftEntryKind: UInt8, Sendable {
 
 /// One record of a group's log: (index, term, kind, payload).
 public struct RaftEntry: Sendable, Equatable {
-    /// Its place in the log, from 1.
+    /// The entry's position in the log, starting at 1.
     public var index: RaftIndex
-    /// The term of the leader that took it.
+    /// The term of the leader that appended the entry.
     public var term: RaftTerm
-    /// What it is for.
+    /// The entry's kind.
     public var kind: RaftEntryKind
     /// A command that earlier releases don't know (`RaftEvolvingStateMachine`).
     package var isIncompatible = false
     /// A command that even the releases which accept `isIncompatible` don't know.
     package var isExtended = false
-    /// The proposal's bytes as they were proposed; empty for a no-op.
+    /// The proposed bytes, unchanged; empty for a no-op.
     public var payload: ByteBuffer
 
-    /// Makes an entry.
+    /// Creates an entry.
     public init(index: RaftIndex, term: RaftTerm, kind: RaftEntryKind, payload: ByteBuffer) {
         self.index = index
         self.term = term

@@ -43,7 +43,8 @@ public final class MemoryRaftLog: RaftLogStore, @unchecked Sendable {
             let expected = groups[group, default: Group()].lastIndex + 1
             guard entry.index == expected else {
                 throw RaftError(
-                    .storage, "entry \(entry.index) appended where \(expected) must come")
+                    .storage,
+                    "entry \(entry.index) was appended where entry \(expected) was expected")
             }
             groups[group, default: Group()].entries.append(entry)
         }

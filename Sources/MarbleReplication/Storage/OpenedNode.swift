@@ -127,7 +127,12 @@ package struct OpenedNode: Sendable {
         guard !hasLostLog || known.members.count > 1 || logStore != nil else {
             throw RaftError(
                 .storage,
-                "the log in \(dataDirectory) is missing or older than the rest of the directory, and a cluster of one node has nobody who could fill it again; put back the whole directory, or go on with what the snapshots have by removing \(NodeIdentity.fileName) and log"
+                """
+                the log in \(dataDirectory) is missing or older than the rest of the \
+                directory, and a single-node cluster has no peer to recover it from; \
+                restore the whole directory, or remove \(NodeIdentity.fileName) and log to \
+                continue from the snapshots
+                """
             )
         }
         if hasLostLog, !identity.hasForgotten {

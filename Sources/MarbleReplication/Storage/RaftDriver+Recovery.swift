@@ -15,7 +15,12 @@ extension RaftDriver.Recovered {
         if checkpoint != nil, stateMachine.lastApplied < covered {
             throw RaftError(
                 damaged: .state,
-                "the state machine starts with entry \(stateMachine.lastApplied), though it has said that it was durable up to entry \(covered) at least: its own data was lost, is an old copy or lies elsewhere, or it is no RaftDurableStateMachine any more"
+                """
+                the state machine starts with entry \(stateMachine.lastApplied), but had \
+                reported being durable up to at least entry \(covered): its own data was \
+                lost, is an old copy or is stored elsewhere, or it no longer conforms to \
+                RaftDurableStateMachine
+                """
             )
         }
         guard covered >= log.baseIndex else {
@@ -60,7 +65,11 @@ extension RaftDriver.Recovered {
         guard applied <= log.lastIndex else {
             throw RaftError(
                 damaged: .log,
-                "the state machine has applied entry \(applied), but the log ends at \(log.lastIndex): the log was lost, or the state machine's own data belongs to another data directory, with which it has to go"
+                """
+                the state machine has applied entry \(applied), but the log ends at \
+                \(log.lastIndex): the log was lost, or the state machine's own data belongs \
+                to another data directory and must be kept with that directory
+                """
             )
         }
         let lastTerm = log.term(at: log.lastIndex) ?? 0
@@ -99,7 +108,8 @@ extension RaftDriver.Recovered {
                 guard entry.hasMembers else { continue }
                 guard let members = RaftMembers(payload: entry.payload) else {
                     throw RaftError(
-                        .storage, "entry \(entry.index) of the log doesn't say who the members are")
+                        .storage,
+                        "entry \(entry.index) of the log doesn't contain a valid membership")
                 }
                 found.append(MembersEntry(index: entry.index, members: members))
             }

@@ -109,7 +109,7 @@ package struct SnapshotHead {
         else {
             throw RaftError(
                 .malformed,
-                "what came of the snapshot at index \(name.index) doesn't begin as one must")
+                "the received snapshot at index \(name.index) has an invalid header")
         }
     }
 }
@@ -216,7 +216,7 @@ package final class SnapshotFileSource: RaftSnapshotSource {
         else {
             throw RaftError(
                 damaged: .snapshot,
-                "\(file.path) doesn't start as the snapshot at index \(name.index) must: it is damaged"
+                "\(file.path) is damaged: it doesn't have a valid header for the snapshot at index \(name.index)"
             )
         }
     }
@@ -259,7 +259,7 @@ package final class SnapshotFileSource: RaftSnapshotSource {
     private func damaged() -> RaftError {
         RaftError(
             damaged: .snapshot,
-            "\(file.path) is damaged before offset \(offset): a checksum doesn't fit")
+            "\(file.path) is damaged before offset \(offset): a checksum doesn't match")
     }
 
     private func read(_ count: Int) throws(RaftError) -> ByteBuffer {

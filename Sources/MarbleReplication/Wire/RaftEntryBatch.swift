@@ -68,7 +68,7 @@ package enum RaftEntryBatch {
             let message = try ArrowIPC.decodeMessage(header: ArrowBuffer(header))
             // Payloads are slices of the body, so it has to be as it was sent.
             guard case .recordBatch(let header) = message, header.compression == nil else {
-                throw ArrowError(.malformed, "they are no record batch without compression")
+                throw ArrowError(.malformed, "they are not an uncompressed record batch")
             }
             batch = try ArrowIPC.decodeRecordBatch(
                 header: header, body: ArrowBuffer(body), schema: schema)
@@ -93,7 +93,7 @@ package enum RaftEntryBatch {
                     at: body.readerIndex + valuesStart + start, length: end - start)
             else {
                 throw RaftError(
-                    .malformed, "a Raft entry's payload lies outside its message")
+                    .malformed, "a Raft entry's payload extends beyond its message")
             }
             let entry = RaftEntry(
                 index: columns[1].values.load(UInt64.self, at: row),
@@ -102,7 +102,10 @@ package enum RaftEntryBatch {
             guard let entry, columns[0].values.load(UInt64.self, at: row) == group else {
                 throw RaftError(
                     .malformed,
-                    "entry \(row) of a Raft message is of kind \(kindCode), or of another group than the message says"
+                    """
+                    entry \(row) of a Raft message is of kind \(kindCode), or belongs \
+                    to a different group than the message
+                    """
                 )
             }
             entries.append(entry)
