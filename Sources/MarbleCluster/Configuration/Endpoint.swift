@@ -28,7 +28,7 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
             throw refused("has several colons")
         }
         guard !host.isEmpty, !host.contains(where: { $0.isWhitespace || $0 == "/" }) else {
-            throw refused("has no usable host")
+            throw refused("has no valid host")
         }
         self.host = String(host)
         self.port = port

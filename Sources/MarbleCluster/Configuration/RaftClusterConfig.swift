@@ -78,7 +78,7 @@ public struct RaftClusterConfig: Sendable, Equatable {
             _ = try Endpoint(endpoint, field: "node_endpoints")
             try Self.check(
                 seen.insert(endpoint).inserted,
-                "node_endpoints has \(endpoint) twice; every node has its own host:port")
+                "node_endpoints lists \(endpoint) twice; each node needs its own host:port")
         }
         try Self.check(
             electionTimeout >= .milliseconds(10) && electionTimeout <= .seconds(3600),
@@ -88,12 +88,18 @@ public struct RaftClusterConfig: Sendable, Equatable {
             "heartbeat_interval_ms must be at least 1")
         try Self.check(
             heartbeatInterval * 2 <= electionTimeout,
-            "heartbeat_interval_ms must be at most half of election_timeout_ms, or followers start elections while their leader is well"
+            """
+            heartbeat_interval_ms must be at most half of election_timeout_ms; \
+            otherwise followers start elections while the leader is healthy
+            """
         )
         try Self.check(snapshotDistance >= 1, "snapshot_distance must be at least 1")
         try Self.check(
             !leaseReads || enablePreVote,
-            "lease_reads needs enable_pre_vote: without it a node that comes back can end a lease")
+            """
+            lease_reads needs enable_pre_vote: without pre-vote, a rejoining node can \
+            start an election while a lease is valid
+            """)
         guard let tls else { return }
         for (key, path) in [
             ("tls_cert_path", tls.certificatePath), ("tls_key_path", tls.keyPath),

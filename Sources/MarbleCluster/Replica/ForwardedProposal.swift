@@ -33,7 +33,8 @@ enum ForwardedProposal {
             throw RaftError(code, String(buffer: bytes))
         }
         throw RaftError(
-            .outcomeUnknown, "the leader's answer to a proposal can't be read: run the same version"
+            .outcomeUnknown,
+            "the leader's response to a proposal can't be decoded; run the same version on all nodes"
         )
     }
 }

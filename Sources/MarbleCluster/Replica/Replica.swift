@@ -100,7 +100,7 @@ public final class Replica<State: ReplicatedState>: Sendable {
         else {
             throw RaftError(
                 .malformed,
-                "the command has taken effect, and its outcome can't be read: run the same version on all nodes"
+                "the command has taken effect, but its outcome can't be decoded; run the same version on all nodes"
             )
         }
         return value
@@ -126,7 +126,7 @@ public final class Replica<State: ReplicatedState>: Sendable {
         } catch let error as RaftError {
             throw error
         } catch {
-            throw RaftError(.stopped, "the call was ended: \(error)", cause: error)
+            throw RaftError(.stopped, "the call was interrupted: \(error)", cause: error)
         }
     }
 }

@@ -42,11 +42,11 @@ final class ReplicatedMachine<State: ReplicatedState>: ForwardingStateMachine {
     func refusal(of payload: ByteBuffer) -> RaftError? {
         switch ReplicatedBytes.decode(State.Command.self, from: payload) {
         case .value: nil
-        case .foreign: RaftError(.malformed, "the proposal's bytes are no command")
+        case .foreign: RaftError(.malformed, "the proposal's payload is not a valid command")
         case .unknown(let error):
             RaftError(
                 .malformed,
-                "the leader's program doesn't know this command: run the same version on all nodes",
+                "the leader can't decode this command; run the same version on all nodes",
                 cause: error)
         }
     }
@@ -68,7 +68,10 @@ final class ReplicatedMachine<State: ReplicatedState>: ForwardingStateMachine {
                     // A leader has taken it: passing over it would give this node another state.
                     content.failure = RaftError(
                         .malformed,
-                        "entry \(entry.index) has a command that this program doesn't know, as one of a later version does: start this node with the program that the others run",
+                        """
+                        entry \(entry.index) has a command that this program can't decode, possibly \
+                        from a later version; run the same version as the other nodes
+                        """,
                         cause: error)
                     return ByteBuffer()
                 }
@@ -84,7 +87,10 @@ final class ReplicatedMachine<State: ReplicatedState>: ForwardingStateMachine {
         guard case .value(let state) = ReplicatedBytes.decode(State.self, from: bytes) else {
             throw RaftError(
                 .malformed,
-                "the snapshot of entry \(index) has no state that this program knows; start it with the program that wrote it, or a later one"
+                """
+                the snapshot of entry \(index) can't be decoded by this program; run the \
+                version that wrote it, or a later one
+                """
             )
         }
         content.withLockedValue { $0 = Content(state: state, lastApplied: index) }

@@ -26,7 +26,11 @@ struct GroupHealth {
         guard published.isSpaceLow else { return .healthy }
         return .unhealthy(
             reason:
-                "the log has no room in \(storageName): free space on that disk or drop a table, or raise the limit of open files if the node's log says that it is reached"
+                """
+                the log has no room in \(storageName): free space on that disk or drop a \
+                table, or raise the limit of open files if the node's log reports that it \
+                was reached
+                """
         )
     }
 
@@ -36,7 +40,13 @@ struct GroupHealth {
             guard awaitedEndpoints.isEmpty else {
                 return .unhealthy(
                     reason:
-                        "no leader is known; a new cluster needs all its nodes once, to begin: start \(awaitedEndpoints.joined(separator: ", ")). Only if the cluster has never run, new_cluster (--new-cluster) lets a majority begin. If it has, this node has lost its data directory: let it join as a new member"
+                        """
+                        no leader is known; a new cluster needs all its nodes for the first \
+                        election: start \(awaitedEndpoints.joined(separator: ", ")). If the cluster \
+                        has never run, new_cluster (--new-cluster) lets a majority bootstrap it. \
+                        Otherwise this node has lost its data directory and must join as a new \
+                        member
+                        """
                 )
             }
             return .unhealthy(
@@ -49,7 +59,11 @@ struct GroupHealth {
         guard !isLedByWitness else {
             return .unhealthy(
                 reason:
-                    "node \(leaderID), a witness, leads until a node with tables has all entries; if that lasts, only a node that is down has some of them: start it"
+                    """
+                    node \(leaderID), a witness, leads until a node with tables has all \
+                    entries; if this persists, start the node that is down, which has the \
+                    missing entries
+                    """
             )
         }
         let time =
@@ -57,7 +71,11 @@ struct GroupHealth {
             ? "yet" : "in the last \(ReadCheck.validity(config))"
         return .unhealthy(
             reason:
-                "node \(leaderID) leads, but no linearizable read has succeeded on this node \(time); check that a majority of the nodes is up, and that this node reaches them"
+                """
+                node \(leaderID) leads, but no linearizable read has succeeded on this node \
+                \(time); check that a majority of the nodes is up and reachable from this \
+                node
+                """
         )
     }
 
@@ -68,7 +86,8 @@ struct GroupHealth {
         let lag = target - min(applied, target)
         let isBehind = published.reads.awaitedIndex != nil && !readsWork
         guard lag > config.snapshotDistance || isBehind && lag > 0 else { return .healthy }
-        var reason = "\(lag) committed entries are not applied yet, \(applied) of \(target) are; "
+        var reason =
+            "\(lag) committed entries are not applied yet (applied \(applied) of \(target)); "
         reason +=
             published.installFailure.map { "the leader's snapshot can't be installed: \($0)" }
             ?? "the node is catching up, wait for it"

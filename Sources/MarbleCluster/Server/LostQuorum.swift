@@ -51,7 +51,10 @@ public struct LostQuorum: Sendable {
             guard !found.isOutsider else {
                 throw RaftError(
                     .storage,
-                    "by its own log, node \(found.nodeID) is no member: it was removed, or had only begun to follow; recover another node's directory"
+                    """
+                    according to its own log, node \(found.nodeID) is not a member: it was \
+                    removed, or had not finished joining; recover another node's directory
+                    """
                 )
             }
             guard !found.isWitness else {

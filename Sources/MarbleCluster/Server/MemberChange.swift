@@ -17,7 +17,10 @@ struct MemberChange: Sendable {
         guard !isWitness || peers.memberFeatures.contains(.witnesses) else {
             throw RaftError(
                 .unavailable,
-                "not all nodes know witnesses yet: run the same version on all of them, and connect each once"
+                """
+                not all nodes are known to support witnesses; run the same version on all \
+                nodes, and let each connect at least once
+                """
             )
         }
         let known = try await group.eventLoop.submit { [group] in
@@ -105,7 +108,10 @@ struct MemberChange: Sendable {
             let isRemovable = (try? checkQuorum(of: driver.members.removing(nodeID), driver)) != nil
             throw RaftError(
                 .unavailable,
-                "node \(successor) votes already, so it can't take the place of node \(nodeID): \(isRemovable ? "just remove node \(nodeID)" : "only a new node can")"
+                """
+                node \(successor) is already a voter, so it can't replace node \(nodeID): \
+                \(isRemovable ? "just remove node \(nodeID)" : "only a new node can")
+                """
             )
         }
         try checkCaughtUp(successor, driver, now: RaftGroup.now())
@@ -135,12 +141,15 @@ struct MemberChange: Sendable {
         guard peers.memberFeatures.contains(.members) else {
             throw RaftError(
                 .unavailable,
-                "not all nodes know yet how members change: run the same version on all of them, and connect each once"
+                """
+                not all nodes are known to support membership changes; run the same version \
+                on all nodes, and let each connect at least once
+                """
             )
         }
         let deadline = ContinuousClock.now + group.changeTimeout
         var wanted: RaftMembers?
-        var obstacle = "another change of the members isn't complete yet; try again later"
+        var obstacle = "another membership change is in progress; try again later"
         while true {
             let isWanted = wanted
             let step: Step = try await group.eventLoop.submit { [group] in
@@ -160,7 +169,10 @@ struct MemberChange: Sendable {
                     wanted == nil ? .unavailable : .outcomeUnknown,
                     wanted == nil
                         ? obstacle
-                        : "the change is in the log, but isn't committed yet: it takes effect once a majority of the members answers"
+                        : """
+                        the membership change is in the log but isn't committed yet; it takes \
+                        effect once a majority of the members responds
+                        """
                 )
             }
             try await Task.sleep(for: Self.pollInterval)
@@ -168,7 +180,11 @@ struct MemberChange: Sendable {
     }
 
     private static let lacking =
-        "the nodes with tables lack entries that the witness may not have any more either; start those that are down, and try again when marble status shows that all have caught up"
+        """
+        the nodes with tables lack entries that the witness may already have \
+        discarded; start the nodes that are down, and try again when marble status \
+        shows that all have caught up
+        """
 
     private enum Step: Sendable {
         case waiting
@@ -187,13 +203,14 @@ struct MemberChange: Sendable {
             guard driver.core.role == .leader else {
                 throw RaftError(
                     .outcomeUnknown,
-                    "this node stopped leading before the change was complete; see who the members are now"
+                    "this node lost leadership before the membership change completed; check the current members"
                 )
             }
             return .waiting
         }
         guard driver.core.role == .leader else {
-            throw RaftError(.notLeader, "this node doesn't lead the group; ask its leader")
+            throw RaftError(
+                .notLeader, "this node is not the leader; send the request to the leader")
         }
         let next = try target(driver)
         if next == driver.members, driver.areMembersSettled { return .done(next) }
@@ -231,19 +248,24 @@ struct MemberChange: Sendable {
         guard let progress = core.progress(of: nodeID), core.hears(nodeID, now: now)
         else {
             throw RaftError(
-                .unavailable, "node \(nodeID) doesn't answer; start it, and see that it is reached")
+                .unavailable,
+                "node \(nodeID) doesn't respond; start it, and check that it is reachable")
         }
         guard progress.countsForQuorum else {
             throw RaftError(
                 .unavailable,
-                "node \(nodeID) can't vote: it has lost a part of its data; give it an empty data directory, and let it join again"
+                """
+                node \(nodeID) can't vote because it has lost part of its data; give it an \
+                empty data directory, and let it join again
+                """
             )
         }
         // However few entries it lacks: what is before them may be gigabytes.
         guard progress.state != .snapshot, progress.matchIndex + 1 >= core.firstIndex else {
             throw RaftError(
                 .unavailable,
-                "node \(nodeID) is still being filled; try again when marble status calls it ready")
+                "node \(nodeID) is still receiving its initial data; try again when marble status shows it as ready"
+            )
         }
         let lag = core.commitIndex - min(progress.matchIndex, core.commitIndex)
         guard lag <= lagMax else {
@@ -260,13 +282,17 @@ struct MemberChange: Sendable {
         let voters = next.membership.voters
         guard !voters.isEmpty else {
             throw RaftError(
-                .unavailable, "the last voter can't be removed; let a new node take its place")
+                .unavailable, "the last voter can't be removed; replace it with a new node instead")
         }
         let witnesses = voters.filter(next.membership.witnesses.contains)
         guard witnesses.count < voters.count else {
             throw RaftError(
                 .unavailable,
-                "the last voter that has tables can't be removed: node \(voters[0]) is a witness, which keeps none, so all data would be lost; let a new node with tables take its place"
+                """
+                the last voter that has tables can't be removed: node \(voters[0]) is a \
+                witness and stores no tables, so all data would be lost; replace the voter \
+                with a new node that has tables instead
+                """
             )
         }
         guard witnesses.count <= 1 else {
@@ -276,7 +302,10 @@ struct MemberChange: Sendable {
             )
             throw RaftError(
                 .unavailable,
-                "a cluster has one witness that votes at most, and that is node \(list(old)): node \(list(new)) can take its place only"
+                """
+                a cluster can have only one voting witness, currently node \(list(old)); \
+                node \(list(new)) can only replace it
+                """
             )
         }
         let now = RaftGroup.now()
@@ -289,7 +318,13 @@ struct MemberChange: Sendable {
         guard voters.count - missing.count >= neededCount else {
             throw RaftError(
                 .unavailable,
-                "the cluster would have \(voters.count) voters and need \(neededCount) of them, but \(missing.count == 1 ? "node \(list(missing)) doesn't" : "nodes \(list(missing)) don't") answer or can't vote: it would take no writes any more; first start them, or let new nodes take their places"
+                """
+                the cluster would have \(voters.count) voters and need \(neededCount) of \
+                them, but \
+                \(missing.count == 1 ? "node \(list(missing)) doesn't" : "nodes \(list(missing)) don't") \
+                respond or can't vote, so it would stop accepting writes; start or replace \
+                the unavailable nodes first
+                """
             )
         }
     }

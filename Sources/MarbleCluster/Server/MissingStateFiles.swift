@@ -23,7 +23,7 @@ struct MissingStateFiles: Sendable {
     /// says what is missing, or goes on with a damaged file.
     func fetch(_ files: [RaftStateFile]) async {
         logger.notice(
-            "files are missing or damaged: the node starts once the other nodes were asked for them",
+            "files are missing or damaged; requesting them from the other nodes before starting",
             metadata: ["count": "\(files.count)", "first": "\(files.first?.name ?? "")"])
         let deadline = ContinuousClock.now + PeerDownload.patience
         for file in files { await fetch(file, until: deadline) }
@@ -40,11 +40,11 @@ struct MissingStateFiles: Sendable {
                 try await download.fetch(file, of: stateMachine, from: peer)
             }
             logger.notice(
-                "a missing or damaged file came from another node",
+                "fetched a missing or damaged file from another node",
                 metadata: ["file": "\(file.name)", "peer": "\(peer)"])
         } catch {
             logger.error(
-                "a file is missing or damaged, and no other node gives it",
+                "a file is missing or damaged, and no other node can provide it",
                 metadata: ["file": "\(file.name)", "reason": "\(error.message)"])
         }
     }

@@ -80,7 +80,7 @@ struct PeerDownload: Sendable {
         } catch let complete as Complete {
             return complete.head
         }
-        throw RaftError(.malformed, "\(endpoint) has sent only a part of snapshot \(name.index)")
+        throw RaftError(.malformed, "\(endpoint) sent only part of snapshot \(name.index)")
     }
 
     /// Fetches a snapshot, from where an earlier try broke off, and the files that it names; then it counts.
@@ -151,7 +151,7 @@ struct PeerDownload: Sendable {
             // Parts of an earlier try may have come from another node. They are gone now.
             guard start == 0 else { throw error }
             throw FlightError(
-                .notFound, "what came of the file \(file.name) can't be used: \(error)",
+                .notFound, "the received copy of the file \(file.name) can't be used: \(error)",
                 cause: error)
         }
     }
@@ -177,7 +177,8 @@ private func withProgress(
                 let seen = newest.withLockedValue { $0 }
                 try await Task.sleep(until: seen + limit, clock: .continuous)
                 guard newest.withLockedValue({ $0 }) != seen else {
-                    throw RaftError(.transport, "\(endpoint) has sent nothing of it for \(limit)")
+                    throw RaftError(
+                        .transport, "the download from \(endpoint) has stalled for \(limit)")
                 }
             }
         }

@@ -55,7 +55,7 @@ extension RaftGroup: LogWriterClient {
         if case .failure(let error) = result {
             failure = error
             logLogger.error(
-                "the log can't be read; it is tried again",
+                "the log can't be read; retrying",
                 metadata: ["first": "\(read.first)", "last": "\(read.last)", "error": "\(error)"])
         }
         if case .apply = read.purpose {
@@ -74,7 +74,8 @@ extension RaftGroup: LogWriterClient {
             let storage = driver.configuration.storageName
             if isLow {
                 self.logLogger.error(
-                    "the disk of \(storage) is full: this node doesn't lead while another can")
+                    "the disk of \(storage) is full; this node avoids leadership while another node can lead"
+                )
             } else {
                 self.logLogger.notice("the disk of \(storage) has space again")
             }
@@ -87,7 +88,7 @@ extension RaftGroup: LogWriterClient {
     func logFailed(_ error: RaftError) {
         let error = error.advising(hasPeers: link?.hasPeers ?? true)
         logLogger.critical(
-            "this node's storage failed: it takes no further part in its groups",
+            "this node's storage failed; the node no longer participates in its Raft groups",
             metadata: ["error": "\(error)"])
         eventLoop.execute {
             self.published.withLockedValue { $0.failure = error }

@@ -405,7 +405,7 @@ final class RaftGroup: @unchecked Sendable {
         logFailed(
             RaftError(
                 .storage,
-                "\(failure); a write has needed it, so start this node again"))
+                "\(failure); a write needed that data, so restart this node"))
         return true
     }
 
@@ -433,7 +433,7 @@ final class RaftGroup: @unchecked Sendable {
         case .success(let byteCount):
             metrics.snapshotsMade.increment()
             logger.info(
-                "snapshot made", metadata: ["index": "\(name.index)", "bytes": "\(byteCount)"])
+                "snapshot created", metadata: ["index": "\(name.index)", "bytes": "\(byteCount)"])
             driver.snapshotMade(index: name.index, byteCount: byteCount, now: Self.now())
             if fileStateMachine != nil { removeOldSnapshots(name) }
         case .failure(let error):
@@ -474,7 +474,8 @@ final class RaftGroup: @unchecked Sendable {
         snapshotWorker.submit { [self] in
             guard let damage = snapshots.damage(in: name) else { return }
             logger.error(
-                "a snapshot is damaged, and is made anew", metadata: ["error": "\(damage.message)"])
+                "a snapshot is damaged; creating a new one",
+                metadata: ["error": "\(damage.message)"])
             input { $0.snapshotDamaged(index: name.index, now: Self.now()) }
         }
     }

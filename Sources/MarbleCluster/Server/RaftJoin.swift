@@ -95,7 +95,7 @@ struct RaftJoin: Sendable {
                 if isTransient, !hasWarned {
                     hasWarned = true
                     logger.warning(
-                        "can't join yet, and tries again for half a minute",
+                        "can't join yet; retrying for 30 seconds",
                         metadata: ["through": "\(asked)", "reason": "\(reason)"])
                 }
                 guard isTransient, ContinuousClock.now < deadline else {

@@ -15,7 +15,7 @@ public final class RaftMetrics: Sendable {
 
         init(exported: CoreMetrics.Counter? = nil) { self.exported = exported }
 
-        /// The count so far.
+        /// The current count.
         public var value: UInt64 { count.load(ordering: .relaxed) }
 
         func increment(by amount: Int = 1) {
@@ -60,7 +60,7 @@ public final class RaftMetrics: Sendable {
         logSync = CoreMetrics.Timer(label: "log_sync_duration", factory: factory)
     }
 
-    /// All counters, by name, sorted.
+    /// All counters, sorted by name.
     public var counters: [(name: String, counter: Counter)] {
         [
             ("bytes_received", bytesReceived),
@@ -80,7 +80,7 @@ public final class RaftMetrics: Sendable {
         ]
     }
 
-    /// The counter of that name; nil where there is none.
+    /// Returns the counter with the given name, or nil if there is none.
     public func counter(_ name: String) -> Counter? {
         counters.first { $0.name == name }?.counter
     }

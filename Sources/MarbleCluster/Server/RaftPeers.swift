@@ -116,8 +116,8 @@ final class RaftPeers: @unchecked Sendable {
             areLeasesOn = areOn
             logger.notice(
                 areOn
-                    ? "a leader answers reads from its lease from now on"
-                    : "a leader asks the others for reads again: not all of them have lease_reads")
+                    ? "lease reads are enabled"
+                    : "lease reads are disabled because not all members have lease_reads set")
         }
         group.input { $0.setLeaseReads(areOn) }
     }
@@ -140,7 +140,8 @@ final class RaftPeers: @unchecked Sendable {
         // One that doesn't manage to lead isn't tried again and again.
         mayMakeWayAt = now.advanced(by: config.electionTimeout * 10)
         logger.info(
-            "making way for a member with a higher priority", metadata: ["node": "\(target)"])
+            "transferring leadership to a member with a higher priority",
+            metadata: ["node": "\(target)"])
         group.input { _ = $0.transferLeadership(to: target, now: now) }
     }
 
@@ -301,7 +302,7 @@ final class RaftPeers: @unchecked Sendable {
         case .forbidVoting(let loss):
             group.input { $0.forbidVoting(now: RaftGroup.now()) }
             logger.error(
-                "this node follows as a learner and doesn't vote, since it has lost promises",
+                "this node follows as a learner and doesn't vote, because it has lost durable Raft state",
                 metadata: ["node": "\(nodeID)", "reason": "\(loss)"])
         case .answer(let token, let caller, let answer):
             let acknowledged = group.driver?.acknowledgement(of: caller) ?? RaftAcknowledgement()
@@ -313,11 +314,14 @@ final class RaftPeers: @unchecked Sendable {
             callers.removeValue(forKey: token)?.resume(returning: answer)
         case .peerIsOldCopy(let peer):
             logger.warning(
-                "a member runs with an old copy of its data directory; if it has helped to elect a leader before it heard so, acknowledged writes may be lost",
+                """
+                a member is running with an old copy of its data directory; if it voted in \
+                an election before this was detected, acknowledged writes may be lost
+                """,
                 metadata: ["node": "\(peer)"])
         case .began(let peers):
             logger.warning(
-                "the cluster begins without all of its nodes; take new_cluster out of the settings now",
+                "bootstrapping the cluster without all of its nodes; remove new_cluster from the settings now",
                 metadata: ["with": "\(peers.map(endpoint(of:)).joined(separator: ", "))"])
             unawarePeers.formUnion(peers)
             informPeers()
@@ -556,7 +560,7 @@ extension RaftPeers: RaftTransportReceiver {
 
     func join(_ request: RaftJoin.Request) async throws -> RaftJoin.Reply {
         guard let group else {
-            throw FlightError(.unavailable, "this node is stopping; ask another one")
+            throw FlightError(.unavailable, "this node is stopping; use another node")
         }
         guard request.clusterID == config.clusterID else {
             throw FlightError(

@@ -32,7 +32,7 @@ extension RaftServer {
             } catch let error as RaftError {
                 throw error
             } catch {
-                throw RaftError(.stopped, "the read was ended: \(error)", cause: error)
+                throw RaftError(.stopped, "the read was interrupted: \(error)", cause: error)
             }
         }
     }
@@ -63,7 +63,7 @@ extension RaftServer {
         } catch let error as RaftError {
             throw error
         } catch {
-            throw RaftError(.outcomeUnknown, "the proposal was ended: \(error)", cause: error)
+            throw RaftError(.outcomeUnknown, "the proposal was interrupted: \(error)", cause: error)
         }
     }
 
@@ -81,7 +81,8 @@ extension RaftServer {
             if let known = error.cause as? RaftError { throw known }
             throw RaftError(
                 error.isUnprocessed ? .unavailable : .outcomeUnknown,
-                "the proposal was handed to the leader, \(endpoint): \(error.message)", cause: error
+                "the proposal was forwarded to the leader, \(endpoint): \(error.message)",
+                cause: error
             )
         }
     }

@@ -7,11 +7,11 @@ internal import NIOPosix
 public import ServiceLifecycle
 
 extension RaftServer: Service {
-    /// Opens the data directory, restores the state machine, and starts the transport. Returns when
-    /// the node serves; electing a leader takes a while longer.
+    /// Opens the data directory, restores the state machine, and starts the transport. Returns once
+    /// the node is serving, which may be before a leader is elected.
     ///
-    /// - Throws: `RaftError`: `.invalidConfiguration`, `.foreignData`, `.storage`, or `.transport`
-    ///   (the port is taken, for instance); messages say what to do.
+    /// - Throws: `RaftError` with code `.invalidConfiguration`, `.foreignData`, `.storage`, or
+    ///   `.transport` (for example, if the port is in use).
     public func start() async throws {
         let isFirst = state.withLockedValue { state in
             guard case .idle = state.phase else { return false }
@@ -19,7 +19,8 @@ extension RaftServer: Service {
             return true
         }
         guard isFirst else {
-            throw RaftError(.stopped, "a RaftServer starts once; make another one to start again")
+            throw RaftError(
+                .stopped, "a RaftServer can be started only once; create a new one to restart")
         }
         do {
             try config.validate()
@@ -82,17 +83,20 @@ extension RaftServer: Service {
         }
         if let damage = opened.logDamage {
             logLogger.error(
-                "the log is damaged, and is set aside: the other nodes fill a new one",
+                "the log is damaged and was set aside; it will be rebuilt from the other nodes",
                 metadata: ["error": "\(damage.message)"])
         }
         if opened.cutByteCount > 0 {
             logLogger.notice(
-                "the log's last write was unfinished or damaged, and is cut off",
+                "the log's last write was incomplete or damaged and was truncated",
                 metadata: ["bytes": "\(opened.cutByteCount)"])
         }
         if config.isNewCluster, opened.identity.isProven {
             logger.warning(
-                "new_cluster is for a node's first start: take it out of the settings, or this node may begin a second cluster should it lose its data directory"
+                """
+                new_cluster is only for a node's first start; remove it from the settings, \
+                or this node may bootstrap a second cluster if it loses its data directory
+                """
             )
         }
         let eventLoop = transport.eventLoopGroup.next()
@@ -201,14 +205,17 @@ extension RaftServer: Service {
             joinedEndpoint == nil, Set(members) != Set(config.nodeEndpoints)
         {
             logger.notice(
-                "the node list in the configuration isn't the cluster's any more, which counts",
+                "the configured node list differs from the cluster's current membership, which takes precedence",
                 metadata: [
                     "configured": "\(config.nodeEndpoints.joined(separator: ","))",
                     "members": "\(members.joined(separator: ","))",
                 ])
             if config.nodeEndpoints.count == 1, members.count > 1 {
                 logger.warning(
-                    "with these settings and an empty data directory, this node would begin another cluster: give it a member's endpoint to join instead of the node list"
+                    """
+                    with these settings and an empty data directory, this node would bootstrap \
+                    another cluster; replace the node list with a member's endpoint to join
+                    """
                 )
             }
         }
@@ -241,7 +248,8 @@ extension RaftServer: Service {
         return configuration
     }
 
-    /// Hands leadership over if this node leads, fails the calls that still wait, and closes everything.
+    /// Transfers leadership if this node is the leader, fails pending calls, and closes all
+    /// resources.
     public func stop() async {
         let running: (RaftGroup, LogWriter, RaftPeers, any FileLock)? = state.withLockedValue {
             guard case .running(let group, let writer, let peers, let lock) = $0.phase else {
@@ -260,7 +268,7 @@ extension RaftServer: Service {
         do {
             try await transferLeadership()
         } catch {
-            logger.warning("leadership wasn't handed over", metadata: ["error": "\(error)"])
+            logger.warning("leadership transfer failed", metadata: ["error": "\(error)"])
         }
     }
 
@@ -278,9 +286,10 @@ extension RaftServer: Service {
         finish(nil)
     }
 
-    /// Serves until the surrounding service group shuts down, the task is cancelled, or the node's disk fails.
+    /// Serves until the surrounding service group shuts down, the task is cancelled, or the node's
+    /// disk fails.
     ///
-    /// - Throws: what `start()` throws, or the `RaftError` that ended the node.
+    /// - Throws: The errors of `start()`, or the `RaftError` that stopped the node.
     public func run() async throws {
         try await start()
         let failure = await withTaskCancellationOrGracefulShutdownHandler {
@@ -323,11 +332,11 @@ extension RaftServer: Service {
 
     // MARK: Leadership
 
-    /// Hands leadership to another member (thesis §3.10). Returns when another member
-    /// leads.
+    /// Transfers leadership to another member (thesis §3.10). Returns once another member is the
+    /// leader.
     ///
-    /// - Throws: `RaftError`: `.notLeader`, or `.unavailable` when it doesn't come about in an
-    ///   election timeout.
+    /// - Throws: `RaftError` with code `.notLeader`, or `.unavailable` if the transfer doesn't
+    ///   complete within an election timeout.
     public func transferLeadership(to node: RaftNodeID) async throws {
         guard let group else { throw RaftGroup.notRunning }
         let deadline = ContinuousClock.now + config.electionTimeout
@@ -366,8 +375,14 @@ extension RaftServer: Service {
                 throw RaftError(
                     .unavailable,
                     isSilent
-                        ? "node \(node) doesn't answer, so it can't lead; start it, and see that it is reached"
-                        : "leadership didn't go to node \(node) within an election timeout; check that it is up and has caught up"
+                        ? """
+                        node \(node) doesn't respond, so it can't become the leader; start it, and \
+                        check that it is reachable
+                        """
+                        : """
+                        leadership wasn't transferred to node \(node) within an election timeout; \
+                        check that it is up and has caught up
+                        """
                 )
             }
             try await Task.sleep(for: .milliseconds(5))
@@ -391,11 +406,11 @@ extension RaftServer: Service {
     package func transferLeadership() async throws {
         guard isLeader else {
             throw RaftError(
-                .notLeader, "this node doesn't lead the group", leader: leader?.endpoint)
+                .notLeader, "this node is not the leader", leader: leader?.endpoint)
         }
         var refusal = RaftError(
             .unavailable,
-            "no other member can lead now: none that votes has answered within an election timeout"
+            "no other member can become the leader: no voter has responded within an election timeout"
         )
         var asked: Set<RaftNodeID> = []
         while let target = try await successors.first(where: { !asked.contains($0) }) {

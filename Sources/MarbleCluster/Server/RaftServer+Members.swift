@@ -82,7 +82,7 @@ extension RaftServer {
         try await transferLeadership()
         throw RaftError(
             .notLeader,
-            "this node has handed leadership over, as it is to be removed; ask the new leader",
+            "this node transferred leadership because it is being removed; send the request to the new leader",
             leader: leader?.endpoint)
     }
 

@@ -32,14 +32,14 @@ public final class RaftServer: Sendable {
     /// The one group that a node hosts so far.
     static let groupID: RaftGroupID = 1
 
-    /// The group's members, timeouts and limits, as they are now.
+    /// The group's current members, timeouts and limits.
     public var config: RaftClusterConfig { currentConfig.withLockedValue { $0 } }
-    /// What carries the messages; started and stopped with the server. Where another transport was given, this one speaks
-    /// through it.
+    /// The transport for Raft messages, started and stopped with the server. If the server was
+    /// created with another transport, this one sends through it.
     public let transport: ArrowFlightTransport
-    /// Where log, snapshots and identity are kept.
+    /// The directory that stores the log, the snapshots and the node's identity.
     public let dataDirectory: String
-    /// The state that is replicated.
+    /// The replicated state machine.
     public let stateMachine: any RaftStateMachine
     /// Any member of the cluster that this node joins when its data directory is new.
     let joinedEndpoint: String?
@@ -52,20 +52,23 @@ public final class RaftServer: Sendable {
     let state = NIOLockedValueBox(State())
     private let currentConfig: NIOLockedValueBox<RaftClusterConfig>
 
-    /// Makes a node. Nothing is opened before `start()`.
+    /// Creates a node. Nothing is opened until `start()`.
     ///
     /// - Parameters:
-    ///   - config: the same on all nodes; the node's ID is the place of the transport's endpoint in
-    ///     its `nodeEndpoints`.
-    ///   - transport: the node's transport; it must serve this server only.
-    ///   - stateMachine: the state to replicate.
-    ///   - dataDirectory: a directory of this node alone; created when missing.
-    ///   - joining: the endpoint of any member of a running cluster: this node becomes a learner there, unless its data
-    ///     directory has been used before. `config` then needs no endpoint but this node's.
-    ///   - isWitness: whether it joins as a witness, which votes and keeps no state: `stateMachine` then stays as it is.
-    ///   - logLogger: is told what concerns the log on the disk; nil for `logger`.
-    ///   - logStore: where the log is kept instead of the data directory, such as `MemoryRaftLog`.
-    ///   - logger: is told what happens to the node.
+    ///   - config: The same on all nodes. The node's ID is the position of the transport's endpoint
+    ///     in `nodeEndpoints`.
+    ///   - transport: The node's transport, which must not be shared with another server.
+    ///   - stateMachine: The state to replicate.
+    ///   - dataDirectory: A directory used only by this node; created if missing.
+    ///   - joining: The endpoint of any member of a running cluster. This node joins as a learner,
+    ///     unless its data directory has been used before. `config` then needs only this node's
+    ///     endpoint.
+    ///   - isWitness: Whether the node joins as a witness, which votes but stores no state and
+    ///     leaves `stateMachine` unchanged.
+    ///   - logLogger: The logger for events of the on-disk log; nil to use `logger`.
+    ///   - logStore: A store for the log, such as `MemoryRaftLog`, to use instead of the data
+    ///     directory.
+    ///   - logger: The logger for the node's events.
     public convenience init(
         config: RaftClusterConfig, transport: ArrowFlightTransport,
         stateMachine: any RaftStateMachine, dataDirectory: String, joining: String? = nil,
@@ -80,16 +83,19 @@ public final class RaftServer: Sendable {
             logger: logger, logLogger: logLogger)
     }
 
-    /// Makes a node that reaches the others by any transport, such as that of a ``RaftMemoryNetwork``.
+    /// Creates a node that uses a custom transport, such as that of a ``RaftMemoryNetwork``.
     ///
     /// - Parameters:
-    ///   - config: the same on all nodes.
-    ///   - transport: the node's transport; it must serve this server only, and is closed with it.
-    ///   - endpoint: by which the transport knows this node, as `host:port`; one of the `nodeEndpoints` in `config`.
-    ///   - stateMachine: the state to replicate.
-    ///   - dataDirectory: a directory of this node alone; created when missing.
-    ///   - logStore: where the log is kept instead of the data directory, such as `MemoryRaftLog`.
-    ///   - logger: is told what happens to the node.
+    ///   - config: The same on all nodes.
+    ///   - transport: The node's transport. It must not be shared with another server, and is
+    ///     closed with this server.
+    ///   - endpoint: This node's `host:port` on the transport; one of the `nodeEndpoints` in
+    ///     `config`.
+    ///   - stateMachine: The state to replicate.
+    ///   - dataDirectory: A directory used only by this node; created if missing.
+    ///   - logStore: A store for the log, such as `MemoryRaftLog`, to use instead of the data
+    ///     directory.
+    ///   - logger: The logger for the node's events.
     public convenience init(
         config: RaftClusterConfig, transport: any RaftTransport, endpoint: String,
         stateMachine: any RaftStateMachine, dataDirectory: String,
@@ -176,10 +182,10 @@ public final class RaftServer: Sendable {
 
     /// Proposes a command and waits until it is committed and applied on this node.
     ///
-    /// - Returns: the entry's index and term, and what the state machine answered.
-    /// - Throws: `RaftError`: `.notLeader` (its `leader` says whom to ask), `.outcomeUnknown` when the
-    ///   command may or may not take effect, `.superseded` when it won't, `.unavailable`,
-    ///   `.overloaded`, `.tooLarge`, `.stopped`.
+    /// - Returns: The entry's index and term, and the state machine's outcome.
+    /// - Throws: `RaftError` with code `.notLeader` (its `leader` identifies the leader),
+    ///   `.outcomeUnknown` if the command may or may not take effect, `.superseded` if it won't,
+    ///   `.unavailable`, `.overloaded`, `.tooLarge` or `.stopped`.
     public func propose(_ payload: ByteBuffer) async throws -> RaftProposalResult {
         guard let group else { throw RaftGroup.notRunning }
         return try await withCheckedThrowingContinuation { continuation in
@@ -210,11 +216,11 @@ public final class RaftServer: Sendable {
         }
     }
 
-    /// A linearizable barrier from any node (ReadIndex, thesis §6.4): returns once the state machine
-    /// has applied everything that was committed when this was called.
+    /// A linearizable read barrier on any node (ReadIndex, thesis §6.4). Returns once the state
+    /// machine has applied every entry that was committed before the call.
     ///
-    /// - Returns: an index that the state machine has reached at least.
-    /// - Throws: `RaftError` with code `.unavailable` when no leader confirms in time.
+    /// - Returns: A lower bound of the state machine's applied index.
+    /// - Throws: `RaftError` with code `.unavailable` if no leader confirms the read in time.
     @discardableResult
     public func readIndex() async throws -> RaftIndex {
         guard let group else { throw RaftGroup.notRunning }
@@ -262,7 +268,7 @@ public final class RaftServer: Sendable {
 
     // MARK: Views
 
-    /// Who leads, as far as this node knows. Cheap, from any thread.
+    /// The leader, as far as this node knows. Cheap and thread-safe.
     public var leader: RaftLeader? {
         guard let (group, peers) = running,
             let id = group.published.withLockedValue({ $0.leaderID })
@@ -275,16 +281,17 @@ public final class RaftServer: Sendable {
         peers?.clientEndpoint(of: peer)
     }
 
-    /// Whether this node is a witness, which keeps no state; false while it isn't running. Cheap, from any thread.
+    /// Whether this node is a witness, which stores no state; false while the node isn't running.
+    /// Cheap and thread-safe.
     public var isWitness: Bool { group?.isWitness ?? false }
 
     /// Where clients reach the other members that have a state, in the order of their IDs, as far as this node knows.
     package var peerClientEndpoints: [Endpoint] { peers?.allClientEndpoints ?? [] }
 
-    /// This node's ID; nil while it isn't running. Cheap, from any thread.
+    /// This node's ID; nil while the node isn't running. Cheap and thread-safe.
     public var nodeID: RaftNodeID? { peers?.nodeID }
 
-    /// Whether this node leads, as far as it knows. Cheap, from any thread.
+    /// Whether this node considers itself the leader. Cheap and thread-safe.
     public var isLeader: Bool {
         group?.published.withLockedValue { $0.role == .leader } ?? false
     }
@@ -294,18 +301,18 @@ public final class RaftServer: Sendable {
         group?.published.withLockedValue { $0.role == .leader ? $0.term : nil }
     }
 
-    /// The last entry that the state machine has applied. Cheap, from any thread.
+    /// The index of the last entry that the state machine has applied. Cheap and thread-safe.
     public var appliedIndex: RaftIndex {
         group?.published.withLockedValue { $0.appliedIndex } ?? 0
     }
 
-    /// What this node's Raft and transport have counted.
+    /// This node's Raft and transport counters.
     public var metrics: RaftMetrics { transport.metrics }
 
     /// The data directory and the node that it belongs to, for messages.
     var storageName: String { "\(dataDirectory) on node \(transport.localEndpoint)" }
 
-    /// The health of the node's parts.
+    /// The health of the node's components.
     public var health: [HealthComponent: HealthStatus] {
         guard let (group, peers) = running else {
             let isStarting = state.withLockedValue { state in
@@ -330,7 +337,7 @@ public final class RaftServer: Sendable {
         return health
     }
 
-    /// The group as this node sees it now.
+    /// This node's current view of the group.
     public var status: RaftStatus {
         get async throws {
             guard let group, let peers else { throw RaftGroup.notRunning }

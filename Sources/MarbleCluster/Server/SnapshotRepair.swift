@@ -25,21 +25,30 @@ struct SnapshotRepair: Sendable {
         }
         guard var damage else { return }
         logger.error(
-            "the snapshot is \(loss == nil ? "damaged" : "missing"): the node starts once another node has given it one",
+            """
+            the snapshot is \(loss == nil ? "damaged" : "missing"); fetching one from \
+            another node before starting
+            """,
             metadata: ["error": "\(damage.message)"])
         let base = try await download.thread.run(logBase)
         do {
             let peer = try await PeerDownload.firstThatGives(of: peers) { peer in
                 try await fetch(from: peer, covering: base)
             }
-            logger.notice("a snapshot came from another node", metadata: ["peer": "\(peer)"])
+            logger.notice("fetched a snapshot from another node", metadata: ["peer": "\(peer)"])
         } catch {
             damage.message +=
-                ", and no other node gives a snapshot (\(error.message)); start those that don't run, then this one"
+                """
+                , and no other node can provide a snapshot (\(error.message)); start the \
+                nodes that are down, then this node
+                """
             damage.message +=
-                "; if they all serve, replace this node by one with an empty data directory"
+                "; if they are all running, replace this node with one that has an empty data directory"
             damage.message +=
-                "; if they all end like this one, keep their directories, and make a new cluster of a backup (marble restore)"
+                """
+                ; if they all fail with this error, keep their directories, and create a \
+                new cluster from a backup (marble restore)
+                """
             damage.damage = nil
             throw damage
         }

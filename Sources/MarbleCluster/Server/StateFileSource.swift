@@ -41,7 +41,8 @@ final class StateFileSource: RaftTransportReceiver {
             }
         } catch let error as RaftError {
             throw FlightError(
-                .notFound, "snapshot \(wanted.index) isn't here any longer: \(error.message)",
+                .notFound,
+                "snapshot \(wanted.index) is no longer available on this node: \(error.message)",
                 cause: error)
         }
     }
@@ -63,7 +64,7 @@ final class StateFileSource: RaftTransportReceiver {
             }
         } catch {
             throw FlightError(
-                .notFound, "the file \(name) can't be had here: \(error)", cause: error)
+                .notFound, "the file \(name) is not available on this node: \(error)", cause: error)
         }
     }
 

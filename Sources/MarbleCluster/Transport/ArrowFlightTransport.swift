@@ -6,12 +6,12 @@ internal import NIOConcurrencyHelpers
 public import NIOCore
 public import NIOPosix
 
-/// The transport over Arrow Flight: clients to the node's peers, and a server on its endpoint, or a part in a server
-/// that the node has for its clients.
+/// The Arrow Flight transport: clients for the node's peers, and a server on the node's endpoint,
+/// which can be shared with the node's own clients.
 ///
-/// What peers say to each other travels on `DoExchange` streams and `raft.message` actions, in the
-/// format of `docs/formats/raft-wire.md`; all other calls go to the service that it is given, so
-/// that a node needs one port only.
+/// Peer messages travel on `DoExchange` streams and `raft.message` actions, in the format of
+/// `docs/formats/raft-wire.md`. All other calls are passed to the given service, so a node needs
+/// only one port.
 public final class ArrowFlightTransport: RaftTransport {
     private struct State {
         /// The peers that were called, as they were named.
@@ -31,11 +31,11 @@ public final class ArrowFlightTransport: RaftTransport {
         var config: RaftClusterConfig?
     }
 
-    /// The endpoint that this transport listens on, and by which peers know it.
+    /// The endpoint that this transport listens on, which identifies the node to its peers.
     public let localEndpoint: String
-    /// Where clients reach this node; `nil`: at ``localEndpoint``.
+    /// The endpoint at which clients reach this node; `nil` means ``localEndpoint``.
     public let advertisedEndpoint: String?
-    /// What the transport and the Raft group on it have counted.
+    /// The counters of the transport and its Raft group.
     public let metrics: RaftMetrics
     let metricsFactory: any MetricsFactory
     let eventLoopGroup: any EventLoopGroup
@@ -54,20 +54,20 @@ public final class ArrowFlightTransport: RaftTransport {
     private let state = NIOLockedValueBox(State())
     let transferPace = NIOLockedValueBox(TransferPace())
 
-    /// Makes a transport that isn't listening yet; `RaftServer` starts the one that it is given.
+    /// Creates a transport that isn't listening yet. `RaftServer` starts its transport.
     ///
     /// - Parameters:
-    ///   - localEndpoint: `host:port` to listen on.
-    ///   - advertisedEndpoint: where clients reach this node, if not at `localEndpoint`.
-    ///   - service: answers all calls that aren't Raft's.
-    ///   - serverConfiguration: limits, TLS and authenticator of the server; host and port are taken from the
-    ///     endpoint. Calls between nodes need `FlightRole.peer`. Its `metricsFactory` gets the metrics of
-    ///     the transport and of Raft too.
-    ///   - peerConfiguration: how peers are called: TLS, and the `authorization` by which they know this node;
-    ///     host and port are taken from their endpoints.
-    ///   - eventLoopGroup: where connections and Raft live.
-    ///   - logger: is told of the server and its calls.
-    ///   - clientLogger: is told of connections to peers; nil for `logger`.
+    ///   - localEndpoint: The `host:port` to listen on.
+    ///   - advertisedEndpoint: The endpoint for clients, if it differs from `localEndpoint`.
+    ///   - service: Handles all calls other than Raft's.
+    ///   - serverConfiguration: The server's limits, TLS and authenticator; host and port come from
+    ///     the endpoint. Calls between nodes require `FlightRole.peer`. Its `metricsFactory` also
+    ///     receives the transport and Raft metrics.
+    ///   - peerConfiguration: The TLS settings and the `authorization` for calls to peers; host and
+    ///     port come from their endpoints.
+    ///   - eventLoopGroup: The event loops that run the connections and Raft.
+    ///   - logger: The logger for the server and its calls.
+    ///   - clientLogger: The logger for connections to peers; nil to use `logger`.
     public init(
         localEndpoint: String, advertisedEndpoint: String? = nil,
         service: (any FlightService)? = nil,
@@ -104,9 +104,9 @@ public final class ArrowFlightTransport: RaftTransport {
         carrier = MessageCarrier(transport)
     }
 
-    /// Starts to listen.
+    /// Starts listening.
     ///
-    /// - Throws: `RaftError` with code `.transport` when the endpoint can't be listened on.
+    /// - Throws: `RaftError` with code `.transport` if the endpoint can't be bound.
     public func start() async throws {
         let endpoint = try Endpoint(localEndpoint)
         var configuration = serverConfiguration ?? FlightServerConfiguration()
@@ -142,10 +142,10 @@ public final class ArrowFlightTransport: RaftTransport {
         }
     }
 
-    /// Stops to listen, lets calls that are open finish, then ends the streams between peers, and closes all
-    /// connections. Raft goes on meanwhile: what the open calls wait for may need it.
+    /// Stops listening, lets open calls finish, then closes the peer streams and all connections.
+    /// Raft keeps running during the grace period, because open calls may depend on it.
     ///
-    /// - Parameter gracePeriod: how long open calls may take.
+    /// - Parameter gracePeriod: The time allowed for open calls to finish.
     public func stop(gracefully gracePeriod: Duration = .seconds(5)) async {
         let (server, clients, receiver) = state.withLockedValue { state in
             state.isStopped = true
@@ -298,7 +298,8 @@ public final class ArrowFlightTransport: RaftTransport {
         health[.transport] =
             isListening
             ? .healthy
-            : .unhealthy(reason: "\(localEndpoint) isn't listened on; start the transport")
+            : .unhealthy(
+                reason: "the transport isn't listening on \(localEndpoint); start the transport")
         return health
     }
 
@@ -335,7 +336,7 @@ public final class ArrowFlightTransport: RaftTransport {
         guard inbox.put(RaftTransportMessage(sender: sender, bytes: bytes)) else {
             throw FlightError(
                 .resourceExhausted,
-                "the inbox of \(localEndpoint) is full: its owner reads too slowly; send again later"
+                "the inbox of \(localEndpoint) is full because the receiver reads too slowly; send again later"
             )
         }
         // Senders name themselves, so only those that this side has called are counted by name.

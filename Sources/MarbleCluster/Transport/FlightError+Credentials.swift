@@ -5,6 +5,10 @@ extension FlightError {
     package var reasonForNode: String {
         guard code == .unauthenticated else { return message }
         return
-            "this node has no credentials that the other one takes (\(message)): set auth_peer_token_path here, to a file with a token that has the role peer in all nodes' access lists"
+            """
+            the peer didn't accept this node's credentials (\(message)); set \
+            auth_peer_token_path on this node to a file with a token that has the role \
+            peer in all nodes' access lists
+            """
     }
 }

@@ -146,7 +146,7 @@ final class MessageCarrier: Sendable {
         }
         guard isNext, let frames = CarriedFrame.read(bytes) else {
             return connection.end(
-                FlightError(.unavailable, "messages of \(message.sender) were lost or damaged"))
+                FlightError(.unavailable, "messages from \(message.sender) were lost or damaged"))
         }
         connection.eventLoop.execute { connection.receive(frames) }
     }

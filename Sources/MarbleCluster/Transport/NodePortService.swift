@@ -17,7 +17,8 @@ package struct NodePortService: FlightService {
         if peers.transport.isStarting { throw RaftInboundStream.starting }
         guard let clients else {
             throw FlightError(
-                .unimplemented, "this node speaks Raft only; it has no \(method.rawValue)")
+                .unimplemented,
+                "this node serves only Raft traffic and doesn't support \(method.rawValue)")
         }
         return clients
     }

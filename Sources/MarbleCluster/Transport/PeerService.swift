@@ -57,7 +57,8 @@ struct PeerService: Sendable {
         let envelope = try data.raftEnvelope()
         guard let hello = envelope.hello else {
             throw FlightError(
-                .invalidArgument, "a raft.message action must say who speaks (the hello field)")
+                .invalidArgument, "a raft.message action must identify its sender (the hello field)"
+            )
         }
         if let foreign = envelope.foreign {
             return try transport.takeForeign(foreign, from: hello.endpoint)

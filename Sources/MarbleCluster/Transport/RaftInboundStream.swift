@@ -43,7 +43,8 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
         case .waitingForHello:
             guard let hello = try data.raftEnvelope().hello else {
                 throw FlightError(
-                    .invalidArgument, "a peer's stream must begin with a hello that says who speaks"
+                    .invalidArgument,
+                    "a peer's stream must begin with a hello that identifies the sender"
                 )
             }
             phase = .greeting

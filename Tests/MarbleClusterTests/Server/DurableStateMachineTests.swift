@@ -138,7 +138,7 @@ struct DurableStateMachineTests {
         await cluster.stop(0)
         disks[0].content.withLockedValue { $0 = TallyDisk.Content() }
         let error = await #expect(throws: RaftError.self) { try await cluster.start(0) }
-        #expect(error?.message.contains("has said that it was durable up to entry") == true)
+        #expect(error?.message.contains("had reported being durable up to at least entry") == true)
         await cluster.stopAll()
     }
 

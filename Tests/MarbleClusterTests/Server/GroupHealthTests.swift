@@ -42,7 +42,9 @@ struct GroupHealthTests {
     @Test func `a witness that leads on says which node is needed`() {
         var health = health(at: 102)
         health.isLedByWitness = true
-        #expect(reason(health.leader).contains("a node that is down has some of them"))
+        #expect(
+            reason(health.leader).contains(
+                "start the node that is down, which has the missing entries"))
     }
 
     @Test func `without a leader nothing that was read counts`() {

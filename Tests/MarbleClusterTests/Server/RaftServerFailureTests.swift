@@ -117,7 +117,7 @@ struct RaftServerFailureTests {
             Issue.record("healthy without a leader")
             return await cluster.stopAll()
         }
-        #expect(reason.contains("a new cluster needs all its nodes once"))
+        #expect(reason.contains("a new cluster needs all its nodes for the first election"))
         let proposing = await #expect(throws: RaftError.self) {
             _ = try await server.propose(ByteBuffer(string: "x"))
         }

@@ -160,7 +160,7 @@ private func wait(until isTrue: () -> Bool) async throws {
         try await run(OlderKeyValues()) { node in
             let failure = try #require(await node.server.waitForEnd())
             #expect(failure.code == .malformed)
-            #expect(failure.message.contains("start this node with the program"))
+            #expect(failure.message.contains("run the same version as the other nodes"))
             #expect(node.state.values.isEmpty)
         }
         try await run(KeyValues()) { node in

@@ -45,7 +45,7 @@ struct RecoveryTests {
                 #expect(error?.code == .storage)
                 #expect(error?.message.contains("begins after entry 11") == true)
                 let advice = [true, false].map { error?.advising(hasPeers: $0).message ?? "" }
-                #expect(advice[0].contains("the others fill it"))
+                #expect(advice[0].contains("receives the data from the other nodes"))
                 #expect(advice[1].contains("marble restore"))
                 #expect(tally.commands == [])
             }

@@ -74,7 +74,7 @@ struct RaftEntryBatchTests {
                 header: ByteBuffer(bytes: encoded.header), body: compressed, group: 1)
         }
         #expect(error?.code == .malformed)
-        #expect(error?.message.contains("compression") == true)
+        #expect(error?.message.contains("not an uncompressed record batch") == true)
     }
 
     @Test func `an entry of a kind that isn't known is refused`() {
