@@ -118,8 +118,10 @@ extension KeyedTable {
                 }
                 guard let position else {
                     preconditionFailure(
-                        "row \(place.row) of chunk \(place.chunk) lives, but the index of "
-                            + "\(index.count) keys doesn't know it")
+                        """
+                        row \(place.row) of chunk \(place.chunk) is live, but is missing from the \
+                        index of \(index.count) keys
+                        """)
                 }
                 index.move(position, chunk: target, row: UInt32(row))
             }

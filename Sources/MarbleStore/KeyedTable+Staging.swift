@@ -172,7 +172,7 @@ extension KeyedTable {
         }
         return StoreError(
             .keyExists,
-            "the key of one of the batch's rows behind row \(Self.namedRowCountMax - 1) exists already"
+            "the key of one of the batch's rows after row \(Self.namedRowCountMax - 1) exists already"
         )
     }
 

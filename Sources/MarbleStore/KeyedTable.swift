@@ -174,7 +174,7 @@ package final class KeyedTable: TableStore, @unchecked Sendable {
             ) { _ in true }
             guard newRows.count == batchKeys.count else {
                 dead = []
-                throw StoreError(.keyRepeats, "a snapshot has a key twice")
+                throw StoreError(.keyRepeats, "a snapshot has a duplicate key")
             }
         }
         _ = publish(batch, batchKeys, at: place, version: version)

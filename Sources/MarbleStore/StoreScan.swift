@@ -247,7 +247,7 @@ package struct StoreScan {
     }
 
     private static func failure(_ error: ArrowError) -> StoreError {
-        StoreError(.gather, "rows can't be put into one batch", cause: error)
+        StoreError(.gather, "rows can't be combined into one batch", cause: error)
     }
 }
 

@@ -67,7 +67,7 @@ extension TableCapture {
         } catch let error as StoreError {
             throw error
         } catch {
-            throw StoreError(.gather, "rows can't be put into one batch", cause: error)
+            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
         }
     }
 
@@ -168,7 +168,7 @@ extension RowChunk {
         var live: [Int] = []
         forEachLiveRun { live += $0 }
         do throws(ArrowError) { return try rows.batch.take(rows: live) } catch {
-            throw StoreError(.gather, "rows can't be put into one batch", cause: error)
+            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
         }
     }
 }

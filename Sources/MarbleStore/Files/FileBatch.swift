@@ -43,8 +43,10 @@ final class FileBatch: Sendable {
             markDamaged()
             return StoreError(
                 .damaged,
-                "\(part) in the table file \(name) isn't as it was written; this node gets it from "
-                    + "another one, if the cluster has any")
+                """
+                \(part) in the table file \(name) is damaged; this node fetches the file \
+                from another node, if the cluster has one
+                """)
         }
     }
 

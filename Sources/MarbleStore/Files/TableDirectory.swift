@@ -75,8 +75,11 @@ package final class TableDirectory: Sendable {
             guard error.code == .notFound else { throw StoreError(error) }
             throw StoreError(
                 .inputOutput,
-                "the table file \(name) is missing; start this node again when one that has it runs, or copy it "
-                    + "from the folder \(FilePaths.name(of: path)) of that node's data directory",
+                """
+                the table file \(name) is missing; restart this node while a node that has \
+                the file is running, or copy the file from the folder \
+                \(FilePaths.name(of: path)) of that node's data directory
+                """,
                 cause: error)
         }
         let file: TableFile
@@ -282,7 +285,7 @@ package final class TableDirectory: Sendable {
     ) throws(StoreError) -> [UInt8] {
         try check(name)
         guard !isMarked(name) else {
-            throw StoreError(.damaged, "the table file \(name) is damaged here, too")
+            throw StoreError(.damaged, "the table file \(name) is also damaged on this node")
         }
         if offset == 0 { try verify(name) }
         do throws(FileSystemError) {
@@ -393,7 +396,7 @@ package final class TableDirectory: Sendable {
     /// Names from other nodes lead to nothing but this directory.
     private func check(_ name: String) throws(StoreError) {
         guard name.hasSuffix(".arrow"), !name.hasPrefix("."), !name.contains("/") else {
-            throw StoreError(.inputOutput, "there is no table file of the name \(name.prefix(64))")
+            throw StoreError(.inputOutput, "there is no table file named \(name.prefix(64))")
         }
     }
 

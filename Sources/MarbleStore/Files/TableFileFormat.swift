@@ -85,7 +85,9 @@ struct TableFileIndex {
     static func damaged(_ file: String) -> StoreError {
         StoreError(
             .damaged,
-            "the index of the table file \(file) is damaged; start this node again, and it gets the file from "
-                + "another one")
+            """
+            the index of the table file \(file) is damaged; restart this node to fetch \
+            the file from another node
+            """)
     }
 }

@@ -182,7 +182,7 @@ package final class RunJob: Sendable {
         ended.signal()
         guard case .finished(let output) = state.withLock({ $0 }) else {
             throw StoreError(
-                .inputOutput, "the table's files aren't written any more: it is closed")
+                .inputOutput, "the table is closed, so its files can no longer be written")
         }
         return output
     }
@@ -230,7 +230,8 @@ struct RunOutput: Sendable {
         guard sought.open.isEmpty else {
             throw StoreError(
                 .damaged,
-                "a row's key isn't in the table files that were made of it: one of them is damaged")
+                "a row's key is missing from the table files that were written from it: one of the files is damaged"
+            )
         }
     }
 }

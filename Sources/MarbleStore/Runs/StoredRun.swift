@@ -33,7 +33,7 @@ package struct StoredRun: Sendable {
 
         private var misfit: StoreError {
             StoreError(
-                .damaged, "what is said of the rows of run \(runID) doesn't fit its files")
+                .damaged, "the row metadata of run \(runID) doesn't match its files")
         }
     }
 
