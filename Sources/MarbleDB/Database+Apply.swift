@@ -6,7 +6,7 @@ public import NIOCore
 import Synchronization
 
 extension Database {
-    /// Applies committed commands, and returns the outcome of each, to be read by `WriteOutcome`.
+    /// Applies committed commands and returns their outcomes, which `WriteOutcome` decodes.
     public func apply(_ entries: [RaftEntry]) -> [ByteBuffer] {
         applying.withLock { _ in applyAlone(entries) }
     }
@@ -77,8 +77,10 @@ extension Database {
                 index: entry.index, term: entry.term,
                 error: DatabaseError(
                     .failedPrecondition,
-                    "not written, because a batch before it in the same stream was refused "
-                        + "(entry \(refused) of the log); send it again"))
+                    """
+                    not written, because an earlier batch in the same stream was refused (entry \
+                    \(refused) of the log); send it again
+                    """))
         }
         let outcome: AppliedOutcome
         do throws(DatabaseError) {
@@ -148,7 +150,10 @@ extension Database {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
             throw DatabaseError(
                 .notFound,
-                "the table was dropped, or got other columns, before the batch was applied; look at its columns, then write again",
+                """
+                the table was dropped, or got other columns, before the batch was applied; \
+                check its columns, then write again
+                """,
                 reason: .tableAltered
             )
         }
@@ -156,7 +161,7 @@ extension Database {
         guard isDelete ? table.isKeyed : command.layout == .allColumns else {
             throw DatabaseError(
                 .failedPrecondition,
-                "table \"\(table.name)\": the batch's columns don't fit its operation")
+                "table \"\(table.name)\": the batch's columns don't match its operation")
         }
         return table
     }
@@ -192,9 +197,9 @@ extension Database {
             let table = catalog.withLock { $0.byID[id] }
             let changedIndex = table?.description.changedIndex ?? .max
             guard changedIndex <= condition.index else {
-                let name = table.map { "\"\($0.name)\"" } ?? "\(id), which is dropped by now,"
+                let name = table.map { "\"\($0.name)\"" } ?? "\(id), which has been dropped,"
                 throw .conflict(
-                    "\(name) has changed since index \(condition.index); read it again, and make the write anew"
+                    "\(name) has changed since index \(condition.index); read it again and retry the write"
                 )
             }
         }
@@ -218,8 +223,10 @@ extension Database {
             staged?.discard()
             throw DatabaseError(
                 .failedPrecondition,
-                "table \"\(table.name)\": part \(part.number) of a batch came without those before it, "
-                    + "so nothing of the batch was written; send it again")
+                """
+                table "\(table.name)": part \(part.number) of a batch arrived without the \
+                preceding parts, so nothing of the batch was written; send it again
+                """)
         }
         staged?.append(batch)
         guard part.role == .last else {
@@ -265,14 +272,16 @@ extension Database {
             throw DatabaseError(
                 .alreadyExists,
                 "table \"\(command.name)\" exists already"
-                    + (isSame ? "" : ", with other columns or another primary key")
+                    + (isSame ? "" : ", with different columns or a different primary key")
                     + "; drop it first, or choose another name", reason: .tableExists)
         }
         guard count < configuration.tableCountMax else {
             throw DatabaseError(
                 .resourceExhausted,
-                "table \"\(command.name)\" would be one more than the limit of "
-                    + "\(configuration.tableCountMax) tables; drop one that isn't needed")
+                """
+                table "\(command.name)" would exceed the limit of \
+                \(configuration.tableCountMax) tables; drop a table that isn't needed
+                """)
         }
         let table = Table(id: entry.index, definition: definition, store: storeConfiguration)
         catalog.withLock { $0.add(table) }
@@ -285,7 +294,8 @@ extension Database {
     ) throws(DatabaseError) -> AppliedOutcome {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
             throw DatabaseError(
-                .notFound, "the table was dropped before its columns got types; write again",
+                .notFound,
+                "the table was dropped before its columns were assigned types; write again",
                 reason: .tableAltered)
         }
         // Where another stream was faster, the leader looks again what is missing.

@@ -6,11 +6,11 @@ package import NIOCore
 import Synchronization
 
 extension Database: RaftFileStateMachine {
-    /// A database whose tables lie in files as far as they don't fit into some memory.
+    /// Creates a database that stores tables in files once they exceed its memory budget.
     ///
     /// - Parameters:
-    ///   - configuration: the limits.
-    ///   - directory: of this database alone; created when there is something to write.
+    ///   - configuration: The limits.
+    ///   - directory: A directory used only by this database; created on the first write to it.
     public convenience init(
         configuration: DatabaseConfiguration = DatabaseConfiguration(), directory: String
     ) {
@@ -98,7 +98,7 @@ extension Database: RaftFileStateMachine {
         _ name: String, at offset: UInt64, byteCountMax: Int
     ) throws -> ByteBuffer {
         guard let files else {
-            throw DatabaseError(.notFound, "this node keeps no files")
+            throw DatabaseError(.notFound, "this node stores no table files")
         }
         let bytes = try files.directory.read(name, at: offset, byteCountMax: byteCountMax)
         return ByteBuffer(bytes: bytes)

@@ -88,7 +88,8 @@ extension Database {
         guard duration > .zero, duration <= Self.pinDurationMax else {
             throw DatabaseError(
                 .invalidArgument,
-                "a state can be kept for 1 to \(Int(Self.pinDurationMax / .seconds(1))) seconds")
+                "a snapshot can be pinned for 1 to \(Int(Self.pinDurationMax / .seconds(1))) seconds"
+            )
         }
         if let index {
             try checkOwner(of: try pinned(index), at: index, purpose)
@@ -224,7 +225,9 @@ extension Database {
     private static func notPinned(_ index: RaftIndex) -> DatabaseError {
         DatabaseError(
             .notFound,
-            "this node doesn't keep the state at index \(index): its time is over, or the node was started since; ask "
-                + "another node, or pin a new one", reason: .pinNotFound)
+            """
+            this node has no pinned snapshot at index \(index): the pin has expired, or \
+            the node has restarted; use another node, or pin a new snapshot
+            """, reason: .pinNotFound)
     }
 }

@@ -6,13 +6,14 @@ import MarbleStore
 import Synchronization
 
 extension Database {
-    /// Captures a table's rows as of now, to be read in batches.
+    /// Captures a table's current rows for reading in batches.
     ///
-    /// How recent "now" is, the caller decides beforehand: for `linearizable` it waits until `lastApplied`
-    /// has reached Raft's read index, for a ticket with an `index` until it has reached that.
+    /// The caller is responsible for consistency. Before a `linearizable` read, it waits until
+    /// `lastApplied` reaches Raft's read index; for a ticket with an `index`, until it reaches that
+    /// index.
     ///
-    /// - Throws: `notFound` for a table, `invalidArgument` for a column that isn't there,
-    ///   `failedPrecondition` for an order by key where there is none.
+    /// - Throws: `notFound` for an unknown table, `invalidArgument` for an unknown column, or
+    ///   `failedPrecondition` for key order on a table without a primary key.
     public func scan(_ request: ScanRequest) throws(DatabaseError) -> TableScan {
         try scan(request, source: source(of: request))
     }
@@ -42,8 +43,8 @@ extension Database {
         guard order == .stored || table.isKeyed else {
             throw DatabaseError(
                 .failedPrecondition,
-                "table \"\(table.name)\" has no primary key to order by; leave out \"order\" to read "
-                    + "it in the order of the log", reason: .noPrimaryKey)
+                "table \"\(table.name)\" has no primary key to order by; omit \"order\" to read it in log order",
+                reason: .noPrimaryKey)
         }
         let condition = try condition(of: request, in: table)
         let scan: StoreScan
@@ -129,7 +130,8 @@ extension Database {
 
     private static let dividedRowCountMin = 65536
 
-    /// What the batches of a scan would look like. Throws as `scan` does.
+    /// Returns the schema of the batches that a scan would produce. Throws the same errors as
+    /// `scan`.
     public func schema(of request: ScanRequest) throws(DatabaseError) -> ArrowSchema {
         let table = try source(of: request).table
         let columns = try Self.positions(of: request.columns, in: table)
@@ -173,7 +175,7 @@ extension Database {
         guard !columns.isEmpty else {
             throw DatabaseError(
                 .invalidArgument,
-                "\"columns\" names no column; name at least one, or leave it out for all")
+                "\"columns\" names no column; name at least one, or omit it to read all columns")
         }
         var positions: [Int] = []
         for column in columns {

@@ -8,15 +8,16 @@ import MarbleStore
 public import NIOCore
 import Synchronization
 
-/// The database as a state machine: tables of Arrow record batches, changed only by the log's entries.
+/// The database as a state machine: tables of Arrow record batches, changed only by log entries.
 ///
-/// `apply`, `snapshot` and `restore` are called one at a time, as `RaftStateMachine` says; everything
-/// else may be called from any thread, beside them. Calls that look at a table wait for a short lock,
-/// which `apply` holds while it marks rows: not something to do on an event loop for many tables.
+/// `apply`, `snapshot` and `restore` are called one at a time, as `RaftStateMachine` requires. All
+/// other methods may be called concurrently from any thread. Calls that access a table wait for a
+/// lock that `apply` holds briefly while it marks rows, so avoid accessing many tables on an event
+/// loop.
 ///
-/// A write takes this way: `writer(table:schemaMessage:)` once for a stream, `TableWriter.encode` for
-/// each batch, the payload through Raft's log, `apply` on every node, and its outcome, which
-/// `WriteOutcome` reads, back to the proposer.
+/// To write, call `writer(table:schemaMessage:)` once per stream and `TableWriter.encode` for each
+/// batch, then propose the payload to Raft. Every node applies it, and the proposer decodes the
+/// outcome with `WriteOutcome`.
 public final class Database: RaftStateMachine {
     let configuration: DatabaseConfiguration
     let storeConfiguration: StoreConfiguration
@@ -43,7 +44,7 @@ public final class Database: RaftStateMachine {
     let memberFeatures = Mutex(FeatureSource(read: { .own }))
     private let applied = Atomic<UInt64>(0)
 
-    /// An empty database, whose tables stay in memory.
+    /// Creates an empty database that keeps its tables in memory.
     public init(configuration: DatabaseConfiguration = DatabaseConfiguration()) {
         self.configuration = configuration
         sessions = Mutex(SessionTable(configuration))
@@ -93,7 +94,7 @@ public final class Database: RaftStateMachine {
 
     // MARK: Tables
 
-    /// The tables, by name.
+    /// The tables, sorted by name.
     public var tables: [TableDescription] {
         tablesIncludingStaged.filter { !StagingTable.isName($0.name) }
     }
@@ -109,7 +110,7 @@ public final class Database: RaftStateMachine {
     /// Where the files of tables lie; nil if all are in memory.
     package var tableDirectory: String? { files?.directory.path }
 
-    /// The table with the name. Throws `notFound`.
+    /// Returns the table with the given name. Throws `notFound` if there is none.
     public func table(named name: String) throws(DatabaseError) -> TableDescription {
         try find(name).description
     }
@@ -132,8 +133,10 @@ public final class Database: RaftStateMachine {
     static func noTable(_ name: String) -> DatabaseError {
         DatabaseError(
             .notFound,
-            "there is no table \(name); create it with the action create_table, or by writing to it, "
-                + "or look at list_flights for those that there are", reason: .tableNotFound)
+            """
+            there is no table \(name); create it with the action create_table or by \
+            writing to it, or call list_flights to see the existing tables
+            """, reason: .tableNotFound)
     }
 
     /// How far a session of numbered writes is: the highest sequence that took effect, and the log index of its last
@@ -144,18 +147,18 @@ public final class Database: RaftStateMachine {
 
     // MARK: Proposals
 
-    /// A proposal that creates a table.
+    /// Returns a proposal that creates a table.
     ///
     /// - Parameters:
-    ///   - name: the table's name.
-    ///   - schemaMessage: an Arrow schema message, bare (as in `FlightData.data_header`) or
-    ///     encapsulated (as it begins an IPC stream).
-    ///   - primaryKey: the key's columns; nil to take them from the schema's metadata
-    ///     `marble.primary_key`. Empty, or nowhere given: rows are appended.
-    ///   - ifNotExists: a table with the same columns and the same key is as good as a created one.
-    /// - Throws: `invalidArgument` for a name, schema or key that can't be; `unimplemented` for a type
-    ///   that isn't supported. That the table exists is known only when the proposal is applied:
-    ///   then the outcome is `alreadyExists`.
+    ///   - name: The table's name.
+    ///   - schemaMessage: An Arrow schema message, either bare (as in `FlightData.data_header`) or
+    ///     encapsulated (as at the start of an IPC stream).
+    ///   - primaryKey: The key columns; nil to use the schema metadata `marble.primary_key`. If the
+    ///     key is empty or unspecified, rows are appended.
+    ///   - ifNotExists: Whether to succeed if a table with the same columns and key exists.
+    /// - Throws: `invalidArgument` for an invalid name, schema or key; `unimplemented` for an
+    ///   unsupported type. An existing table is detected only when the proposal is applied, with
+    ///   the outcome `alreadyExists`.
     public func createTableCommand(
         name: String, schemaMessage: ByteBuffer, primaryKey: [String]?, ifNotExists: Bool = false
     ) throws(DatabaseError) -> ByteBuffer {
@@ -166,21 +169,22 @@ public final class Database: RaftStateMachine {
         return CommandEncoder.createTable(definition, ifNotExists: ifNotExists)
     }
 
-    /// A proposal that drops a table with all its rows. If there is no such table when it is applied,
-    /// the outcome is `notFound`. Throws `invalidArgument` for what can't be a table's name.
+    /// Returns a proposal that drops a table and all its rows. The outcome is `notFound` if the
+    /// table doesn't exist when the proposal is applied. Throws `invalidArgument` for an invalid
+    /// table name.
     public func dropTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
         try TableDefinition.check(name: name)
         _ = try lookUp(name)
         return CommandEncoder.dropTable(name: name)
     }
 
-    /// Validates and encodes the batches of one stream.
+    /// Returns a writer that validates and encodes the batches of one stream.
     ///
     /// - Parameters:
-    ///   - name: the table's name.
-    ///   - schemaMessage: the stream's schema: the table's columns, or the primary key's only.
-    /// - Throws: `notFound` if there is no such table (yet), `failedPrecondition` if the schema doesn't
-    ///   fit the table's, `invalidArgument` and `unimplemented` if it can't be read.
+    ///   - name: The table's name.
+    ///   - schemaMessage: The stream's schema: the table's columns, or only the primary key's.
+    /// - Throws: `notFound` if the table doesn't exist, `failedPrecondition` if the schema doesn't
+    ///   match the table's, or `invalidArgument` or `unimplemented` if the schema can't be read.
     public func writer(
         table name: String, schemaMessage: ByteBuffer
     ) throws(DatabaseError) -> TableWriter {
@@ -259,7 +263,7 @@ public final class Database: RaftStateMachine {
             tableIDs: tableIDs)
     }
 
-    /// What an entry's payload does, for those who list the log; nil if it is no command.
+    /// Summarizes an entry's payload for log listings. Returns nil if the payload is not a command.
     public func summary(of payload: ByteBuffer) -> CommandSummary? {
         guard let command = try? CommandDecoder.decode(payload) else { return nil }
         let operation = command.operation.name

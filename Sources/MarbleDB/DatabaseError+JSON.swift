@@ -7,7 +7,7 @@ extension DatabaseError {
         case let error as DatabaseError: self = error
         case let error as JSONError:
             self.init(.invalidArgument, error.message, cause: error)
-        default: self.init(.internalError, "a JSON text can't be read: \(error)", cause: error)
+        default: self.init(.internalError, "the JSON can't be parsed: \(error)", cause: error)
         }
     }
 }

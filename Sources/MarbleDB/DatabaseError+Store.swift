@@ -12,15 +12,17 @@ extension DatabaseError {
         case .keyRepeats:
             self.init(
                 .alreadyExists,
-                "table \"\(table)\": \(error.message), so no row of the batch was inserted; "
-                    + "send each key once, or use upsert, where the last row counts",
+                """
+                table "\(table)": \(error.message), so no row of the batch was inserted; \
+                send each key once, or use upsert, which keeps the last row for each key
+                """,
                 reason: .duplicateKey)
         case .noKey: self.init(.failedPrecondition, error.message, reason: .noPrimaryKey)
         case .gather, .noSpace, .inputOutput:
             self.init(.internalError, "table \"\(table)\": \(error.message)", cause: error)
         case .damaged:
             self.init(
-                .dataLoss, "table \"\(table)\": \(error.message); try again, or ask another node",
+                .dataLoss, "table \"\(table)\": \(error.message); try again, or use another node",
                 cause: error)
         }
     }

@@ -1,44 +1,44 @@
 public import MarbleEnvironment
 
-/// Why the database refused or failed to do something.
+/// An error from a database operation.
 public struct DatabaseError: Error, Sendable, CustomStringConvertible {
     /// What kind of failure it is. The raw values are gRPC's status codes.
     #if hasAttribute(nonexhaustive)
         @nonexhaustive(warn)
     #endif
     public enum Code: UInt8, Sendable, CaseIterable {
-        /// What was asked for makes no sense, whatever the state: damaged Arrow data, unknown keys.
+        /// The request is invalid in any state, for example malformed Arrow data or unknown keys.
         case invalidArgument = 3
-        /// There is no such table, or it was dropped meanwhile.
+        /// The table doesn't exist, or was dropped concurrently.
         case notFound = 5
-        /// A table with the name, or a row with the key, exists.
+        /// A table with this name, or a row with this key, already exists.
         case alreadyExists = 6
-        /// Something is larger, or there are more of it, than a limit allows.
+        /// A size or count exceeds a limit.
         case resourceExhausted = 8
-        /// It can't be done in the current state: a delete from a table without a key, a schema that
-        /// isn't the table's.
+        /// The operation is not possible in the current state, for example a delete from a table
+        /// without a key, or a schema that doesn't match the table's.
         case failedPrecondition = 9
-        /// It isn't supported by this version.
+        /// The operation isn't supported by this version.
         case unimplemented = 12
-        /// A fault of the database itself.
+        /// An internal error of the database.
         case internalError = 13
-        /// Stored bytes are damaged.
+        /// Stored data is corrupt.
         case dataLoss = 15
     }
 
-    /// What kind of failure it is.
+    /// The kind of failure.
     public var code: Code
     /// Why it failed, as a stable word. It is the name of the gRPC status in lowercase unless there is a specific reason.
     public var reason: ErrorReason {
         specificReason ?? ErrorReason(statusCode: Int(code.rawValue))
     }
     private var specificReason: ErrorReason?
-    /// What happened to what, why, and what to do about it.
+    /// A description of what failed, why, and what to do.
     public var message: String
-    /// The error that led to this one, if there was one.
+    /// The underlying error, if any.
     public var cause: (any Error)?
 
-    /// Makes an error.
+    /// Creates an error.
     public init(_ code: Code, _ message: String, cause: (any Error)? = nil) {
         self.code = code
         self.message = message

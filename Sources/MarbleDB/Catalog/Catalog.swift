@@ -34,8 +34,10 @@ struct Catalog: Sendable {
         guard table.name.exact == name.exact else {
             throw DatabaseError(
                 .invalidArgument,
-                "table \"\(name)\" has a name that only looks like this one: its characters are encoded in"
-                    + " another way; take the name as list_flights has it, or choose another")
+                """
+                the name of the existing table "\(name)" looks the same but has a different \
+                Unicode encoding; use the name that list_flights returns, or choose another
+                """)
         }
         return table
     }

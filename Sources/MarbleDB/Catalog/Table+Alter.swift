@@ -60,7 +60,7 @@ extension Table {
         guard schema(typedAs: definition.schema)?.fields == definition.schema.fields else {
             throw DatabaseError(
                 .invalidArgument,
-                "table \"\(name)\": only columns without a type so far can get one")
+                "table \"\(name)\": only columns of the type null can be assigned a type")
         }
         let changed = zip(schema.fields, definition.schema.fields).filter { $0 != $1 }.map(\.0)
         let table = Table(

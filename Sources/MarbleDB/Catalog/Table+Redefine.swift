@@ -32,7 +32,7 @@ extension Table {
         let fields = definition.schema.fields
         guard command.sources.count == fields.count,
             command.sources.allSatisfy({ $0.map(schema.fields.indices.contains) ?? true })
-        else { throw DatabaseError(.dataLoss, "a command's columns aren't those of its table") }
+        else { throw DatabaseError(.dataLoss, "a command's columns don't match its table") }
         let kept = fields.indices.compactMap { new in command.sources[new].map { (new, $0) } }
         let positions = kept.map(\.1)
         let names = ArrowSchema(
@@ -103,7 +103,11 @@ extension Database {
         guard byteCount <= Table.redefinedByteCountMax else {
             throw DatabaseError(
                 .failedPrecondition,
-                "table \"\(name)\" has \(byteCount) bytes, and only up to \(Table.redefinedByteCountMax) get other columns; make a new table of its rows"
+                """
+                table "\(name)" has \(byteCount) bytes, and columns can be changed only in \
+                tables of up to \(Table.redefinedByteCountMax) bytes; copy its rows into a \
+                new table instead
+                """
             )
         }
         try TableDefinition.checkNames(
@@ -144,7 +148,7 @@ extension Database {
         else {
             throw DatabaseError(
                 .notFound,
-                "the table was dropped or changed before it got other columns; try again",
+                "the table was dropped or altered before its columns could be changed; try again",
                 reason: .tableAltered
             )
         }

@@ -100,8 +100,10 @@ final class Table: Sendable {
     func lookalike(of name: String) -> String? {
         guard schema.fields.contains(where: { $0.name == name }) else { return nil }
         return
-            "the one that looks the same has its characters encoded in another way; take the name as the "
-            + "table's schema has it"
+            """
+            a column name that looks the same has a different Unicode encoding; use the \
+            name from the table's schema
+            """
     }
 
     /// Reads the metadata of a batch.
@@ -109,7 +111,7 @@ final class Table: Sendable {
         do throws(ArrowError) {
             guard case .recordBatch(let header) = try ArrowIPC.decodeMessage(header: header) else {
                 throw ArrowError(
-                    .malformed, "a schema or a dictionary was sent where a record batch belongs")
+                    .malformed, "expected a record batch, but received a schema or a dictionary")
             }
             return header
         } catch {

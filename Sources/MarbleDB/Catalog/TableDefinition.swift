@@ -126,7 +126,7 @@ struct TableDefinition {
         }
         throw DatabaseError(
             .invalidArgument,
-            "\(subject): a record batch was sent where an Arrow schema message belongs")
+            "\(subject): expected an Arrow schema message, but received a record batch")
     }
 
     /// The key's columns as the schema's metadata names them; nil if it doesn't.

@@ -176,7 +176,10 @@ final class ChangeFeed: Sendable {
             state.byteCount = 0
             state.unannounced = []
             (state.begin, state.end) = (index, index)
-            Self.end(&state, .interrupted("this node has taken over another's state")) { _ in true }
+            Self.end(
+                &state,
+                .interrupted("this node's state was replaced by a snapshot from another node")
+            ) { _ in true }
         }
     }
 

@@ -42,7 +42,10 @@ package final class ChangeSubscription: Sendable {
         where selected.index(of: name) != nil {
             throw DatabaseError(
                 .invalidArgument,
-                "table \"\(table.name)\" has a column \"\(name)\", which changes have too; name the other columns in \"columns\""
+                """
+                table "\(table.name)" has a column "\(name)", a name that the change feed \
+                reserves; list the other columns in "columns"
+                """
             )
         }
         // What is deleted has a key only.

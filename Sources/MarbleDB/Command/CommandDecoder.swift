@@ -105,7 +105,7 @@ enum CommandDecoder {
         guard role != 0 else { return (streamID, nil, partStart) }
         let textStart = partStart + CommandFormat.partByteCount
         guard let role = BatchPart.Role(rawValue: role), bytes.count >= textStart else {
-            throw damaged("it is no part of a batch, though it says so")
+            throw damaged("its batch part header is invalid")
         }
         let number = load(bytes, CommandFormat.partNumberOffset, as: UInt32.self)
         return (streamID, BatchPart(role: role, number: number), textStart)
@@ -180,7 +180,7 @@ enum CommandDecoder {
         while let byteCount = body.readInteger(endianness: .little, as: UInt64.self) {
             guard let length = Int(exactly: byteCount), let write = body.readSlice(length: length),
                 body.readSlice(length: CommandFormat.padding(after: length)) != nil
-            else { throw damaged("a write of its transaction is cut off") }
+            else { throw damaged("a write in its transaction is truncated") }
             let bytes = ArrowBuffer(write)
             let prefix = try self.prefix(of: bytes)
             if mayTruncate, prefix.operation == .truncateTable {
@@ -192,7 +192,7 @@ enum CommandDecoder {
             }
             guard prefix.operation.isWrite, prefix.part == nil, prefix.condition == nil,
                 prefix.text.isEmpty
-            else { throw damaged("its transaction has something that is no plain write") }
+            else { throw damaged("its transaction contains a command that is not a plain write") }
             writes.append(try self.write(prefix, bytes))
         }
         return TransactionCommand(
@@ -228,7 +228,7 @@ enum CommandDecoder {
     ) throws(DatabaseError) -> ByteBuffer {
         let start = payload.readerIndex + range.lowerBound
         guard let slice = payload.getSlice(at: start, length: range.count) else {
-            throw damaged("its parts lie outside of it")
+            throw damaged("its parts extend beyond its end")
         }
         return slice
     }
@@ -237,7 +237,7 @@ enum CommandDecoder {
         guard let count = buffer.readInteger(endianness: .little, as: UInt16.self),
             let slice = buffer.readSlice(length: Int(count)),
             let text = String(validating: slice.readableBytesView, as: UTF8.self)
-        else { throw damaged("a name in it is cut off, or not UTF-8") }
+        else { throw damaged("a name in it is truncated or not UTF-8") }
         return text
     }
 

@@ -2,7 +2,7 @@
 public struct CommandSummary: Sendable, Equatable {
     /// `upsert`, `insert`, `delete`, `create_table`, `drop_table`, `alter_table`, `compact_table`, `pin` or `unpin`.
     public let operation: String
-    /// The table's name; nil if the table that was written to doesn't exist any more.
+    /// The table's name; nil if the table that was written to no longer exists.
     public let table: String?
     /// The table's ID; nil for commands that name a table.
     public let tableID: UInt64?

@@ -25,7 +25,10 @@ package struct StoredDatabase: Sendable {
         guard let (name, source) = try Self.newestSnapshot(dataDirectory, fileSystem) else {
             throw DatabaseError(
                 .notFound,
-                "\(dataDirectory) has no snapshot yet, so only its log says what the tables are; a node that runs lists their files in the system flight sstables"
+                """
+                \(dataDirectory) has no snapshot yet, so its tables are recorded only in \
+                the log; a running node lists their files in the system flight sstables
+                """
             )
         }
         try self.init(
@@ -65,7 +68,7 @@ package struct StoredDatabase: Sendable {
         let snapshots = FilePaths.join(dataDirectory, "snapshots")
         guard try fileSystem.exists(snapshots) else {
             throw DatabaseError(
-                .notFound, "\(dataDirectory) has no snapshots: give a node's data directory")
+                .notFound, "\(dataDirectory) has no snapshots; specify a node's data directory")
         }
         return try SnapshotStore.latest(in: snapshots, fileSystem)
     }

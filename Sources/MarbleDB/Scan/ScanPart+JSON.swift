@@ -32,7 +32,7 @@ extension ScanPart {
     private static var misfit: DatabaseError {
         DatabaseError(
             .invalidArgument,
-            "\"keys\" and \"rows\" are for tickets of get_flight_info, which are to be sent as they came"
+            "\"keys\" and \"rows\" are set by get_flight_info, whose tickets must be sent unchanged"
         )
     }
 

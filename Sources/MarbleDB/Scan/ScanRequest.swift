@@ -20,52 +20,52 @@ public enum ScanOrder: String, Sendable, CaseIterable {
     @nonexhaustive(warn)
 #endif
 public enum ScanConsistency: String, Sendable, CaseIterable {
-    /// At least as recent as every write that was acknowledged before the read began.
+    /// The read reflects every write that was acknowledged before it began.
     case linearizable
-    /// The same, relying on the leader's lease.
+    /// Like `linearizable`, but relies on the leader's lease.
     case lease
-    /// What the node has.
+    /// The read uses the node's local state, which may be out of date.
     case stale
 }
 
-/// A value that a condition names by `?` or `$1`.
+/// The value of a `?` or `$1` placeholder in a condition.
 public enum ScanParameter: Sendable, Equatable {
-    /// No value.
+    /// The null value.
     case null
-    /// True or false.
+    /// A Boolean value.
     case bool(Bool)
-    /// As it is written in JSON, so that no digit is lost.
+    /// A number in its JSON notation, which preserves all digits.
     case number(String)
-    /// A text, or what is written as one: a date, a time, bytes.
+    /// A string, or a date, time or binary value written as a string.
     case text(String)
 }
 
-/// Which rows of which table to read: what a ticket says.
+/// A parsed ticket: the table and the rows to read.
 public struct ScanRequest: Sendable, Equatable {
     /// About a century: longer durations are taken for that.
     private static let millisecondsMax: Int64 = 100 * 365 * 86_400_000
 
     /// The table's name.
     public var table: String
-    /// The columns in the order wanted; nil for all.
+    /// The columns to return, in this order; nil for all.
     public var columns: [String]?
     /// Which rows are wanted, in SQL's syntax for expressions (`docs/reference/conditions.md`); nil for all.
     public var condition: String?
     /// The values of the condition's parameters.
     public var parameters: [ScanParameter] = []
-    /// nil for key order in tables with a primary key, log order in others.
+    /// The row order. If nil, key order for tables with a primary key and log order for others.
     public var order: ScanOrder?
     /// Whether rows may come in any order, which is faster for tables with a primary key.
     public var isUnordered = false
-    /// Whether only to say what would have to be read.
+    /// Whether to report what the read would scan instead of returning rows.
     public var isExplained = false
-    /// How many rows at most; nil for all.
+    /// The maximum number of rows; nil for no limit.
     public var limit: Int?
-    /// How many rows are left out at the beginning.
+    /// The number of rows to skip.
     public var offset = 0
-    /// How recent the rows have to be.
+    /// The consistency level of the read.
     public var consistency = ScanConsistency.linearizable
-    /// How old the state may be; only with `stale`.
+    /// The maximum staleness of the state; valid only with `stale`.
     public var stalenessMax: Duration?
 
     /// The former name of `stalenessMax`.
@@ -75,12 +75,12 @@ public struct ScanRequest: Sendable, Equatable {
         set { stalenessMax = newValue }
     }
 
-    /// The log index that the state must have reached at least: that of a flight's ticket.
+    /// The minimum log index that the state must have reached, as set in a flight's ticket.
     public var index: RaftIndex?
 
-    /// The log index of a pinned state, which is read instead of the present one.
+    /// The log index of a pinned snapshot to read instead of the current state.
     public var pinnedIndex: RaftIndex?
-    /// Into how many endpoints a flight may be divided; for `get_flight_info` only.
+    /// The maximum number of endpoints in the flight; for `get_flight_info` only.
     public var endpointCountMax = 1
     /// Whether rows that don't meet the condition may come as well, where that is faster.
     package var isConditionLoose = false
@@ -89,16 +89,16 @@ public struct ScanRequest: Sendable, Equatable {
     /// Which part of the rows a flight's endpoint has; nil for all.
     package var part: ScanPart?
 
-    /// No flight is divided into more endpoints.
+    /// The upper limit of `endpointCountMax`.
     public static let endpointCountLimit = 256
 
-    /// All rows of a table.
+    /// Creates a request for all rows of a table.
     public init(table: String) {
         self.table = table
     }
 
-    /// Reads a ticket: a JSON object of which all keys but `table` are optional.
-    /// Throws `invalidArgument` that names the key.
+    /// Parses a ticket: a JSON object in which only `table` is required. Throws `invalidArgument`
+    /// with a message that names the invalid key.
     public init(json: ByteBuffer) throws(DatabaseError) {
         do {
             try self.init(ticket: json)
@@ -196,7 +196,7 @@ public struct ScanRequest: Sendable, Equatable {
                 + ", not \(JSONValue.quoted(text))")
     }
 
-    /// The ticket that `init(json:)` reads back.
+    /// The request as a ticket, which `init(json:)` can parse.
     public var json: String {
         var members = ["\"table\": \(JSONValue.quoted(table))"]
         if let columns {

@@ -45,9 +45,11 @@ struct SessionTable: Sendable, Equatable {
         guard sequence >= session.forgottenBelow else {
             throw DatabaseError(
                 .failedPrecondition,
-                "sequence \(sequence) of session \"\(name)\" is too old: outcomes below "
-                    + "\(session.forgottenBelow) are forgotten; "
-                    + "count sequences up, and read the table to see whether it was written",
+                """
+                sequence \(sequence) of session "\(name)" is too old: outcomes below \
+                \(session.forgottenBelow) are no longer retained; use increasing sequence \
+                numbers, and read the table to see whether the batch was written
+                """,
                 reason: .sequenceTooOld)
         }
         let position = Self.position(of: sequence, in: session.outcomes)

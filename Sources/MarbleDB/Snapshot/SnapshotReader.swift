@@ -53,7 +53,7 @@ struct SnapshotReader {
         try header.finish()
         guard capturedIndex <= index else {
             throw damaged(
-                "it is of index \(capturedIndex), beyond the index \(index) it stands for")
+                "it was captured at index \(capturedIndex), which is beyond its own index \(index)")
         }
         var rowCount: UInt64 = 0
         for _ in 0..<tableCount { rowCount += try readTable(source, index: index) }
@@ -67,12 +67,12 @@ struct SnapshotReader {
             try readStagedBatch(staged, source)
             record = try next(source)
         }
-        guard var end = record, end.kind == .end else { throw damaged("it has no end") }
+        guard var end = record, end.kind == .end else { throw damaged("it has no end record") }
         guard try end.integer(UInt64.self) == rowCount else {
-            throw damaged("it has \(rowCount) rows, and says another number at its end")
+            throw damaged("it has \(rowCount) rows, but its end record declares a different count")
         }
         try end.finish()
-        guard try source.next() == nil else { throw damaged("something follows its end") }
+        guard try source.next() == nil else { throw damaged("data follows its end record") }
         files?.name(namedFiles, snapshot: index)
     }
 
@@ -124,7 +124,10 @@ struct SnapshotReader {
             name: name, schemaMessage: schemaMessage, primaryKey: primaryKey)
         guard id <= index, writeID <= index, version <= index, catalog.byID[id] == nil,
             catalog.byName[name] == nil
-        else { throw damaged("table \"\(name)\" stands in it twice, or is of a later index") }
+        else {
+            throw damaged(
+                "table \"\(name)\" occurs twice, or has an index later than the snapshot's")
+        }
         let table = Table(
             id: id, definition: definition, store: storeConfiguration, writeID: writeID,
             formerColumns: formerColumns)
@@ -136,7 +139,7 @@ struct SnapshotReader {
             }
             let batch = try readRows(&rows, of: table)
             guard batch.rowCount > 0, batch.rowCount <= left else {
-                throw damaged("table \"\(name)\" has more rows than it says")
+                throw damaged("table \"\(name)\" has more rows than declared")
             }
             left -= UInt64(batch.rowCount)
             do {
@@ -146,7 +149,7 @@ struct SnapshotReader {
                     try table.store.insert(batch, version: version)
                 }
             } catch {
-                throw damaged("table \"\(name)\" has a key twice")
+                throw damaged("table \"\(name)\" has a duplicate key")
             }
         }
         table.store.upsert(.empty(table.schema), version: version)
@@ -167,7 +170,8 @@ struct SnapshotReader {
             guard let directory = files?.directory else {
                 throw DatabaseError(
                     .failedPrecondition,
-                    "the snapshot names files, and this database keeps all tables in memory")
+                    "the snapshot refers to table files, but this database keeps all tables in memory"
+                )
             }
             var parts: [StoredRun.Part] = []
             for part in run.parts {
@@ -213,7 +217,7 @@ struct SnapshotReader {
         try record.finish()
         guard let table = catalog.byID[tableID], let operation, operation.isWrite, let layout,
             operation == .delete ? table.isKeyed : layout == .allColumns
-        else { throw damaged("a staged batch fits no table") }
+        else { throw damaged("a staged batch matches no table") }
         var staged = StagedBatch(
             streamID: streamID, term: term, table: table, writeID: tableID, operation: operation,
             layout: layout)
@@ -277,10 +281,10 @@ struct SnapshotReader {
                 throw damaged("\(left) sessions are missing")
             }
             repeat {
-                guard left > 0 else { throw damaged("it has more sessions than it says") }
+                guard left > 0 else { throw damaged("it has more sessions than declared") }
                 let name = try record.text()
                 guard sessions.restore(try record.session(), named: name) else {
-                    throw damaged("session \"\(name)\" stands in it twice")
+                    throw damaged("session \"\(name)\" occurs twice")
                 }
                 left -= 1
             } while record.byteCount > 0
@@ -300,7 +304,7 @@ struct SnapshotReader {
             (kind, goesOn) = try prefix(of: &more)
             guard kind == kindBefore,
                 more.readableBytes <= SnapshotFormat.recordByteCountMax - bytes.readableBytes
-            else { throw damaged("chunk \(chunkCount) doesn't go on with the record before it") }
+            else { throw damaged("chunk \(chunkCount) doesn't continue the preceding record") }
             bytes.writeBuffer(&more)
         }
         return SnapshotRecord(kind: kind, bytes: bytes)
@@ -313,7 +317,7 @@ struct SnapshotReader {
             let (kind, goesOn, zero, zeroes) = chunk.readMultipleIntegers(
                 endianness: .little, as: (UInt8, UInt8, UInt16, UInt32).self),
             let kind = SnapshotFormat.Record(rawValue: kind), goesOn <= 1, zero == 0, zeroes == 0
-        else { throw damaged("chunk \(chunkCount) has no valid beginning") }
+        else { throw damaged("chunk \(chunkCount) has no valid header") }
         return (kind, goesOn == 1)
     }
 

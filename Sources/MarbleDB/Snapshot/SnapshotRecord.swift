@@ -40,7 +40,7 @@ struct SnapshotRecord {
     mutating func text() throws(DatabaseError) -> String {
         let slice = try slice(Int(try integer(UInt16.self)))
         guard let text = String(validating: slice.readableBytesView, as: UTF8.self) else {
-            throw Self.damaged("a text in it is not UTF-8")
+            throw Self.damaged("a string in it is not UTF-8")
         }
         return text
     }
@@ -66,7 +66,7 @@ struct SnapshotRecord {
             do throws(DatabaseError) {
                 outcome = try AppliedOutcome(reading: &bytes)
             } catch {
-                throw Self.damaged("a session has what is no outcome")
+                throw Self.damaged("a session has an invalid outcome")
             }
             session.outcomes.append(.init(sequence: sequence, outcome: outcome))
         }

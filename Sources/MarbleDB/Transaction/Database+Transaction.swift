@@ -41,7 +41,7 @@ extension Database {
             guard write.operation != .insert || insertedTables.insert(write.table).inserted else {
                 throw DatabaseError(
                     .invalidArgument,
-                    "table \"\(write.table)\": put all rows that are inserted into it into one write"
+                    "table \"\(write.table)\": combine all inserts into this table in one write"
                 )
             }
             let writer = try writer(for: write)

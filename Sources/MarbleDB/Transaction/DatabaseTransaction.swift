@@ -80,7 +80,10 @@ package struct DatabaseTransaction: Sendable {
         guard changedByteCount <= Self.byteCountMax else {
             throw DatabaseError(
                 .resourceExhausted,
-                "the transaction would change \(changedByteCount) bytes of rows, the limit is \(Self.byteCountMax); commit it before, or write without a transaction"
+                """
+                the transaction would change \(changedByteCount) bytes of rows, the limit \
+                is \(Self.byteCountMax); commit earlier, or write without a transaction
+                """
             )
         }
         var changes = changes[table.name] ?? Changes()
@@ -150,7 +153,7 @@ package struct DatabaseTransaction: Sendable {
             tableIDs: { _ in [] })
         guard let payload = try writer.encode(write),
             case .write(let command) = try CommandDecoder.decode(payload)
-        else { throw DatabaseError(.internalError, "a batch was made into no write") }
+        else { throw DatabaseError(.internalError, "a batch could not be encoded as a write") }
         return (try table.batch(command), command.layout)
     }
 
@@ -189,7 +192,7 @@ package struct DatabaseTransaction: Sendable {
     {
         if batches.count == 1 { return batches[0] }
         do throws(ArrowError) { return try .concatenate(batches) } catch {
-            throw StoreError(.gather, "rows can't be put into one batch", cause: error)
+            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
         }
     }
 }

@@ -72,7 +72,7 @@ struct AppliedOutcome: Sendable, Equatable {
 
     /// Reads an outcome, and leaves what follows it.
     init(reading buffer: inout ByteBuffer) throws(DatabaseError) {
-        let malformed = DatabaseError(.internalError, "the bytes are no outcome of a command")
+        let malformed = DatabaseError(.internalError, "the bytes are not a valid command outcome")
         guard
             let (kind, code, messageByteCount, count, index, term) =
                 buffer.readMultipleIntegers(

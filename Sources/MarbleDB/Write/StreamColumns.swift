@@ -41,7 +41,7 @@ struct StreamColumns {
         } else if let missing = table.schema.fields.first(where: { !$0.nullable && isMissing($0) })
         {
             let error = Self.misfit(
-                table, "column \"\(missing.name)\" is missing, and may hold no nulls")
+                table, "column \"\(missing.name)\" is missing and is not nullable")
             guard table.isKeyed else { throw error }
             rows = .failure(error)
         } else {

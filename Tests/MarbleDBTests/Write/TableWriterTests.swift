@@ -88,7 +88,7 @@ import Testing
                     ArrowSchema([ArrowField(decomposed, .int64)])))
         }
         #expect(other?.code == .failedPrecondition)
-        #expect(other?.message.contains("encoded in another way") == true)
+        #expect(other?.message.contains("a different Unicode encoding") == true)
         var request = ScanRequest(table: "t")
         request.columns = [composed]
         #expect(try log.database.schema(of: request).fields.count == 1)
