@@ -5,70 +5,76 @@ internal import MarbleSimulator
 struct MarbleSim: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "marble-sim",
-        abstract: "Runs clusters in virtual time and looks for broken promises.",
+        abstract: "Simulates clusters in virtual time and checks their invariants.",
         discussion: """
-            A run is made from its seed alone: the same seed and steps give the same run, event by \
-            event. A run that breaks a promise prints which, the last events, and how to run it \
-            again; the exit code is then 1.
+            A run is determined by its seed: the same seed and steps produce the same \
+            events. A run that violates an invariant prints the invariant, the last \
+            events and the command that reproduces it; the exit code is then 1.
             """)
 
     @Option(help: "The seed of the first run.")
     var seed: UInt64 = 1
 
-    @Option(help: "Events of a run until everything heals.")
+    @Option(help: "The number of events in a run before all faults are healed.")
     var steps: Int = 2000
 
-    @Option(help: "Runs, with seeds counted up from --seed.")
+    @Option(help: "The number of runs, with consecutive seeds starting at --seed.")
     var seeds: Int = 1
 
     @Option(
         help:
-            "Go on with further seeds for so many seconds, and fail, too, if a rare situation was never met."
+            "Run further seeds for this many seconds, and also fail if a rare situation never occurred."
     )
     var duration: Int?
 
-    @Option(help: "Nodes of the cluster, 1 to \(SimulationConfiguration.nodeCountMax).")
+    @Option(help: "The number of nodes, 1 to \(SimulationConfiguration.nodeCountMax).")
     var nodes: Int = 5
 
     @Option(
-        help: "A bug to build in: \(PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")).")
+        help: "A bug to inject: \(PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")).")
     var plant: PlantedBug?
 
     @Flag(
         help:
-            "Check only what logs, states and clients show, not the votes, commits and promises that lead there."
+            """
+            Check only logs, states and client results, not the votes, commits and \
+            acknowledgements that produce them.
+            """
     )
     var outcomesOnly = false
 
-    @Flag(help: "Have all runs with the database, not one of eight.")
+    @Flag(help: "Include the database in every run instead of one run in eight.")
     var database = false
 
-    @Flag(help: "Answer reads from whatever a node has applied: must fail.")
+    @Flag(
+        help:
+            "Serve reads from a node's applied state without a read index; the run is expected to fail."
+    )
     var stale = false
 
     @Flag(help: "Simulate the validation of concurrent transactions instead of a cluster.")
     var commits = false
 
-    @Option(help: "Runs at the same time.")
+    @Option(help: "The number of concurrent runs.")
     var jobs: Int = 2
 
     @Flag(help: "Print every event of every run.")
     var verbose = false
 
     func validate() throws {
-        guard steps >= 0 else { throw ValidationError("--steps is \(steps); give 0 or more") }
-        guard seeds >= 1 else { throw ValidationError("--seeds is \(seeds); give 1 or more") }
+        guard steps >= 0 else { throw ValidationError("--steps is \(steps); specify 0 or more") }
+        guard seeds >= 1 else { throw ValidationError("--seeds is \(seeds); specify 1 or more") }
         guard (1...SimulationConfiguration.nodeCountMax).contains(nodes) else {
             throw ValidationError(
-                "--nodes is \(nodes); give 1 to \(SimulationConfiguration.nodeCountMax)")
+                "--nodes is \(nodes); specify 1 to \(SimulationConfiguration.nodeCountMax)")
         }
         guard duration ?? 1 >= 1 else {
-            throw ValidationError("--duration is \(duration ?? 0); give 1 or more")
+            throw ValidationError("--duration is \(duration ?? 0); specify 1 or more")
         }
         guard !commits || plant == nil && !outcomesOnly && !database && !stale && !verbose else {
             throw ValidationError("--commits accepts only --seed, --seeds, --steps and --duration")
         }
-        guard jobs >= 1 else { throw ValidationError("--jobs is \(jobs); give 1 or more") }
+        guard jobs >= 1 else { throw ValidationError("--jobs is \(jobs); specify 1 or more") }
     }
 
     func run() async throws {

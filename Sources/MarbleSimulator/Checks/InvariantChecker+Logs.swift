@@ -35,7 +35,10 @@ extension InvariantChecker {
         if let known = placed[place], known != new {
             fail(
                 .logMatching,
-                "node \(node) has another entry at index \(index), term \(entry.term) than a node before: \(new), not \(known)"
+                """
+                node \(node) has a different entry at index \(index), term \(entry.term) \
+                than a node had earlier: \(new), not \(known)
+                """
             )
         }
         placed[place] = new
@@ -129,14 +132,15 @@ extension InvariantChecker {
             guard position < entries.count, entries[position].index == index else {
                 if expected.entry.kind == .command {
                     return fail(
-                        .stateMachineSafety, "node \(node) leaves out command \(index)")
+                        .stateMachineSafety, "node \(node) skips command \(index)")
                 }
                 continue
             }
             if ShadowEntry(entries[position]) != expected.entry {
                 fail(
                     .stateMachineSafety,
-                    "node \(node) applies another entry at index \(index) than the committed one")
+                    "node \(node) applies an entry at index \(index) that differs from the committed entry"
+                )
             }
             position += 1
         }
@@ -157,7 +161,9 @@ extension InvariantChecker {
             )
         }
         if let known = stateHashes[Int(index - 1)], known != hash {
-            fail(.sameState, "node \(node) has another state at index \(index) than a node before")
+            fail(
+                .sameState,
+                "node \(node) has a different state at index \(index) than a node had earlier")
         }
         stateHashes[Int(index - 1)] = hash
     }
@@ -175,7 +181,7 @@ extension InvariantChecker {
         if let expected, expected != hash {
             fail(
                 .sameState,
-                "node \(node) restores another state at index \(index) than a node had before")
+                "node \(node) restores a different state at index \(index) than a node had earlier")
         }
     }
 }

@@ -9,7 +9,10 @@ extension InvariantChecker {
         guard members.map(Self.fingerprint) != expected else { return }
         fail(
             .members,
-            "node \(node)'s snapshot at index \(index) has other members than the log by then: \(members?.membership.description ?? "the founders")"
+            """
+            node \(node)'s snapshot at index \(index) has a different membership than \
+            the log at that index: \(members?.membership.description ?? "the founders")
+            """
         )
     }
 
@@ -19,7 +22,10 @@ extension InvariantChecker {
         guard !committedMembers.contains(where: { $0.fingerprint == fingerprint }) else { return }
         fail(
             .members,
-            "node \(node) takes a change of the members for complete that isn't committed: \(members.membership.description)"
+            """
+            node \(node) treats an uncommitted membership change as complete: \
+            \(members.membership.description)
+            """
         )
     }
 
@@ -28,7 +34,7 @@ extension InvariantChecker {
         guard members != core else { return }
         fail(
             .members,
-            "node \(node) has the members \(members.description), but decides by \(core.description)"
+            "node \(node) has the members \(members.description), but its core uses \(core.description)"
         )
     }
 

@@ -118,7 +118,7 @@ extension InvariantChecker {
             if after[index] != before.log[index] {
                 return fail(
                     .acknowledgedIsDurable,
-                    "node \(node) starts with another entry at index \(index) than the one it acknowledged"
+                    "node \(node) starts with an entry at index \(index) that differs from the entry it acknowledged"
                 )
             }
             index += 1
@@ -135,7 +135,10 @@ extension InvariantChecker {
             if let known = placed[Place(index: index, term: entry.term)], known != found {
                 return fail(
                     .logMatching,
-                    "node \(node) reads back another entry at index \(index), term \(entry.term) than was written: \(found), not \(known)"
+                    """
+                    node \(node) reads back a different entry at index \(index), term \
+                    \(entry.term) than was written: \(found), not \(known)
+                    """
                 )
             }
             previousTerm = entry.term

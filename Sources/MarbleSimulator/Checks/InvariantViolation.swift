@@ -1,8 +1,8 @@
 /// An invariant that was violated: which one, and by what.
 package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
     package enum Invariant: String, Sendable {
-        case oneLeaderATerm = "one leader a term"
-        case oneVoteATerm = "one vote a term"
+        case oneLeaderATerm = "one leader per term"
+        case oneVoteATerm = "one vote per term"
         case termNeverGoesBack = "term and vote survive a crash"
         case acknowledgedIsDurable = "acknowledged entries survive a crash"
         case acknowledgedIsTheLeaders = "acknowledged entries are the leader's"
@@ -15,14 +15,14 @@ package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
         case refusedHasNoEffect = "refused writes have no effect"
         case exactlyOnce = "a proposal is committed once and answered once"
         case members = "nodes know the group's members"
-        case whoMayVote = "a node votes unless it has lost promises"
-        case peersAreRecognised = "who makes promises is known to its peers"
+        case whoMayVote = "a node votes unless it has lost durable state"
+        case peersAreRecognised = "a voting node is known to its peers"
         case linearizableReads = "linearizable reads"
-        case linearizableHistory = "what clients did and saw is linearizable"
-        case wholeMessagesAreRead = "messages that arrive whole are read"
+        case linearizableHistory = "the client history is linearizable"
+        case wholeMessagesAreRead = "intact messages are decoded"
         case progress = "progress after healing"
         case callsAreAnswered = "every call is answered"
-        case recovery = "a node starts again with what its disk holds"
+        case recovery = "a node restarts from the contents of its disk"
     }
 
     package var invariant: Invariant

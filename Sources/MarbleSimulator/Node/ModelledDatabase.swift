@@ -59,7 +59,7 @@ final class ModelledDatabase: Sendable {
                 model.flaw = model.flaw ?? "entry \(entry.index) inserts a key that exists"
             }
         } catch {
-            model.flaw = model.flaw ?? "entry \(entry.index) can't be made: \(error)"
+            model.flaw = model.flaw ?? "entry \(entry.index) can't be encoded: \(error)"
         }
         self.model.withLockedValue { $0 = model }
         if random.chance(1, in: 32) { check(&random) }
@@ -138,7 +138,7 @@ final class ModelledDatabase: Sendable {
         let payload = try writer.encode(
             dataHeader: ByteBuffer(bytes: encoded.header), dataBody: body,
             appMetadata: ByteBuffer(string: #"{"operation": "\#(operation)"}"#))
-        guard let payload else { throw RaftError(.malformed, "a batch that is none") }
+        guard let payload else { throw RaftError(.malformed, "an invalid batch") }
         return payload
     }
 

@@ -109,7 +109,9 @@ extension Simulation {
         guard let since = node.deposedAt, now - since > Self.patience else { return }
         node.deposedAt = nil
         guard openCalls.hasProposal(on: node) else { return }
-        checker.fail(.callsAreAnswered, "node \(node.id) leads no more, and leaves proposals open")
+        checker.fail(
+            .callsAreAnswered,
+            "node \(node.id) is no longer the leader, but leaves proposals pending")
     }
 
     private func readEnded(_ read: ReadOperation, _ result: Result<RaftIndex, RaftError>) {

@@ -27,7 +27,7 @@ extension Simulation {
         case .allowVoting:
             note("node \(node.id) may vote")
             if node.hasLostPromises {
-                checker.fail(.whoMayVote, "node \(node.id) votes, though it has lost promises")
+                checker.fail(.whoMayVote, "node \(node.id) votes, though it has lost durable state")
             }
             if !node.hasVoted { checkIsKnown(node, process) }
             node.hasVoted = true
@@ -35,7 +35,8 @@ extension Simulation {
         case .forbidVoting(let loss):
             note("node \(node.id) is a learner: \(loss)")
             if !node.hasLostPromises {
-                checker.fail(.whoMayVote, "node \(node.id) has lost nothing, but says that \(loss)")
+                checker.fail(
+                    .whoMayVote, "node \(node.id) has lost nothing, but reports that \(loss)")
             }
             countRare(loss)
             process.driver.forbidVoting(now: instant(on: node))
