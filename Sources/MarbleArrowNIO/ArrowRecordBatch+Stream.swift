@@ -11,7 +11,7 @@ extension ArrowRecordBatch {
             if case .recordBatch(let batch) = event { batches.append(batch) }
         }
         guard let schema = reader.schema, reader.isAtMessageBoundary else {
-            throw ArrowError(.malformed, "the Arrow stream breaks off")
+            throw ArrowError(.malformed, "the Arrow stream is truncated")
         }
         switch batches.count {
         case 0: self = .empty(schema)

@@ -75,8 +75,8 @@ extension ArrowRecordBatch {
                 throw ArrowError(
                     .invalidArgument,
                     "column \"\(name)\" has \(column.values.length) values, but "
-                        + "\"\(fields[0].name)\" has \(first.length): all columns of a batch are of "
-                        + "equal length")
+                        + "\"\(fields[0].name)\" has \(first.length): all columns of a batch must have "
+                        + "the same length")
             }
             fields.append(column.field)
             arrays.append(column.values)

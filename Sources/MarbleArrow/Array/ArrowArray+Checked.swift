@@ -27,9 +27,9 @@ extension ArrowArray {
         else {
             throw ArrowError(
                 .invalidArgument,
-                "an array of \(type) consists of \(expected) buffers and of children of "
-                    + "\(fields.map(\.description)), not of \(buffers.count) buffers and "
-                    + "children of \(children.map(\.type.description))")
+                "an array of \(type) requires \(expected) buffers and the children "
+                    + "\(fields.map(\.description)), but has \(buffers.count) buffers and "
+                    + "the children \(children.map(\.type.description))")
         }
         if case .dictionary(_, let value, _) = type {
             guard let dictionary, dictionary.type.matches(value) else {

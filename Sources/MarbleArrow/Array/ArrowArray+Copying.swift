@@ -16,7 +16,7 @@ extension ArrowArray {
             guard array.type.matches(first.type) else {
                 throw ArrowError(
                     .invalidArgument,
-                    "values of \(array.type) can't be appended to those of \(first.type)")
+                    "values of \(array.type) can't be appended to an array of \(first.type)")
             }
             runs.append(source: Int32(source), 0..<array.length)
         }

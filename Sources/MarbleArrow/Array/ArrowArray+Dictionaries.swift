@@ -64,7 +64,7 @@ extension ArrowArray {
             guard budget >= 0 else {
                 throw ArrowError(
                     .limitExceeded,
-                    "column \"\(name)\" stands for more bytes of values than the limit allows; "
+                    "column \"\(name)\" exceeds the size limit when its values are expanded; "
                         + "send fewer rows at a time")
             }
             runs.append(source: 0, number..<number + 1)

@@ -6,7 +6,7 @@ extension ArrowArray {
     /// columns' encodings. See `docs/formats/keys.md`. Traps if the row is null or out of bounds,
     /// or if the type is not ordered (`ArrowType.isOrdered`).
     public func appendKeyBytes(_ row: Int, to key: inout [UInt8]) {
-        precondition(!isNull(row), "a key has no null values")
+        precondition(!isNull(row), "a key can't contain nulls")
         switch physicalType {
         case .bit: key.append(bool(at: row) ? 1 : 0)
         case .int8: ArrowKeyBytes.append(load(Int8.self, row), to: &key)
@@ -34,7 +34,7 @@ extension ArrowArray {
     /// What `appendKeyBytes` gives for all rows, one after the other, and how many bytes each has; nil for types whose
     /// keys differ in length. Traps if a row is null.
     package var fixedWidthKeys: (bytes: [UInt8], width: Int)? {
-        precondition(nullCount == 0, "a key has no null values")
+        precondition(nullCount == 0, "a key can't contain nulls")
         switch physicalType {
         case .int8: return keys(Int8.self) { $0 ^ .min }
         case .int16: return keys(Int16.self) { $0 ^ .min }

@@ -173,7 +173,7 @@ extension ArrowArray {
         }
         precondition(
             start >= 0 && start <= end && end <= valuesByteCount,
-            "offsets \(start) ..< \(end) leave the \(valuesByteCount) bytes of values")
+            "offsets \(start) ..< \(end) are outside the \(valuesByteCount) bytes of values")
         return start..<end
     }
 

@@ -87,7 +87,7 @@ public struct ArrowRecordBatch: Sendable {
     public func with(schema other: ArrowSchema) throws(ArrowError) -> ArrowRecordBatch {
         guard !columns.isEmpty else {
             guard other.fields.isEmpty else {
-                throw ArrowError(.invalidArgument, "the batch has no columns, the schema has some")
+                throw ArrowError(.invalidArgument, "the batch has no columns, but the schema does")
             }
             return ArrowRecordBatch(checked: other, rowCount: rowCount, columns: [])
         }

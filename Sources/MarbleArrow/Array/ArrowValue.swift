@@ -3,31 +3,31 @@
     @nonexhaustive(warn)
 #endif
 public indirect enum ArrowValue: Sendable, Hashable {
-    /// No value.
+    /// A null value.
     case null
-    /// True or false.
+    /// A Boolean value.
     case bool(Bool)
     /// A signed integer, date, time, timestamp, duration or count of months, in the column's unit.
     case int(Int64)
     /// An unsigned integer.
     case uint(UInt64)
-    /// A number of half, single or double precision.
+    /// A half-, single- or double-precision floating-point number.
     case double(Double)
     /// The unscaled value of a decimal.
     case decimal(ArrowInt256)
-    /// A calendar interval of more than months.
+    /// A calendar interval with components other than months.
     case interval(ArrowInterval)
-    /// Text.
+    /// A string.
     case text(String)
-    /// Binary of any or of fixed size.
+    /// A variable-size or fixed-size binary value.
     case bytes([UInt8])
     /// The items of a list of any kind.
     case list([ArrowValue])
     /// A struct's values in the order of its fields.
     case structure([ArrowValue])
-    /// A map's entries in their order.
+    /// A map's entries, in order.
     case map([Entry])
-    /// A union's value, and the number of the field that it is of.
+    /// A union's value and the type ID of its field.
     case union(typeID: Int8, ArrowValue)
 
     /// A map's key and value.
@@ -37,7 +37,7 @@ public indirect enum ArrowValue: Sendable, Hashable {
         /// The value.
         public var value: ArrowValue
 
-        /// Makes an entry.
+        /// Creates an entry.
         public init(key: ArrowValue, value: ArrowValue) {
             self.key = key
             self.value = value
@@ -68,8 +68,8 @@ public indirect enum ArrowValue: Sendable, Hashable {
 }
 
 extension ArrowArray {
-    /// The value of a row, whatever the type. That of a dictionary's number or of a run is the value
-    /// it stands for. Traps if there is no such row.
+    /// Returns the value of a row of any type. Dictionary-encoded and run-end encoded values are
+    /// decoded. Traps if the row is out of range.
     public func value(at row: Int) -> ArrowValue {
         checkRow(row)
         // The nulls of unions and runs are their values' own.

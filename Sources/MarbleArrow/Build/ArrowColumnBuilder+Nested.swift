@@ -29,7 +29,7 @@ extension ArrowColumnBuilder {
         adopt(keys)
         adopt(values)
         if keys.count != values.count {
-            note("a map gets \(keys.count - start) keys, but \(values.count - start) values")
+            note("a map received \(keys.count - start) keys, but \(values.count - start) values")
         }
         while entries.count < keys.count { entries.didAppend { _, _ in } }
         close(from: start)
@@ -44,7 +44,8 @@ extension ArrowColumnBuilder {
         for (field, child) in zip(type.children, children) {
             if let inner = child.mistake { note("field \"\(field.name)\": \(inner.flaw)") }
             if child.count != count + 1 {
-                note("field \"\(field.name)\" gets \(child.count - count) values instead of one")
+                note(
+                    "field \"\(field.name)\" received \(child.count - count) values instead of one")
             }
         }
         didAppend { _, _ in }
@@ -56,14 +57,14 @@ extension ArrowColumnBuilder {
         typeID: Int8, _ body: (_ field: ArrowColumnBuilder) throws(Failure) -> Void
     ) throws(Failure) {
         guard case .union(let union) = type, let position = union.position(ofTypeID: typeID) else {
-            return refuse(kind: "union with the number \(typeID)")
+            return refuse(kind: "union with type ID \(typeID)")
         }
         let child = children[position]
         let start = child.count
         try body(child)
         adopt(child)
         if child.count != start + 1 {
-            note("a union gets \(child.count - start) values instead of one")
+            note("a union received \(child.count - start) values instead of one")
         }
         didAppend { offsets, values in
             values.append(typeID)
@@ -77,10 +78,10 @@ extension ArrowColumnBuilder {
     private func close(from start: Int) {
         let end = children[0].count
         if case .fixedSizeList(let size) = layout, end - start != size {
-            note("a list gets \(end - start) items instead of \(size)")
+            note("a list received \(end - start) items instead of \(size)")
         }
         if end > Int32.max, layout == .list32 || layout == .listView32 {
-            note("a column of \(type) takes \(Int32.max) items at most")
+            note("a column of \(type) can hold at most \(Int32.max) items")
         }
         didAppend { offsets, values in
             switch layout {

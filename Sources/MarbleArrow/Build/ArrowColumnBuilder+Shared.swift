@@ -42,7 +42,7 @@ extension ArrowColumnBuilder {
             number = known
         } else {
             guard number < index.indexCountMax else {
-                return refuse("there are more values than \(type) can number")
+                return refuse("the dictionary has more values than \(type) can index")
             }
             shared.numbers[value] = number
             add(children[0])

@@ -142,7 +142,8 @@ public final class ArrowColumnBuilder {
         switch (physicalType, type) {
         case (.int32, .interval):
             guard value.days == 0 && value.nanoseconds == 0 else {
-                return refuse("an interval of more than months can't be in a column of \(type)")
+                return refuse(
+                    "an interval with days or nanoseconds can't be stored in a column of \(type)")
             }
             appendNumber(value.months)
         case (.dayTime, _):
@@ -150,7 +151,7 @@ public final class ArrowColumnBuilder {
             guard value.months == 0 && rest == 0, let short = Int32(exactly: milliseconds)
             else {
                 return refuse(
-                    "an interval of more than days and milliseconds can't be in a column of \(type)"
+                    "an interval that isn't only days and milliseconds can't be stored in a column of \(type)"
                 )
             }
             values.append(value.days)
@@ -198,7 +199,7 @@ public final class ArrowColumnBuilder {
         switch layout {
         case .variable32:
             guard let end = Int32(exactly: values.count + bytes.count) else {
-                return refuse("a column of \(type) takes 2 GiB at most")
+                return refuse("a column of \(type) can hold at most 2 GiB")
             }
             appendBytes(bytes)
             offsets.append(end)

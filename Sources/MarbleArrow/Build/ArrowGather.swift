@@ -203,7 +203,8 @@ public struct ArrowGather {
             let array = try kernel.run(name: field.name)
             guard field.nullable || array.markedNullCount == 0 else {
                 throw ArrowError(
-                    .invalidArgument, "column \"\(field.name)\" may not hold nulls, a source does")
+                    .invalidArgument,
+                    "column \"\(field.name)\" may not hold nulls, but a source has nulls")
             }
             columns.append(array)
         }

@@ -165,7 +165,7 @@ struct ArrowGatherKernel {
             guard start >= 0 && start <= end && end <= column.valuesByteCount else {
                 throw ArrowError(
                     .malformed,
-                    "column \"\(name)\": offsets \(start) ..< \(end) leave the "
+                    "column \"\(name)\": offsets \(start) ..< \(end) are outside the "
                         + "\(column.valuesByteCount) bytes of values")
             }
             total += end - start

@@ -74,7 +74,7 @@ public struct ArrowRecordBatchBuilder {
         for (field, array) in zip(schema.fields, arrays)
         where !field.nullable && array.markedNullCount > 0 {
             let row = (0..<rowCount).first { array.isNull($0) } ?? 0
-            throw Self.invalid(field, row, "is null, but the column may hold no nulls")
+            throw Self.invalid(field, row, "is null, but the column is not nullable")
         }
         return ArrowRecordBatch(checked: schema, rowCount: rowCount, columns: arrays)
     }

@@ -31,7 +31,7 @@ final class ArrowCArrayImport: @unchecked Sendable {
         guard whole.nullCount == 0 else {
             throw ArrowError(
                 .invalidArgument,
-                "a batch can't be made of structs of which \(whole.nullCount) are null")
+                "a struct array with \(whole.nullCount) nulls can't be imported as a batch")
         }
         let columns = whole.children.map { $0.slice(offset: whole.offset, length: whole.length) }
         guard !columns.isEmpty else {

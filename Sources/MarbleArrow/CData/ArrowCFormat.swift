@@ -95,7 +95,7 @@ enum ArrowCFormat {
             throw ArrowError(
                 .unsupportedType,
                 "column \"\(column)\" has the format \"\(format)\" and \(children.count) children, "
-                    + "which is no type of the C data interface")
+                    + "which is not a valid type in the C data interface")
         }
         if let flaw = type.flaw { throw ArrowError(.malformed, "column \"\(column)\": \(flaw)") }
         return type

@@ -42,7 +42,7 @@ enum ArrowCSchemaImport {
         let field = try field(schema)
         guard case .struct(let fields) = field.type else {
             throw ArrowError(
-                .invalidArgument, "a C schema of a batch has to be a struct, not \(field.type)")
+                .invalidArgument, "the C schema of a batch must be a struct, not \(field.type)")
         }
         return ArrowSchema(fields, metadata: field.metadata)
     }

@@ -51,6 +51,6 @@ public final class ArrowCStreamReader {
     ) -> ArrowError {
         let text = stream.pointee.get_last_error?(stream).map { String(cString: $0) }
         return ArrowError(
-            .inputOutput, "the C stream failed with code \(code): \(text ?? "it doesn't say why")")
+            .inputOutput, "the C stream failed with code \(code): \(text ?? "no error message")")
     }
 }

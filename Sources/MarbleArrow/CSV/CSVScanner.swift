@@ -194,7 +194,7 @@ package struct CSVScanner: Sendable {
             }
             if !value.isQuoted {
                 guard let count = Int32(exactly: position - value.start) else {
-                    throw Flaw(position: start, message: "a value has more than 2 GiB")
+                    throw Flaw(position: start, message: "a value is larger than 2 GiB")
                 }
                 value.count = count
             }
@@ -212,7 +212,7 @@ package struct CSVScanner: Sendable {
                 throw Flaw(
                     position: position,
                     message:
-                        "something follows a value's closing quote; a quote in a value is doubled"
+                        "unexpected text after a closing quote; double each quote inside a quoted value"
                 )
             }
             return isEnd || end.next < bytes.count || !end.mayGoOn ? end.next : nil
@@ -238,13 +238,13 @@ package struct CSVScanner: Sendable {
                 continue
             }
             guard let count = Int32(exactly: position - start - 1) else {
-                throw Flaw(position: start, message: "a value has more than 2 GiB")
+                throw Flaw(position: start, message: "a value is larger than 2 GiB")
             }
             let value = CSVBlock.Value(
                 start: start + 1, count: count, isQuoted: true, hasQuotes: hasQuotes)
             return (value, blanksEnd(bytes, position + 1))
         }
         guard isEnd else { return nil }
-        throw Flaw(position: start, message: "a quote is opened here and never closed")
+        throw Flaw(position: start, message: "the quoted value that starts here is never closed")
     }
 }

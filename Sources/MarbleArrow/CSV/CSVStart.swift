@@ -49,7 +49,7 @@ struct CSVStart {
             let bytes = value.bytes(in: rest)
             guard UTF8Check.isValid(bytes) else {
                 throw ArrowError(
-                    .malformed, "the header is not in UTF-8: save the text as UTF-8")
+                    .malformed, "the header is not in UTF-8: save the file as UTF-8")
             }
             let text = scanner.text(of: value, in: rest)
             let name = value.isQuoted ? text : text.withoutBlanks
@@ -60,7 +60,7 @@ struct CSVStart {
             throw ArrowError(
                 .malformed,
                 "line \(input.line(byteCount, window)) names only \(names.count - unnamedCount) of "
-                    + "\(names.count) columns; if lines stand above the header, say how many with "
+                    + "\(names.count) columns; if other lines precede the header, skip them with "
                     + "skippedLineCount")
         }
         // Without a row nothing can be said of types.

@@ -174,7 +174,7 @@ final class CSVTable {
         throw ArrowError(
             .malformed,
             "line \(line) has \(places.count) values, but the \(format.hasHeader ? "header" : "first row") "
-                + "has \(names.count); if other lines stand above the table, say how many with "
+                + "has \(names.count); if other lines precede the table, skip them with "
                 + "skippedLineCount")
     }
 
@@ -191,12 +191,12 @@ final class CSVTable {
         let isUndecided = format.dateOrder == nil && field.type.isMoment && text.contains("/")
         let remedy =
             isUndecided
-            ? "; say with dateOrder whether the day comes first"
+            ? "; set dateOrder to specify whether the day or the month comes first"
             : isInferred[column]
-                ? ", which the values before are; say what the column has, as in types: "
+                ? ", the type inferred from earlier rows; specify the column's type, as in types: "
                     + "[\"\(field.name)\": .utf8]" : ""
         return ArrowError(
-            .malformed, "\(place): \(shown) is no \(field.type)\(remedy)",
+            .malformed, "\(place): \(shown) is not a valid \(field.type)\(remedy)",
             cause: isInferred[column] ? TextInferenceFailed() : nil)
     }
 

@@ -223,11 +223,11 @@ struct ArrowGroups {
     // MARK: Results
 
     private static func untotalled(_ what: String, _ type: ArrowType) -> ArrowError {
-        ArrowError(.invalidArgument, "there is no \(what) of values of \(type)")
+        ArrowError(.invalidArgument, "the \(what) of \(type) values can't be computed")
     }
 
     private static func tooLarge(_ type: ArrowType) -> ArrowError {
-        ArrowError(.limitExceeded, "a sum doesn't fit \(type); convert the column to float64 first")
+        ArrowError(.limitExceeded, "the sum overflows \(type); convert the column to float64 first")
     }
 
     /// Numbers for the groups that have values, and nulls for the others.

@@ -10,7 +10,8 @@ extension ArrowRecordBatch {
         guard mask.length == rowCount else {
             throw ArrowError(
                 .invalidArgument,
-                "a filter of \(mask.length) booleans doesn't fit a batch of \(rowCount) rows")
+                "a filter of \(mask.length) booleans can't be applied to a batch of \(rowCount) rows"
+            )
         }
         return try selecting(mask.trueRows())
     }
@@ -83,7 +84,8 @@ extension ArrowArray {
         guard mask.length == length else {
             throw ArrowError(
                 .invalidArgument,
-                "a filter of \(mask.length) booleans doesn't fit an array of \(length) values")
+                "a filter of \(mask.length) booleans can't be applied to an array of \(length) values"
+            )
         }
         let rows = try mask.trueRows()
         return rows.isAll(of: length) ? self : try gathering(rows, name: "\(type)")
@@ -98,7 +100,8 @@ extension ArrowArray {
     /// The rows that are true, of an array of booleans.
     fileprivate func trueRows() throws(ArrowError) -> ArrowRunList {
         guard type.valueType == .bool else {
-            throw ArrowError(.invalidArgument, "rows are filtered by booleans, not by \(type)")
+            throw ArrowError(
+                .invalidArgument, "a filter must be an array of booleans, not of \(type)")
         }
         var rows = ArrowRunList()
         guard layout == .bit else {

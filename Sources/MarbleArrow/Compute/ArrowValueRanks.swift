@@ -31,7 +31,7 @@ struct ArrowValueRanks {
         default:
             guard array.type.isOrdered else {
                 throw ArrowError(
-                    .invalidArgument, "values of \(array.type) have no order")
+                    .invalidArgument, "values of \(array.type) can't be sorted")
             }
             switch array.physicalType {
             case .decimal128: kind = .wide(wordCount: 2)

@@ -21,7 +21,7 @@ package struct ArrowBatchConversion: Sendable {
                 guard field.nullable else {
                     throw ArrowError(
                         .invalidArgument,
-                        "column \"\(field.name)\" is missing, and may hold no nulls")
+                        "column \"\(field.name)\" is missing and is not nullable")
                 }
                 columns.append(.nulls)
                 continue
@@ -30,7 +30,8 @@ package struct ArrowBatchConversion: Sendable {
             guard let conversion = ArrowConversion(from: type, to: field.type) else {
                 throw ArrowError(
                     .invalidArgument,
-                    "column \"\(field.name)\" is \(type), which can't become \(field.type)")
+                    "column \"\(field.name)\" is \(type), which can't be converted to \(field.type)"
+                )
             }
             columns.append(.converted(position: position, conversion))
         }

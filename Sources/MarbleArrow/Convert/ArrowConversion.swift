@@ -59,7 +59,9 @@ package struct ArrowConversion: Sendable {
     ) throws(ArrowError) -> ArrowArray {
         guard
             let conversion = ArrowConversion(from: .null, to: type)
-        else { throw ArrowError(.unsupportedType, "column \"\(name)\": \(type) has no nulls") }
+        else {
+            throw ArrowError(.unsupportedType, "column \"\(name)\": \(type) can't represent nulls")
+        }
         return try conversion.convert(.nulls(count), name: name, byteCountMax: &byteCountMax)
     }
 
@@ -68,13 +70,14 @@ package struct ArrowConversion: Sendable {
         return ArrowError(
             .invalidArgument,
             "column \"\(name)\" is \(target): row \(row) (counted from 0) has \(shown) "
-                + "(\(array.type)), which is no \(target) without a loss; send values that fit")
+                + "(\(array.type)), which can't be converted to \(target) without loss; send values that fit"
+        )
     }
 
     private static func tooLarge(_ name: String) -> ArrowError {
         ArrowError(
             .limitExceeded,
-            "column \"\(name)\" stands for more bytes of values than the limit allows; "
+            "column \"\(name)\" exceeds the size limit when its values are expanded; "
                 + "send fewer rows at a time")
     }
 }

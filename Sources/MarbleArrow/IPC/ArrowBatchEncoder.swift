@@ -20,7 +20,8 @@ public struct ArrowBatchEncoder: Sendable {
     public mutating func encode(_ batch: ArrowRecordBatch) -> [ArrowEncodedRecordBatch] {
         let encoded = ArrowIPC.encodeRecordBatch(batch, compression: compression)
         guard schema.hasDictionaries else { return [encoded] }
-        precondition(batch.schema.hasSameTypes(as: schema), "a batch of other columns")
+        precondition(
+            batch.schema.hasSameTypes(as: schema), "the batch doesn't match the encoder's schema")
         var messages: [ArrowEncodedRecordBatch] = []
         var next = 0
         for column in batch.columns { appendDictionaries(of: column, &next, &messages) }

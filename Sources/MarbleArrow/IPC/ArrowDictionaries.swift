@@ -29,7 +29,7 @@ public struct ArrowDictionaries: Sendable {
     ) throws(ArrowError) {
         guard let position = schema.dictionaries.firstIndex(where: { $0.id == header.id }) else {
             throw ArrowError(
-                .malformed, "a dictionary batch has the number \(header.id), which no column has")
+                .malformed, "a dictionary batch has the ID \(header.id), which no column uses")
         }
         // Only values with dictionaries of their own look at others.
         if schema.dictionaries[position].nestedCount > 0 { try settle() }
@@ -47,8 +47,8 @@ public struct ArrowDictionaries: Sendable {
         guard added <= byteCountMax - (byteCount - replaced) else {
             throw ArrowError(
                 .limitExceeded,
-                "the stream's dictionaries have more than \(byteCountMax) bytes together; "
-                    + "send fewer values at a time, or plain columns")
+                "the stream's dictionaries exceed \(byteCountMax) bytes in total; "
+                    + "send fewer values at a time, or columns without dictionary encoding")
         }
         byteCount += added - replaced
         if header.isDelta, let old {

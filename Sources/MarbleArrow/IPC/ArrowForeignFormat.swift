@@ -27,18 +27,23 @@ enum ArrowForeignFormat {
         Known("ORC", "an ORC file", convert("pyarrow.orc.read_table")),
         Known("Obj\u{1}", "an Avro file", convert("an Avro library")),
         Known(
-            "PK\u{3}\u{4}", "a zip archive, as spreadsheets are too", "unpack or export it first"),
-        Known([0x1F, 0x8B], "compressed with gzip", "decompress it first, as with gunzip"),
+            "PK\u{3}\u{4}", "a zip archive or a spreadsheet", "unpack or export it first"),
         Known(
-            [0x28, 0xB5, 0x2F, 0xFD], "compressed with zstd", "decompress it first, as with unzstd"),
+            [0x1F, 0x8B], "compressed with gzip", "decompress it first, for example with gunzip"),
         Known(
-            [0x04, 0x22, 0x4D, 0x18], "compressed with lz4", "decompress it first, as with unlz4"),
-        Known("BZh", "compressed with bzip2", "decompress it first, as with bunzip2"),
-        Known([0xFD, 0x37, 0x7A, 0x58], "compressed with xz", "decompress it first, as with unxz"),
+            [0x28, 0xB5, 0x2F, 0xFD], "compressed with zstd",
+            "decompress it first, for example with unzstd"),
+        Known(
+            [0x04, 0x22, 0x4D, 0x18], "compressed with lz4",
+            "decompress it first, for example with unlz4"),
+        Known("BZh", "compressed with bzip2", "decompress it first, for example with bunzip2"),
+        Known(
+            [0xFD, 0x37, 0x7A, 0x58], "compressed with xz",
+            "decompress it first, for example with unxz"),
         Known("DUCK", at: 8, "a DuckDB database", convert("duckdb")),
         Known("SQLite format 3", "an SQLite database", convert("sqlite3")),
-        Known([0x80, 4, 0x95], "a pickle of Python", convert("pandas.read_pickle")),
-        Known([0x80, 5, 0x95], "a pickle of Python", convert("pandas.read_pickle")),
+        Known([0x80, 4, 0x95], "a Python pickle", convert("pandas.read_pickle")),
+        Known([0x80, 5, 0x95], "a Python pickle", convert("pandas.read_pickle")),
     ]
 
     private static func convert(_ reader: String) -> String {

@@ -11,7 +11,7 @@ extension ArrowIPC {
         guard case .recordBatch(let header) = try decodeMessage(header: header) else {
             throw ArrowError(
                 .malformed,
-                "a schema or a dictionary was sent where a record batch belongs")
+                "expected a record batch, but received a schema or a dictionary")
         }
         return try decodeRecordBatch(
             header: header, body: body, schema: schema, validation: validation,
@@ -45,7 +45,7 @@ extension ArrowIPC {
             throw ArrowError(
                 .malformed,
                 "a record batch claims a body of \(header.bodyByteCount) bytes, but has "
-                    + "\(body.count); it is cut off")
+                    + "\(body.count); it is truncated")
         }
         if header.compression != nil {
             let plain = try decompress(
@@ -122,6 +122,6 @@ extension ArrowIPC {
         ArrowError(
             .malformed,
             "a record batch has \(header.nodeCount) columns and \(header.bufferCount) buffers, but "
-                + "its schema \(schema) needs others")
+                + "that doesn't match its schema \(schema)")
     }
 }

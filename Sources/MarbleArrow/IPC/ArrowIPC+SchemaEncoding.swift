@@ -42,7 +42,7 @@ extension ArrowIPC {
         var reader = ArrowStreamReader()
         reader.append(bytes)
         guard case .schema(let schema)? = try reader.next() else {
-            throw ArrowError(.malformed, "the bytes are no complete schema message")
+            throw ArrowError(.malformed, "the bytes are not a complete schema message")
         }
         return schema
     }

@@ -99,7 +99,7 @@ public enum ArrowIPC {
         else {
             throw ArrowError(
                 .unsupportedFeature,
-                "the record batch is compressed in an unknown way (codec \(number), method "
+                "the record batch uses an unknown compression (codec \(number), method "
                     + "\(method)); write it with LZ4 frames, Zstandard, or without compression")
         }
         return codec
@@ -110,12 +110,12 @@ public enum ArrowIPC {
         if version >= 0 && version < ArrowFormat.version4 {
             return ArrowError(
                 .unsupportedFeature,
-                "the message is of metadata version V\(version + 1), which predates Arrow 0.8; "
+                "the message has metadata version V\(version + 1), which predates Arrow 0.8; "
                     + "write it with V4 or V5")
         }
         return ArrowError(
             .unsupportedFeature,
-            "the message is of metadata version number \(version); V4 and V5 are supported")
+            "the message has metadata version number \(version); V4 and V5 are supported")
     }
 
     @inline(never)

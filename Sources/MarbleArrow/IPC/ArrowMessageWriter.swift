@@ -29,7 +29,8 @@ struct ArrowMessageWriter {
         guard batch.schema.hasSameFields(as: schema) else {
             throw ArrowError(
                 .invalidArgument,
-                "a batch of \(batch.schema) can't be written where batches are of \(schema)")
+                "a batch of \(batch.schema) can't be written to a stream or file with the schema \(schema)"
+            )
         }
         return encoder.encode(batch)
     }

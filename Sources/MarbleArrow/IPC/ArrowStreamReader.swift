@@ -111,15 +111,16 @@ public struct ArrowStreamReader {
         let size = prefix.load(Int32.self, at: hasMarker ? 1 : 0)
         guard size >= 0 && size <= ArrowLimits.metadataByteCountMax else {
             guard schema != nil || hasMarker else {
-                let what = followsAnother ? "what follows the stream's end" : "this"
+                let what = followsAnother ? "the data after the end of the stream" : "this"
                 throw ArrowError(
-                    .malformed, "\(what) isn't Arrow: it begins as no Arrow IPC stream or file does"
+                    .malformed,
+                    "\(what) isn't Arrow: it doesn't begin like an Arrow IPC stream or file"
                 )
             }
             throw ArrowError(
                 .malformed,
                 "a message claims \(size) bytes of metadata; the limit is "
-                    + "\(ArrowLimits.metadataByteCountMax): this is no Arrow IPC stream")
+                    + "\(ArrowLimits.metadataByteCountMax): this is not an Arrow IPC stream")
         }
         state = size == 0 ? .ended : .metadata(byteCount: Int(size))
         return true

@@ -93,7 +93,7 @@ struct FlatBufferTable {
     static func spend(_ count: Int, of budget: inout Int) throws(ArrowError) {
         guard count <= budget else {
             throw ArrowError(
-                .limitExceeded, "the message's metadata would unfold to far more than its size")
+                .limitExceeded, "the message's metadata would expand to far more than its size")
         }
         budget -= count
     }
@@ -112,6 +112,7 @@ struct FlatBufferTable {
     static func damaged() -> ArrowError {
         ArrowError(
             .malformed,
-            "the metadata of an Arrow message points outside of itself; it is cut off or damaged")
+            "the metadata of an Arrow message has an offset that is out of bounds; it is truncated or damaged"
+        )
     }
 }

@@ -20,7 +20,7 @@ struct RecordBatchReader {
             throw ArrowError(
                 .malformed,
                 "a record batch claims a body of \(header.bodyByteCount) bytes, but has "
-                    + "\(body.count); it is cut off")
+                    + "\(body.count); it is truncated")
         }
         (self.header, self.body) = try ArrowIPC.decompress(
             header: header, body: body, byteCountMax: uncompressedByteCountMax)
@@ -73,7 +73,7 @@ struct RecordBatchReader {
             guard nullCount == 0 else {
                 throw ArrowError(
                     .unsupportedFeature,
-                    "column \"\(name())\" is a union with nulls of its own, as before version V5; "
+                    "column \"\(name())\" is a union with top-level nulls, which metadata version V5 removed; "
                         + "write it with V5")
             }
         }
@@ -124,7 +124,7 @@ struct RecordBatchReader {
         _ name: @autoclosure () -> String
     ) throws(ArrowError) -> [ArrowBuffer] {
         guard variadic < header.variadicCount else {
-            throw ArrowArrayCheck.malformed(name(), "doesn't say how many buffers its views have")
+            throw ArrowArrayCheck.malformed(name(), "has no buffer count for its views")
         }
         let count = header.variadicBufferCount(variadic)
         variadic += 1

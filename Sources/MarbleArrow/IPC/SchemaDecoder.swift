@@ -30,7 +30,7 @@ struct SchemaDecoder {
         guard try table.number(Slot.endianness, default: Int16(0)) == 0 else {
             throw ArrowError(
                 .unsupportedFeature,
-                "the schema says that values are big-endian, which is not supported; "
+                "the schema declares big-endian values, which is not supported; "
                     + "send little-endian data")
         }
         let vector = try table.vector(Slot.fields, elementByteCount: 4)
@@ -214,14 +214,14 @@ extension SchemaDecoder {
             throw ArrowError(
                 .malformed,
                 "column \"\(column)\" is a union of \(children.count) fields with "
-                    + "\(vector.count) type numbers")
+                    + "\(vector.count) type IDs")
         }
         var typeIDs: [Int8] = []
         for index in 0..<vector.count {
             let number = try FlatBufferTable.read(
                 Int32.self, table.bytes, at: vector.position + index * 4)
             guard let typeID = Int8(exactly: number) else {
-                throw unknown(column, "type number \(number) of a union")
+                throw unknown(column, "union type ID \(number)")
             }
             typeIDs.append(typeID)
         }
@@ -300,7 +300,7 @@ extension SchemaDecoder {
     private static func unknown(_ column: String, _ what: String) -> ArrowError {
         ArrowError(
             .unsupportedType,
-            "column \"\(column)\" has the unknown \(what); it is damaged, or of a later version of "
-                + "the format than 1.5: cast the column to another type")
+            "column \"\(column)\" has the unknown \(what); the schema is damaged, or uses a version of "
+                + "the format later than 1.5: cast the column to another type")
     }
 }

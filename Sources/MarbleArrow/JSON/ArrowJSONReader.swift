@@ -144,7 +144,7 @@ public struct ArrowJSONReader {
             case .incomplete(let position):
                 if input.isEnd(bytes) {
                     throw ArrowError(
-                        .malformed, "line \(input.line(position, bytes)): the text ends too early")
+                        .malformed, "line \(input.line(position, bytes)): unexpected end of input")
                 }
             case .malformed(let position, let message):
                 throw ArrowError(.malformed, "line \(input.line(position, bytes)): \(message)")
@@ -166,8 +166,8 @@ public struct ArrowJSONReader {
         if isInferred, let unknown {
             throw ArrowError(
                 .malformed,
-                "line \(input.line(row.lowerBound, bytes)) has the key \"\(unknown)\", which no line "
-                    + "before has; name it in types, or give a schema", cause: TextInferenceFailed()
+                "line \(input.line(row.lowerBound, bytes)) has the key \"\(unknown)\", which no earlier "
+                    + "line has; add it to types, or give a schema", cause: TextInferenceFailed()
             )
         }
         for (column, range) in zip(fields.columns, found) {
@@ -189,11 +189,11 @@ public struct ArrowJSONReader {
         let wasInferred = isInferred && types[field.name] == nil
         let remedy =
             wasInferred
-            ? ", which the values before are; say what the column has, as in types: "
+            ? ", the type inferred from earlier rows; specify the column's type, as in types: "
                 + "[\"\(field.name)\": .utf8]" : ""
         return ArrowError(
             .malformed,
-            "line \(line), column \"\(field.name)\": \(shown) is no \(field.type)\(remedy)",
+            "line \(line), column \"\(field.name)\": \(shown) is not a valid \(field.type)\(remedy)",
             cause: wasInferred ? TextInferenceFailed() : nil)
     }
 

@@ -106,7 +106,7 @@ package struct JSONTokens {
             if byte == UInt8(ascii: "\"") { return }
             if byte < 0x20 {
                 position -= 1
-                throw malformed("a text has a line break or control character in it")
+                throw malformed("a string contains a line break or control character")
             }
         }
         throw .incomplete(position: start)

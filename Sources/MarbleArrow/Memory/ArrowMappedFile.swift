@@ -17,10 +17,10 @@ final class ArrowMappedFile: @unchecked Sendable {
         guard descriptor >= 0 else { throw Self.failed("opened", path) }
         defer { close(descriptor) }
         var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw Self.failed("looked at", path) }
+        guard fstat(descriptor, &status) == 0 else { throw Self.failed("inspected", path) }
         guard status.st_mode & S_IFMT == S_IFREG else {
             throw ArrowError(
-                .inputOutput, "\(path) can't be mapped into memory: it is no regular file")
+                .inputOutput, "\(path) can't be mapped into memory: it is not a regular file")
         }
         count = Int(status.st_size)
         guard count > 0 else {

@@ -53,7 +53,7 @@ final class ArrowMemory: @unchecked Sendable {
     }
 
     private static func outOfMemory(_ byteCount: Int) -> Never {
-        fatalError("there is no memory for \(byteCount) bytes")
+        fatalError("out of memory: \(byteCount) bytes can't be allocated")
     }
 
     /// Makes sure that `additional` more bytes fit.

@@ -39,7 +39,7 @@ public struct ArrowRowEncoder: Sendable {
         guard let schema else {
             throw ArrowError(
                 .invalidArgument,
-                "a schema can only be inferred from a type that is Decodable, too; give one to "
+                "a schema can only be inferred from a type that is also Decodable; pass a schema to "
                     + "ArrowRowEncoder(schema:)")
         }
         return try encode(rows, as: schema)
@@ -53,7 +53,7 @@ public struct ArrowRowEncoder: Sendable {
         for (number, row) in rows.enumerated() {
             do {
                 guard case .structure(let values) = try RowValueEncoder.value(row, type, []) else {
-                    throw RowCodingError("is no struct with properties")
+                    throw RowCodingError("is not a struct with properties")
                 }
                 for (column, value) in zip(builder.columns, values) { column.append(value) }
             } catch {

@@ -16,7 +16,7 @@ struct RowCodingError: Error {
         case DecodingError.keyNotFound(let key, let context):
             ArrowError(
                 .invalidArgument,
-                message(context.codingPath + [key], "is asked for, but there is none", row),
+                message(context.codingPath + [key], "is required, but missing", row),
                 cause: error)
         case DecodingError.typeMismatch(_, let context),
             DecodingError.valueNotFound(_, let context),

@@ -85,11 +85,11 @@ struct RowShapeDecoder: Decoder {
         let column = path.map(\.stringValue).joined(separator: ".")
         let reason =
             if shape.type != nil {
-                "none of its values is known: make it CaseIterable, or give a schema"
+                "its cases are unknown: make it CaseIterable, or give a schema"
             } else if shape.properties?.isEmpty == true {
-                "what it consists of depends on its value, as of an enum whose cases have values: give a schema"
+                "its structure depends on its value, as in an enum with associated values: give a schema"
             } else {
-                "it can't be decoded from nothing: give a schema"
+                "it can't be decoded from placeholder values: give a schema"
             }
         return ArrowError(
             .unsupportedType,

@@ -34,7 +34,7 @@ struct RowValueDecoder: Decoder {
                 case .text(let key): values[key.exact] = (entry.value, types.value)
                 case .int(let key): values["\(key)".exact] = (entry.value, types.value)
                 case .uint(let key): values["\(key)".exact] = (entry.value, types.value)
-                default: throw mismatch("is a map whose keys are neither text nor integers")
+                default: throw mismatch("is a map whose keys are neither strings nor integers")
                 }
             }
         default: throw mismatch("is \(self.type), which has no properties")
@@ -102,7 +102,7 @@ private struct RowKeyedDecoding<Key: CodingKey>: KeyedDecodingContainerProtocol 
 
     private func found(_ key: any CodingKey) throws -> RowValueDecoder {
         guard let (value, type) = values[key.stringValue.exact] else {
-            throw RowCodingError("is asked for, but there is no such column", codingPath + [key])
+            throw RowCodingError("is required, but there is no such column", codingPath + [key])
         }
         return RowValueDecoder(value: value, type: type, codingPath: codingPath + [key])
     }
@@ -172,7 +172,7 @@ private struct RowSingleDecoding: SingleValueDecodingContainer {
         }
         guard let value = plain.init(decoder.value) as? Wanted else {
             let text = ArrowValueText.text(decoder.value, decoder.type)
-            throw decoder.mismatch("\(text) of \(decoder.type) is no \(type)")
+            throw decoder.mismatch("\(text) of \(decoder.type) can't be decoded as \(type)")
         }
         return value
     }

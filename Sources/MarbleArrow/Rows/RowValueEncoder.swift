@@ -48,7 +48,7 @@ final class RowValueEncoder: Encoder {
                 throw RowCodingError("has \(items.count) items instead of \(size)", codingPath)
             }
             if !type.canHoldNullItems && items.contains(.null) {
-                throw RowCodingError("has an item without a value, but may have none", codingPath)
+                throw RowCodingError("has a null item, but its items are not nullable", codingPath)
             }
             return .list(items)
         }

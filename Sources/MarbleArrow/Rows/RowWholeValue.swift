@@ -155,12 +155,12 @@ extension UUID: RowWholeValue {
         switch value {
         case .text(let text):
             guard let found = UUID(uuidString: text) else {
-                throw RowCodingError("\"\(text)\" is no UUID")
+                throw RowCodingError("\"\(text)\" is not a valid UUID")
             }
             self = found
         case .bytes(let bytes):
             guard bytes.count == MemoryLayout<uuid_t>.size else {
-                throw RowCodingError("\(bytes.count) bytes are no UUID, which has 16")
+                throw RowCodingError("\(bytes.count) bytes are not a valid UUID, which has 16")
             }
             self.init(uuid: bytes.withUnsafeBytes { $0.load(as: uuid_t.self) })
         default: return nil
@@ -180,7 +180,9 @@ extension URL: RowWholeValue {
 
     init?(_ value: ArrowValue, of type: ArrowType) throws {
         guard case .text(let text) = value else { return nil }
-        guard let found = URL(string: text) else { throw RowCodingError("\"\(text)\" is no URL") }
+        guard let found = URL(string: text) else {
+            throw RowCodingError("\"\(text)\" is not a valid URL")
+        }
         self = found
     }
 }
@@ -238,7 +240,9 @@ extension RowWholeValue where Self: FixedWidthInteger {
 
     init?(_ value: ArrowValue, of type: ArrowType) throws {
         let text = ArrowValueText.text(value, type)
-        guard let found = Self(text) else { throw RowCodingError("\(text) is no \(Self.self)") }
+        guard let found = Self(text) else {
+            throw RowCodingError("\(text) can't be decoded as \(Self.self)")
+        }
         self = found
     }
 }

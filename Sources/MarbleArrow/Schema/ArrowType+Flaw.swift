@@ -41,11 +41,11 @@ extension ArrowType {
         case .map(let entries, _): Self.mapFlaw(entries)
         case .union(let union): Self.unionFlaw(union)
         case .dictionary(let index, _, _) where !index.isInteger:
-            "a dictionary's values are numbered by an integer type, not by \(index)"
+            "a dictionary's index type must be an integer type, not \(index)"
         case .runEndEncoded(let runEnds, _):
             switch runEnds.type {
             case .int16, .int32, .int64: nil
-            default: "the ends of runs are int16, int32 or int64, not \(runEnds.type)"
+            default: "run ends must be int16, int32 or int64, not \(runEnds.type)"
             }
         default: nil
         }
@@ -66,20 +66,20 @@ extension ArrowType {
 
     private static func mapFlaw(_ entries: ArrowField) -> String? {
         guard case .struct(let fields) = entries.type, fields.count == 2 else {
-            return "a map's entries are a struct of a key and a value, not \(entries.type)"
+            return "a map's entries must be a struct of a key and a value, not \(entries.type)"
         }
         return nil
     }
 
     private static func unionFlaw(_ union: ArrowUnionType) -> String? {
         guard union.typeIDs.count == union.fields.count else {
-            return "a union of \(union.fields.count) fields has \(union.typeIDs.count) type numbers"
+            return "a union of \(union.fields.count) fields has \(union.typeIDs.count) type IDs"
         }
         guard union.typeIDs.allSatisfy({ $0 >= 0 }) else {
-            return "a union's type numbers must be between 0 and 127"
+            return "a union's type IDs must be between 0 and 127"
         }
         guard Set(union.typeIDs).count == union.typeIDs.count else {
-            return "a union's type numbers must differ"
+            return "a union's type IDs must be distinct"
         }
         return nil
     }

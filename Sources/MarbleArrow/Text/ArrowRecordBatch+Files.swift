@@ -90,7 +90,7 @@ extension ArrowRecordBatch {
             }
             guard reader.isAtMessageBoundary else {
                 throw ArrowError(
-                    .malformed, "\(path) is no Arrow IPC file or stream, or is cut off")
+                    .malformed, "\(path) is not an Arrow IPC file or stream, or is truncated")
             }
             schema = reader.schema
         }

@@ -17,7 +17,7 @@ extension ArrowArrayCheck {
         for (position, field) in array.type.children.enumerated()
         where !field.nullable && array.children[position].markedNullCount > 0 {
             if let row = firstNull(array, inChild: position) {
-                return "has a null in \"\(field.name)\" in row \(row), which may hold none"
+                return "has a null in \"\(field.name)\" in row \(row), which is not nullable"
             }
         }
         return nil

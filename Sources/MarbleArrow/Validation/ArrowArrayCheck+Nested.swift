@@ -49,7 +49,7 @@ extension ArrowArrayCheck {
                 ? "has \(childLength) items in \(length) lists of \(size)" : nil
         case .structure, .sparseUnion:
             if let short = parts.children.first(where: { $0.length < length }) {
-                return "has \(length) values, but a field of it \(short.length)"
+                return "has \(length) values, but one of its fields has \(short.length)"
             }
             return column.layout == .structure ? nil : unionFlaw(parts, type)
         case .denseUnion: return unionFlaw(parts, type)
@@ -72,7 +72,7 @@ extension ArrowArrayCheck {
                 guard level == .full else { continue }
                 let start = parts.data[view.buffer].base + view.offset
                 guard start.loadUnaligned(as: UInt32.self) == view.prefix else {
-                    return "has a view in row \(row) that begins otherwise than what it points to"
+                    return "has a view in row \(row) whose prefix doesn't match its data"
                 }
             } else if view.count < 0 {
                 return "has a view of \(view.count) bytes in row \(row)"
@@ -119,7 +119,10 @@ extension ArrowArrayCheck {
             let start = Self.load(type, parts.offsets.base, row)
             let size = Self.load(type, parts.values.base, row)
             guard start >= 0 && size >= 0 && start <= childLength && size <= childLength - start
-            else { return "has \(size) items from \(start) in row \(row), of \(childLength)" }
+            else {
+                return
+                    "has \(size) items at offset \(start) in row \(row), but its child array has \(childLength)"
+            }
         }
         return nil
     }
@@ -140,14 +143,14 @@ extension ArrowArrayCheck {
         for row in 0..<length {
             let typeID = Int(parts.values.base.load(fromByteOffset: row, as: UInt8.self))
             guard lengths[typeID] >= 0 else {
-                return "has the type number \(Int8(truncatingIfNeeded: typeID)) in row \(row), "
+                return "has the type ID \(Int8(truncatingIfNeeded: typeID)) in row \(row), "
                     + "which no field has"
             }
             guard isDense else { continue }
             let offset = Int(Self.load(Int32.self, parts.offsets.base, row))
             guard offset >= next[typeID] && offset < lengths[typeID] else {
                 return "has the offset \(offset) in row \(row), in a field of \(lengths[typeID]) "
-                    + "values after one of \(next[typeID])"
+                    + "values, where the offset must be at least \(next[typeID])"
             }
             next[typeID] = offset
         }
@@ -156,7 +159,7 @@ extension ArrowArrayCheck {
 
     private func runFlaw(_ parts: ArrowNestedParts) -> String? {
         let (ends, values) = (parts.children[0], parts.children[1])
-        guard ends.nullCount == 0 else { return "has ends of runs that are null" }
+        guard ends.nullCount == 0 else { return "has null run ends" }
         guard ends.length <= values.length else {
             return "has \(ends.length) runs, but \(values.length) values"
         }
@@ -164,7 +167,8 @@ extension ArrowArrayCheck {
         for run in 0..<ends.length {
             let end = ends.int64(at: run)
             guard end > previous else {
-                return "has a run \(run) that ends at \(end), the one before it at \(previous)"
+                return
+                    "has a run \(run) that ends at \(end), but the previous run ends at \(previous)"
             }
             previous = end
         }

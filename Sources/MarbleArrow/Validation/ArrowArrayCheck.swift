@@ -81,7 +81,7 @@ struct ArrowArrayCheck {
         }
         guard claimedNullCount < 0 || nullCount == claimedNullCount else {
             throw Self.malformed(
-                name(), "claims \(claimedNullCount) nulls, but its bitmap says \(nullCount)")
+                name(), "claims \(claimedNullCount) nulls, but its bitmap has \(nullCount)")
         }
         guard column.nullable || nullCount == 0 else {
             // A count that isn't checked may be wrong.
@@ -192,6 +192,6 @@ struct ArrowArrayCheck {
     @inline(never)
     static func malformed(_ name: String, _ flaw: String) -> ArrowError {
         ArrowError(
-            .malformed, "column \"\(name)\" \(flaw); the record batch is damaged or wrongly made")
+            .malformed, "column \"\(name)\" \(flaw); the record batch is damaged or malformed")
     }
 }

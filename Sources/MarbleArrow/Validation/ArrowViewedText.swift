@@ -32,7 +32,7 @@ struct ArrowViewedText {
             }
         }
         defer { withExtendedLifetime(array.owner) {} }
-        return areValid(pieces) ? nil : "is text, but a value of it is not valid UTF-8"
+        return areValid(pieces) ? nil : "is text, but one of its values is not valid UTF-8"
     }
 
     private func areValid(_ pieces: [Piece]) -> Bool {

@@ -58,7 +58,7 @@ import Testing
                 $0.columns[0].appendNull()
                 $0.columns[1].appendNull()
                 $0.columns[2].appendNull()
-            } == "column \"floor\" in row 2: is null, but the column may hold no nulls")
+            } == "column \"floor\" in row 2: is null, but the column is not nullable")
         #expect(
             try mistake { $0.columns[0].append("Rome") }
                 == "column \"floor\" has 1 values, but \"city\" has 2: append one to each column, row by row"
@@ -75,15 +75,15 @@ import Testing
 
     @Test(
         arguments: [
-            (.fixedSizeList(of: .int8, size: 2), "a list gets 1 items instead of 2"),
+            (.fixedSizeList(of: .int8, size: 2), "a list received 1 items instead of 2"),
             (
                 .struct([ArrowField("a", .int8), ArrowField("b", .int8)]),
                 "field \"b\" gets 0 values instead of one"
             ),
-            (.map(key: .utf8, value: .int8), "a map gets 1 keys, but 0 values"),
+            (.map(key: .utf8, value: .int8), "a map received 1 keys, but 0 values"),
             (.dictionary(of: .int8, index: .int8), "can't be appended"),
             (.runEndEncoded(of: .int8), "can't be appended"),
-            (.union(ArrowUnionType(.dense, [ArrowField("a", .int8)])), "union with the number 5"),
+            (.union(ArrowUnionType(.dense, [ArrowField("a", .int8)])), "union with type ID 5"),
             (.decimal32(precision: 9, scale: 0), "integer"),
             (.interval(.dayTime), "days and milliseconds"),
         ] as [(ArrowType, String)])

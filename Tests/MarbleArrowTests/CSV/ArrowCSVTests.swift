@@ -109,13 +109,14 @@ import Testing
 
     @Test func `errors name the line and the column`() {
         #expect(message("a,b\n1,2\n\n3\n").contains("line 4 has 1 values, but the header has 2"))
-        #expect(message("a,b\n1,\"2\n3,4\n").contains("line 2: a quote is opened here"))
-        #expect(message("a,b\n1,\"2\"x\n").contains("line 2: something follows"))
+        #expect(message("a,b\n1,\"2\n3,4\n").contains("line 2: the quoted value that starts here"))
+        #expect(
+            message("a,b\n1,\"2\"x\n").contains("line 2: unexpected text after a closing quote"))
         var reader = ArrowCSVReader(schema: ArrowSchema([ArrowField("b", .int8)]))
         reader.append(ArrowBuffer(Array("a,b\n\"x\ny\",1\n2,300\n".utf8)))
         reader.finish()
         let error = #expect(throws: ArrowError.self) { try reader.next() }
-        #expect(error?.message == "line 4, column \"b\": \"300\" is no int8")
+        #expect(error?.message == "line 4, column \"b\": \"300\" is not a valid int8")
         let latin = ArrowBuffer(Array("a\ncaf".utf8) + [0xE9, 0x0A])
         let encoding = #expect(throws: ArrowError.self) { try ArrowRecordBatch(csv: latin) }
         #expect(
@@ -134,7 +135,9 @@ import Testing
         reader.append(ArrowBuffer(Array(text.utf8)))
         reader.finish()
         let error = #expect(throws: ArrowError.self) { while try reader.next() != nil {} }
-        #expect(error?.message.contains("line 300002, column \"a\": \"x\" is no int64") == true)
+        #expect(
+            error?.message.contains("line 300002, column \"a\": \"x\" is not a valid int64") == true
+        )
         #expect(error?.message.contains("types: [\"a\": .utf8]") == true)
     }
 

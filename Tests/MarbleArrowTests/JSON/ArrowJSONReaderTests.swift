@@ -46,14 +46,14 @@ import Testing
             }
         }
         #expect(message("{\"a\": 1}\n{\"a\": }\n").contains("line 2: a value was expected"))
-        #expect(message("{\"a\": 1}\n{\"a\": 1\n").contains("the text ends too early"))
+        #expect(message("{\"a\": 1}\n{\"a\": 1\n").contains("unexpected end of input"))
         #expect(message("{\"a\": 1}\n7\n").contains("line 2: an object was expected"))
         #expect(message(String(repeating: "{\"a\":", count: 5000)).contains("too deeply"))
         var reader = ArrowJSONReader(schema: ArrowSchema([ArrowField("a", .int8)]))
         reader.append(ArrowBuffer(Array("{\"a\": 1}\n{\"a\": 300}\n".utf8)))
         reader.finish()
         let error = #expect(throws: ArrowError.self) { try reader.next() }
-        #expect(error?.message == "line 2, column \"a\": 300 is no int8")
+        #expect(error?.message == "line 2, column \"a\": 300 is not a valid int8")
     }
 
     @Test func `a key that comes late is found for a whole text, else an error`() throws {

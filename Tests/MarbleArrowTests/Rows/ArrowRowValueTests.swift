@@ -135,8 +135,8 @@ import Testing
         }
         #expect(
             message(Unlisted.self).contains(
-                "\"value\", a Unlisted: none of its values is known: make it CaseIterable"))
-        #expect(message(Shape.self).contains("\"value\", a Shape: what it consists of depends"))
+                "\"value\", a Unlisted: its cases are unknown: make it CaseIterable"))
+        #expect(message(Shape.self).contains("\"value\", a Shape: its structure depends"))
         #expect(message([Unlisted: Int].self).contains("\"value\""))
     }
 
@@ -168,6 +168,6 @@ import Testing
         let error = #expect(throws: ArrowError.self) {
             try ArrowRowDecoder().decode(Box<UUID>.self, from: batch)
         }
-        #expect(error?.message == "column \"value\" in row 0: \"not a key\" is no UUID")
+        #expect(error?.message == "column \"value\" in row 0: \"not a key\" is not a valid UUID")
     }
 }

@@ -43,9 +43,9 @@ import Testing
         expectRefused("to 4 in 3", list, [words(0, 2, 4)], children: [items])
         expectRefused("bytes of offsets", list, [words(0, 2)], children: [items])
         let view = ArrowType.listView(of: .int32)
-        expectRefused("2 items from 2", view, [words(0, 2), words(1, 2)], children: [items])
+        expectRefused("2 items at offset 2", view, [words(0, 2), words(1, 2)], children: [items])
         expectRefused("-1 items", view, [words(0, 2), words(-1, 1)], children: [items])
-        expectRefused("1 items from -1", view, [words(-1, 2), words(1, 1)], children: [items])
+        expectRefused("1 items at offset -1", view, [words(-1, 2), words(1, 1)], children: [items])
         expectRefused("offsets", view, [words(0), words(1, 1)], children: [items])
         expectRefused("8 bytes", view, [words(0, 0), words(1)], children: [items])
         expectRefused(
@@ -62,7 +62,7 @@ import Testing
 
     @Test func `structs with fields that are too short, or null where they may not be`() throws {
         let type = ArrowType.struct([ArrowField("a", .int32, nullable: false)])
-        expectRefused("a field of it 1", type, [], children: [numbers([1])])
+        expectRefused("one of its fields has 1", type, [], children: [numbers([1])])
         expectRefused("\"a\" in row 1", type, [], children: [numbers([1, nil])])
         let hidden = try ArrowArray(
             type: type, length: 2, validity: ArrowBuffer([0b01]), buffers: [],
@@ -74,8 +74,8 @@ import Testing
         let fields = [ArrowField("a", .int32), ArrowField("b", .int32)]
         let sparse = ArrowType.union(ArrowUnionType(.sparse, fields, typeIDs: [3, 4]))
         let children = [numbers([1, 2]), numbers([3, 4])]
-        expectRefused("type number 5", sparse, [ArrowBuffer([3, 5])], children: children)
-        expectRefused("type number -1", sparse, [ArrowBuffer([3, 0xFF])], children: children)
+        expectRefused("type ID 5", sparse, [ArrowBuffer([3, 5])], children: children)
+        expectRefused("type ID -1", sparse, [ArrowBuffer([3, 0xFF])], children: children)
         let dense = ArrowType.union(ArrowUnionType(.dense, fields))
         let same = ArrowBuffer([0, 0])
         expectRefused("offset 2", dense, [same, words(0, 2)], children: children)
@@ -123,7 +123,7 @@ import Testing
         expect("outside", words(13, prefix, 0, 1))
         expect("outside", words(13, prefix, 0, -1))
         expect("outside", words(14, prefix, 0, 0))
-        expect("begins otherwise", words(13, prefix + 1, 0, 0))
+        expect("prefix doesn't match", words(13, prefix + 1, 0, 0))
         expect("-1 bytes", words(-1, 0, 0, 0))
         expect("UTF-8", words(1, 0xFF, 0, 0))
         expect("16 bytes", words(1, 0, 0))

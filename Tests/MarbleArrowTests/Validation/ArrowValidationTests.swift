@@ -112,7 +112,7 @@ import Testing
     @Test func `a count of nulls that can't be is refused, and -1 is counted`() throws {
         expectRefused(Self.numbers, "claims 3 nulls") { $0.nullCount = 3 }
         expectRefused(Self.numbers, "claims -2 nulls") { $0.nullCount = -2 }
-        expectRefused(Self.numbers, "bitmap says 1") {
+        expectRefused(Self.numbers, "bitmap has 1") {
             $0.nullCount = 2
             $0.buffers[0] = [0b01]
         }
@@ -183,6 +183,6 @@ import Testing
                 header: ArrowBuffer(encoded.header),
                 body: ArrowBuffer(Array(encoded.body.dropLast())), schema: schema)
         }
-        #expect(error?.message.contains("cut off") == true)
+        #expect(error?.message.contains("truncated") == true)
     }
 }

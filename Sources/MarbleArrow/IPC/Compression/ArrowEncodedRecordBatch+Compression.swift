@@ -16,7 +16,7 @@ extension ArrowEncodedRecordBatch {
             }
             // Each buffer is a segment, followed by another one if it needs padding.
             let segment = self.segments[next]
-            precondition(segment.count == size, "a segment that is no buffer")
+            precondition(segment.count == size, "a segment is not a buffer")
             next += ArrowFormat.padding(after: size) == 0 ? 1 : 2
             let stored = compressor.compress(segment)
             buffers.append((byteCount, stored.count))

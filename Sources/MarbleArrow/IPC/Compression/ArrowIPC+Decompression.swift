@@ -33,7 +33,7 @@ extension ArrowIPC {
         guard
             case .recordBatch(let plain) = try decodeMessage(
                 header: ArrowBuffer(metadata.encode()))
-        else { preconditionFailure("the metadata of a record batch is that of something else") }
+        else { preconditionFailure("the message's metadata doesn't describe a record batch") }
         return (plain, memory.buffer())
     }
 
@@ -74,8 +74,8 @@ extension ArrowIPC {
             guard padded <= byteCountMax - plan.byteCount else {
                 throw ArrowError(
                     .limitExceeded,
-                    "the record batch would have more than \(byteCountMax) bytes when it is "
-                        + "decompressed, which is the limit; write smaller batches")
+                    "the record batch would exceed the limit of \(byteCountMax) bytes when "
+                        + "decompressed; write smaller batches")
             }
             plan.byteCount += padded
             plan.buffers.append(buffer)
@@ -103,7 +103,7 @@ extension ArrowIPC {
         else {
             throw damaged(
                 index,
-                "says that its \(buffer.storedByteCount) bytes of \(codec) hold \(claim) bytes")
+                "claims that its \(buffer.storedByteCount) bytes of \(codec) hold \(claim) bytes")
         }
         return buffer
     }

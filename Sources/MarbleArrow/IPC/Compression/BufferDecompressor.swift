@@ -29,14 +29,14 @@ final class BufferDecompressor {
     func decompress(
         _ frame: UnsafeRawBufferPointer, into target: UnsafeMutableRawBufferPointer
     ) -> String? {
-        guard context != nil else { return "there is no memory left to decompress with" }
+        guard context != nil else { return "out of memory for decompression" }
         switch codec {
         case .lz4Frame: return decompressLZ4(frame, into: target)
         case .zstd:
             let count = ZSTD_decompressDCtx(
                 context, target.baseAddress, target.count, frame.baseAddress, frame.count)
             if ZSTD_isError(count) != 0 { return String(cString: ZSTD_getErrorName(count)) }
-            return count == target.count ? nil : "it holds \(count) bytes"
+            return count == target.count ? nil : "it decompresses to \(count) bytes"
         }
     }
 
@@ -60,10 +60,10 @@ final class BufferDecompressor {
             written += targetCount
             if hint == 0 { break }
             if sourceCount == 0 && targetCount == 0 {
-                return written == target.count ? "it holds more" : "it is cut off"
+                return written == target.count ? "it decompresses to more" : "it is truncated"
             }
         }
-        if written < target.count { return "it holds \(written) bytes" }
-        return read == frame.count ? nil : "something follows the frame"
+        if written < target.count { return "it decompresses to \(written) bytes" }
+        return read == frame.count ? nil : "unexpected data follows the frame"
     }
 }

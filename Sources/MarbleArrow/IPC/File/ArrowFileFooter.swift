@@ -25,13 +25,13 @@ struct ArrowFileFooter {
         else {
             throw ArrowError(
                 .malformed,
-                "this is no Arrow IPC file: it doesn't begin with ARROW1; an IPC stream is read by "
+                "this is not an Arrow IPC file: it doesn't begin with ARROW1; an IPC stream is read by "
                     + "ArrowStreamReader")
         }
         guard file.starts(with: magic, at: file.count - magic.count) else {
             throw ArrowError(
                 .malformed,
-                "the Arrow IPC file doesn't end with ARROW1: it is cut off, or was not finished")
+                "the Arrow IPC file doesn't end with ARROW1: it is truncated, or was not finished")
         }
         let tail = file.slice(
             offset: file.count - Format.tailByteCount, count: Format.tailByteCount)
@@ -74,8 +74,8 @@ struct ArrowFileFooter {
             guard start > 0, file.starts(with: ArrowFileFormat.magic, at: start) else { continue }
             throw ArrowError(
                 .malformed,
-                "these are several Arrow IPC files, one behind the other: read each by itself; only"
-                    + " streams can be joined")
+                "the input is several Arrow IPC files, concatenated: read each file separately; only"
+                    + " streams can be concatenated")
         }
     }
 
@@ -109,9 +109,9 @@ struct ArrowFileFooter {
             else {
                 throw ArrowError(
                     .malformed,
-                    "the Arrow IPC file's footer says that a message of "
-                        + "\(block.metadataByteCount) and \(block.bodyByteCount) bytes lies at "
-                        + "\(block.offset), which is not inside of the file")
+                    "the Arrow IPC file's footer lists a message of "
+                        + "\(block.metadataByteCount) and \(block.bodyByteCount) bytes at offset "
+                        + "\(block.offset), which is outside the file")
             }
             blocks.append(block)
         }

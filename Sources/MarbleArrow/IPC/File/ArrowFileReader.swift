@@ -48,7 +48,7 @@ public struct ArrowFileReader: Sendable {
             guard read.insert(header.id).inserted || header.isDelta else {
                 throw ArrowError(
                     .malformed,
-                    "the Arrow IPC file has two dictionaries of the number \(header.id)")
+                    "the Arrow IPC file has two dictionaries with the ID \(header.id)")
             }
             try dictionaries.read(
                 header, body: body(of: block), schema: schema, validation: validation,
@@ -114,7 +114,8 @@ public struct ArrowFileReader: Sendable {
             bodyByteCount: 0)
         guard case .schema(let first) = try message(of: head), first == schema else {
             throw ArrowError(
-                .malformed, "the Arrow IPC file begins with another schema than its footer has")
+                .malformed,
+                "the Arrow IPC file begins with a schema that differs from the one in its footer")
         }
         return schema
     }
@@ -142,7 +143,7 @@ public struct ArrowFileReader: Sendable {
     private func damaged(_ block: ArrowFileBlock) -> ArrowError {
         ArrowError(
             .malformed,
-            "the Arrow IPC file has no message at \(block.offset), where its footer says that one "
-                + "is; it is damaged")
+            "the Arrow IPC file has no message at \(block.offset), although its footer lists one "
+                + "there; the file is damaged")
     }
 }

@@ -38,7 +38,8 @@ public struct ArrowFileWriter {
     /// dictionary per column.
     public mutating func write(_ batch: ArrowRecordBatch) throws(ArrowError) {
         guard !isFinished else {
-            throw ArrowError(.invalidArgument, "the Arrow IPC file is finished; begin another one")
+            throw ArrowError(
+                .invalidArgument, "the Arrow IPC file is already finished; create a new writer")
         }
         let messages = try writer.messages(of: batch)
         for message in messages.dropLast() { try note(message) }
@@ -53,7 +54,7 @@ public struct ArrowFileWriter {
         guard isFirst || dictionary.isDelta else {
             throw ArrowError(
                 .invalidArgument,
-                "a dictionary column has other values than in earlier batches, which a file can't "
+                "a dictionary column has a different dictionary than in earlier batches, which a file can't "
                     + "hold; give all batches the same dictionary, or write a stream")
         }
     }
