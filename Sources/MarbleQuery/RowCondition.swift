@@ -43,7 +43,7 @@ package struct RowCondition: Sendable {
         for column in columns {
             precondition(
                 batch.columns[column].type.hasSameBytes(as: types[column]),
-                "the condition was made for other columns")
+                "the condition was compiled for a different schema")
         }
         var rows = RowBits(all: batch.rowCount)
         test.keep(&rows, outcome: true, in: batch)

@@ -75,7 +75,9 @@ import Testing
         #expect(
             message("id = 1 or prise > 5")
                 == "where: character 11: there is no column \"prise\"; did you mean \"price\"?")
-        #expect(message("id = ?", [1, [2]]).hasPrefix("parameter 2 is of the type Array<Int>; it"))
+        #expect(
+            message("id = ?", [1, [2]]).hasPrefix(
+                "parameter 2 has the unsupported type Array<Int>; use"))
         #expect(message("id = ?").contains("there is no parameter 1"))
     }
 }

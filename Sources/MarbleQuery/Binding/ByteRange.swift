@@ -27,7 +27,7 @@ struct ByteRange: Sendable, Equatable {
         case .equal: self.init(lower: value, upper: next)
         case [.greater, .equal]: self.init(lower: value, upper: nil)
         case .greater: self.init(lower: next, upper: nil)
-        default: preconditionFailure("\(orders.rawValue) is no range")
+        default: preconditionFailure("\(orders.rawValue) is not a range")
         }
     }
 

@@ -31,7 +31,8 @@ final class ColumnNames {
         let shown = ArrowJSONFormatter.quoted(name.shortened)
         if !isQuoted && alike.count > 1 {
             return (
-                nil, "\(shown) may be \(list(alike)); write the name as it is, in double quotes"
+                nil,
+                "\(shown) is ambiguous: it may be \(list(alike)); write the exact name in double quotes"
             )
         }
         let near = alike.isEmpty ? nearMisses(name) : alike
@@ -41,7 +42,7 @@ final class ColumnNames {
         if isQuoted {
             return (
                 nil,
-                "there is no column \(shown); texts stand in single quotes, names in double ones"
+                "there is no column \(shown); use single quotes for strings and double quotes for names"
             )
         }
         let shownCount = 20

@@ -64,13 +64,13 @@ extension ColumnValue {
                 "write a date such as '2026-01-31', or timestamp '2026-01-31 12:00:00'"
             }
         case .time: "write a time of day such as '12:00:00.5'"
-        case .duration: "write a length of time such as '90 s' or '36:00:00'"
-        case .text: "write a text in single quotes"
+        case .duration: "write a duration such as '90 s' or '36:00:00'"
+        case .text: "write a string in single quotes"
         case .binary:
             field.extensionName == "arrow.uuid"
                 ? "write a UUID such as '550e8400-e29b-41d4-a716-446655440000'"
                 : "write bytes such as x'00FF'"
-        case .unordered: "only is null can be asked of it"
+        case .unordered: "it supports only is null and is not null"
         }
     }
 }

@@ -37,7 +37,8 @@ extension ConditionBinder {
     ) throws(QueryError) -> RowTest {
         guard ValueKind(fields[column].type) != .unordered else {
             throw text.error(
-                at: offset, "\(describe(column)) can't be compared; only is null can be asked of it"
+                at: offset,
+                "\(describe(column)) can't be compared; it supports only is null and is not null"
             )
         }
         if value == .null { return .constant(nil) }
@@ -123,7 +124,8 @@ extension ConditionBinder {
         for (item, offset) in items {
             guard case .constant(let value) = try self.test(item, at: offset) else {
                 throw text.error(
-                    at: offset, "a condition can only be in a list of true, false and null")
+                    at: offset,
+                    "a condition can be tested only against a list of true, false and null")
             }
             values.insert(value)
         }

@@ -7,14 +7,14 @@ extension ConditionBinder {
         ignoresCase: Bool
     ) throws(QueryError) -> RowTest {
         let operand = try operand(subject)
-        let wanted = try text(pattern, "the pattern behind like")
+        let wanted = try text(pattern, "the pattern after like")
         var escapeCharacter: Unicode.Scalar?
         if let escape {
-            guard let written = try text(escape, "the character behind escape") else {
+            guard let written = try text(escape, "the character after escape") else {
                 return .constant(nil)
             }
             guard written.unicodeScalars.count <= 1 else {
-                throw text.error(at: escape.offset, "escape takes one character")
+                throw text.error(at: escape.offset, "escape requires exactly one character")
             }
             escapeCharacter = written.unicodeScalars.first
         }
@@ -29,7 +29,8 @@ extension ConditionBinder {
         else {
             throw text.error(
                 at: pattern.offset,
-                "the pattern ends with its escape character, which needs another one behind it")
+                "the pattern ends with its escape character, which must be followed by another character"
+            )
         }
         return try tested(operand, at: subject.offset, read)
     }
@@ -42,7 +43,7 @@ extension ConditionBinder {
             let value = try self.operand(part)
             guard case .value(let value) = value else {
                 throw text.error(
-                    at: part.offset, "\(match.rawValue) looks for a value, not for a column")
+                    at: part.offset, "\(match.rawValue) must search for a value, not for a column")
             }
             if value == .null { return .constant(nil) }
             guard case .bytes(let bytes) = try convert(value, to: column, at: part.offset) else {
@@ -50,7 +51,7 @@ extension ConditionBinder {
             }
             return test(column, TextPattern(match, bytes))
         }
-        let wanted = try text(part, "what \(match.rawValue) looks for")
+        let wanted = try text(part, "the second argument of \(match.rawValue)")
         return try tested(
             operand, at: subject.offset, wanted.map { TextPattern(match, Array($0.utf8)) })
     }
@@ -63,7 +64,8 @@ extension ConditionBinder {
         case .column(let column) where fields[column].type.isText:
             return pattern.map { test(column, $0) } ?? .constant(nil)
         case .column(let column):
-            throw text.error(at: offset, "\(describe(column)) isn't text, and can't be searched")
+            throw text.error(
+                at: offset, "\(describe(column)) isn't a string, so it can't be searched")
         case .value(.null): return .constant(nil)
         case .value(.text(let value)):
             guard let pattern else { return .constant(nil) }
@@ -73,7 +75,7 @@ extension ConditionBinder {
                     return LowerCaseBuffer().withLowerCase(value) { pattern.matches($0) }
                 })
         case .value, .condition:
-            throw text.error(at: offset, "this isn't text, and can't be searched")
+            throw text.error(at: offset, "this isn't a string, so it can't be searched")
         }
     }
 
@@ -89,7 +91,7 @@ extension ConditionBinder {
         switch try operand(syntax) {
         case .value(.null): return nil
         case .value(.text(let text)): return text
-        default: throw text.error(at: syntax.offset, "\(what) must be a text in single quotes")
+        default: throw text.error(at: syntax.offset, "\(what) must be a string in single quotes")
         }
     }
 }

@@ -65,12 +65,12 @@ struct ConditionBinder {
         if let value { return value }
         let example =
             switch literal {
-            case .date: "no date; write it as date '2026-01-31'"
-            case .time: "no time of day; write it as time '12:00:00.5'"
+            case .date: "not a valid date; write it as date '2026-01-31'"
+            case .time: "not a valid time of day; write it as time '12:00:00.5'"
             case .timestamp:
-                "no timestamp; write it as timestamp '2026-01-31 12:00:00.5+02:00', "
-                    + "with up to nine digits behind the point"
-            default: "no number"
+                "not a valid timestamp; write it as timestamp '2026-01-31 12:00:00.5+02:00', "
+                    + "with up to nine fractional digits"
+            default: "not a valid number"
             }
         throw text.error(at: offset, "this is \(example)")
     }
@@ -88,8 +88,8 @@ struct ConditionBinder {
         guard usedByteCount <= QueryLimits.parameterByteCountMax else {
             throw text.error(
                 at: offset,
-                "the parameters have more than \(QueryLimits.parameterByteCountMax) bytes up to here, "
-                    + "each counted as often as it is used")
+                "the parameters exceed \(QueryLimits.parameterByteCountMax) bytes in total, "
+                    + "counting each parameter once per use")
         }
         switch parameters[number - 1] {
         case .null: return .null
@@ -97,7 +97,7 @@ struct ConditionBinder {
         case .text(let text): return .text(text)
         case .number(let digits):
             if let number = ExactNumber(digits) { return .number(number) }
-            throw text.error(at: offset, "parameter \(number) is no number")
+            throw text.error(at: offset, "parameter \(number) is not a number")
         }
     }
 
@@ -170,10 +170,10 @@ struct ConditionBinder {
             }
             throw text.error(
                 at: offset,
-                "\(describe(position)) is neither true nor false; compare it with something")
+                "\(describe(position)) is not a boolean; compare it with a value")
         }
         throw text.error(
-            at: offset, "this value is neither true nor false; compare it with a column")
+            at: offset, "this value is not a boolean; compare it with a column")
     }
 }
 

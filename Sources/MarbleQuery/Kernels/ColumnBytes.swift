@@ -35,7 +35,7 @@ struct OffsetBytes<Offset: FixedWidthInteger & BitwiseCopyable>: ColumnBytes {
         // Batches aren't always checked completely when they are read again.
         precondition(
             range.0 >= 0 && range.0 <= range.1 && range.1 <= values.count,
-            "offsets leave the values")
+            "offsets are outside the values buffer")
         return UnsafeRawBufferPointer(
             start: values.baseAddress.map { $0 + range.0 }, count: range.1 &- range.0)
     }

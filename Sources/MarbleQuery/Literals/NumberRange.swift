@@ -31,7 +31,7 @@ struct NumberRange: Sendable, Equatable {
         case .equal:
             guard case .at(let number) = place, contains(number) else { return .none }
             return NumberRange(lower: number, upper: number)
-        default: preconditionFailure("\(orders.rawValue) is no range")
+        default: preconditionFailure("\(orders.rawValue) is not a range")
         }
     }
 

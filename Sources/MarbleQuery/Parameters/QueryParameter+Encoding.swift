@@ -19,7 +19,7 @@ extension QueryParameter {
         default:
             throw ArrowError(
                 .invalidArgument,
-                "parameter \(number) is of the type \(type(of: value)); it may be a boolean, a number, a text, a "
+                "parameter \(number) has the unsupported type \(type(of: value)); use a boolean, a number, a string, a "
                     + "date, Data, a UUID or nil")
         }
     }

@@ -39,7 +39,7 @@ struct ConditionLexer {
         guard offset < text.bytes.count else { return .end }
         let first = byte()
         switch first {
-        case UInt8(ascii: "'"): return .text(try quoted("text"))
+        case UInt8(ascii: "'"): return .text(try quoted("string"))
         case UInt8(ascii: "\""): return .name(try name())
         case UInt8(ascii: "?"):
             offset += 1
@@ -90,7 +90,9 @@ struct ConditionLexer {
         let start = offset
         let name = try quoted("name")
         guard !name.isEmpty else {
-            throw text.error(at: start, "a name is empty; texts stand in single quotes: ''")
+            throw text.error(
+                at: start,
+                "a quoted name can't be empty; write an empty string in single quotes: ''")
         }
         return name
     }
@@ -117,7 +119,7 @@ struct ConditionLexer {
         let mark = quote == UInt8(ascii: "'") ? "'" : "\""
         throw text.error(
             at: start,
-            "this \(what) has no end; close it with \(mark), and double each \(mark) in it"
+            "this \(what) is not terminated; close it with \(mark), and double each \(mark) in it"
         )
     }
 
@@ -126,7 +128,8 @@ struct ConditionLexer {
         offset += 1
         let digits = try quoted("binary")
         guard let bytes = BinaryText.bytes(hexadecimal: digits) else {
-            throw text.error(at: start, "x'…' takes pairs of hexadecimal digits, such as x'00FF'")
+            throw text.error(
+                at: start, "x'…' requires pairs of hexadecimal digits, such as x'00FF'")
         }
         return bytes
     }
@@ -148,7 +151,7 @@ struct ConditionLexer {
         if letterLength(isFirst: false) != nil || byte() == UInt8(ascii: ".") {
             throw text.error(
                 at: start,
-                "this is no number; put names that begin with a digit in double quotes")
+                "this is not a valid number; put names that begin with a digit in double quotes")
         }
         return text.string(start..<offset)
     }
@@ -164,7 +167,7 @@ struct ConditionLexer {
         offset += 1
         skipDigits()
         guard let number = Int(text.string(start + 1..<offset)), number > 0 else {
-            throw text.error(at: start, "parameters are $1, $2 and so on, or ? each")
+            throw text.error(at: start, "write parameters as $1, $2 and so on, or as ?")
         }
         return try parameter(number, at: start)
     }
@@ -221,21 +224,21 @@ struct ConditionLexer {
     private func unknownSymbol(_ first: UInt8) -> String {
         switch first {
         case UInt8(ascii: "&"), UInt8(ascii: "|"), UInt8(ascii: "!"):
-            return "write and, or, not in words"
+            return "use the keywords and, or and not instead of symbols"
         case UInt8(ascii: "`"), UInt8(ascii: "["):
-            return "names that need quotes stand in double quotes, such as \"my column\""
+            return "quote names with double quotes, such as \"my column\""
         case UInt8(ascii: "*"), UInt8(ascii: "/"), UInt8(ascii: "%"):
-            return "a condition can't calculate; compare columns with values"
+            return "arithmetic is not supported in a condition; compare columns with values"
         case UInt8(ascii: ":"): return "a condition can't convert types with ::"
-        case UInt8(ascii: ";"): return "leave the semicolon out"
+        case UInt8(ascii: ";"): return "remove the semicolon"
         case 0x21..<0x7F:
-            return "\(Character(Unicode.Scalar(first))) means nothing in a condition"
+            return "\(Character(Unicode.Scalar(first))) is not valid in a condition"
         default:
             let scalar = first < 0x80 ? Unicode.Scalar(first) : character().scalar
             let code = String(scalar.value, radix: 16, uppercase: true)
             return
                 "a character (U+\(String(repeating: "0", count: max(0, 4 - code.count)))\(code)) "
-                + "that means nothing here; texts stand in straight single quotes, names in double ones"
+                + "that is not valid here; use straight single quotes for strings and double quotes for names"
         }
     }
 }

@@ -16,14 +16,14 @@ extension ConditionParser {
         case .keyword(.false): kind = .literal(.bool(false))
         case .plus, .minus:
             guard case .number(let digits) = following else {
-                throw unexpected(wanted: "a sign stands only before a number")
+                throw unexpected(wanted: "a sign is allowed only before a number")
             }
             kind = .literal(.number(token.kind == .minus ? "-" + digits : digits))
             advance()
-        case .keyword(.not): throw unexpected(wanted: "put not and what follows in parentheses")
+        case .keyword(.not): throw unexpected(wanted: "put not and its operand in parentheses")
         case .keyword(let word) where word != .and && word != .or:
             throw unexpected(
-                wanted: "a column of that name stands in double quotes: \"\(word.rawValue)\"")
+                wanted: "write a column of that name in double quotes: \"\(word.rawValue)\"")
         default: throw unexpected(wanted: "a column or a value is missing")
         }
         advance()
@@ -45,9 +45,9 @@ extension ConditionParser {
             advance()
             advance()
             let subject = try operand()
-            try expect(.comma, "\(name) takes a column and a text: \(name)(column, 'text')")
+            try expect(.comma, "\(name) takes a column and a string: \(name)(column, 'text')")
             let part = try operand()
-            try expect(.rightParenthesis, "\(name) takes two values, then )")
+            try expect(.rightParenthesis, "\(name) takes two arguments, followed by )")
             return ConditionSyntax(.match(match, subject, part), at: offset)
         case .word where name == "timestamp":
             advance()
@@ -64,11 +64,11 @@ extension ConditionParser {
             case "timestamp", "timestamptz": literal = .timestamp(value)
             case "interval":
                 throw text.error(
-                    at: offset, "write a length of time as a plain text, such as '90 s'")
+                    at: offset, "write a duration as a plain string, such as '90 s'")
             default:
                 throw text.error(
                     at: offset,
-                    "texts may have date, time, timestamp or x before them, not \(word.shortened)"
+                    "a string may be prefixed with date, time, timestamp or x, not \(word.shortened)"
                 )
             }
             advance()
@@ -86,8 +86,8 @@ extension ConditionParser {
         guard token.kind != .point else {
             throw text.error(
                 at: token.range.lowerBound,
-                "a condition can't look into structs or name tables; "
-                    + "a column with a point in its name stands in double quotes")
+                "a condition can't refer to struct fields or table names; "
+                    + "put a column name that contains a dot in double quotes")
         }
         return ConditionSyntax(.column(name: name, isQuoted: isQuoted), at: offset)
     }

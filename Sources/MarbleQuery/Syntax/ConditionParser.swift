@@ -8,7 +8,7 @@ struct ConditionParser {
     static func parse(_ text: ConditionText) throws(QueryError) -> ConditionSyntax {
         var parser = ConditionParser(text: text, tokens: try ConditionLexer.tokens(of: text))
         guard parser.token.kind != .end else {
-            throw QueryError("the condition is empty; leave \"where\" out to read all rows")
+            throw QueryError("the condition is empty; omit \"where\" to read all rows")
         }
         let condition = try parser.disjunction()
         guard parser.token.kind == .end else { throw parser.unexpected() }
@@ -54,14 +54,14 @@ struct ConditionParser {
     func unexpected(wanted: String? = nil) -> QueryError {
         let what =
             token.kind == .end
-            ? "the condition ends here"
-            : "\(text.string(token.range).shortened) doesn't belong here"
+            ? "unexpected end of the condition"
+            : "\(text.string(token.range).shortened) is unexpected here"
         if let wanted { return text.error(at: token.range.lowerBound, "\(what); \(wanted)") }
         let hint =
             switch token.kind {
             case .order: "; comparisons can't be chained: join them with and"
-            case .plus, .minus: "; a condition can't calculate"
-            case .keyword(.is): "; put what comes before it in parentheses"
+            case .plus, .minus: "; arithmetic is not supported in a condition"
+            case .keyword(.is): "; put the preceding expression in parentheses"
             default: ""
             }
         return text.error(at: token.range.lowerBound, what + hint)
@@ -75,7 +75,7 @@ struct ConditionParser {
             throw text.error(
                 at: token.range.lowerBound,
                 "the condition is nested more than \(QueryLimits.nestingDepthMax) deep; "
-                    + "leave out parentheses and nots that aren't needed")
+                    + "remove unnecessary parentheses and not operators")
         }
         depth += 1
         defer { depth -= 1 }
@@ -124,7 +124,9 @@ struct ConditionParser {
             return isNegated ? same : ConditionSyntax(.not(same), at: subject.offset)
         } else {
             throw unexpected(
-                wanted: "is takes null, true, false, distinct from, and not before them")
+                wanted:
+                    "is must be followed by null, true, false or distinct from, optionally preceded by not"
+            )
         }
         let condition = ConditionSyntax(kind, at: subject.offset)
         return isNegated ? ConditionSyntax(.not(condition), at: subject.offset) : condition
@@ -182,7 +184,7 @@ struct ConditionParser {
             }
             items.append(try operand())
         } while take(.comma)
-        try expect(.rightParenthesis, "close the list with ) or go on with a comma")
+        try expect(.rightParenthesis, "close the list with ) or continue it with a comma")
         return items
     }
 

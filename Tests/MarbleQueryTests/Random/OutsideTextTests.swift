@@ -82,7 +82,7 @@ import Testing
         let schema = texts.schema
         let uses = (0..<9999).map { _ in "$1" }.joined(separator: ", ")
         let error = try #require(QueryFixtures.error("x in (\(uses))", schema, [.text(long)]))
-        #expect(error.message.contains("the parameters have more than 16777216 bytes"))
+        #expect(error.message.contains("the parameters exceed 16777216 bytes"))
         let joined = (0..<5000).map { "x = '\($0 % 10)'" }.joined(separator: " or ")
         #expect(try QueryFixtures.rows(joined, in: texts) == [])
         let nested = (0..<99).reduce("x = 'a'") { text, _ in "(\(text)) is null" }
