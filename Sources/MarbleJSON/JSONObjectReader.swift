@@ -39,7 +39,7 @@ package struct JSONObjectReader: Sendable {
     package mutating func count(_ key: String) throws(JSONError) -> Int64? {
         guard let value = setValue(key) else { return nil }
         guard case .integer(let integer) = value, integer >= 0 else {
-            throw wrongKind(key, "a whole number from 0 to \(Int64.max)", value)
+            throw wrongKind(key, "an integer from 0 to \(Int64.max)", value)
         }
         return integer
     }

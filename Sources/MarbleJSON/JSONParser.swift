@@ -66,7 +66,7 @@ extension ByteBuffer {
                 result = .failure(error)
             }
         }
-        guard let result else { throw JSONError("no bytes were lent") }
+        guard let result else { throw JSONError("the buffer provided no bytes") }
         return try result.get()
     }
 }
@@ -87,7 +87,7 @@ private struct JSONParser {
     mutating func parse() throws(JSONError) -> JSONValue {
         let value = try parseValue(depth: 0)
         skipSpace()
-        guard position == bytes.count else { throw failure("something follows the value") }
+        guard position == bytes.count else { throw failure("unexpected text after the value") }
         return value
     }
 
@@ -98,7 +98,7 @@ private struct JSONParser {
         var places: [(String, Range<Int>)] = []
         _ = try parseObject(depth: 0) { key, place in places.append((key, place)) }
         skipSpace()
-        guard position == bytes.count else { throw failure("something follows the value") }
+        guard position == bytes.count else { throw failure("unexpected text after the value") }
         return places
     }
 
@@ -134,7 +134,7 @@ private struct JSONParser {
         case UInt8(ascii: "t"): return try parseWord("true", .bool(true))
         case UInt8(ascii: "f"): return try parseWord("false", .bool(false))
         case UInt8(ascii: "n"): return try parseWord("null", .null)
-        case nil: throw failure("it ends too early")
+        case nil: throw failure("unexpected end of input")
         default: return try parseNumber()
         }
     }
@@ -159,9 +159,9 @@ private struct JSONParser {
             skipSpace()
             guard byte == UInt8(ascii: "\"") else { throw failure("a key in quotes is missing") }
             let key = try parseString()
-            guard members.count < 1024 else { throw failure("an object of too many keys") }
+            guard members.count < 1024 else { throw failure("an object has too many keys") }
             guard !members.contains(where: { $0.key == key }) else {
-                throw failure("the key \"\(key)\" stands twice")
+                throw failure("the key \"\(key)\" occurs twice")
             }
             skipSpace()
             guard take(UInt8(ascii: ":")) else { throw failure("a colon is missing") }
@@ -196,19 +196,19 @@ private struct JSONParser {
             switch byte {
             case UInt8(ascii: "\""):
                 guard let string = String(validating: text, as: UTF8.self) else {
-                    throw failure("a string that is not UTF-8 ends")
+                    throw failure("invalid UTF-8 in the string that ends")
                 }
                 return string
             case UInt8(ascii: "\\"): try parseEscape(into: &text)
-            case 0..<0x20: throw failure("a control character in a string ends")
+            case 0..<0x20: throw failure("unescaped control character in a string")
             default: text.append(byte)
             }
         }
-        throw failure("a string without end")
+        throw failure("unterminated string")
     }
 
     private mutating func parseEscape(into text: inout [UInt8]) throws(JSONError) {
-        guard let escape = byte else { throw failure("a string without end") }
+        guard let escape = byte else { throw failure("unterminated string") }
         position += 1
         switch escape {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): text.append(escape)
@@ -218,7 +218,7 @@ private struct JSONParser {
         case UInt8(ascii: "r"): text.append(0x0D)
         case UInt8(ascii: "t"): text.append(0x09)
         case UInt8(ascii: "u"): text.append(contentsOf: String(try parseScalar()).utf8)
-        default: throw failure("an unknown escape ends")
+        default: throw failure("invalid escape sequence")
         }
     }
 
@@ -226,12 +226,12 @@ private struct JSONParser {
         let first = try parseHexadecimal()
         if let scalar = Unicode.Scalar(first) { return scalar }
         guard 0xD800..<0xDC00 ~= first, take(UInt8(ascii: "\\")), take(UInt8(ascii: "u")) else {
-            throw failure("half a surrogate pair ends")
+            throw failure("unpaired surrogate")
         }
         let second = try parseHexadecimal()
         guard 0xDC00..<0xE000 ~= second,
             let scalar = Unicode.Scalar(0x10000 + ((first - 0xD800) << 10) + (second - 0xDC00))
-        else { throw failure("half a surrogate pair ends") }
+        else { throw failure("unpaired surrogate") }
         return scalar
     }
 
@@ -253,7 +253,7 @@ private struct JSONParser {
         _ = take(UInt8(ascii: "-"))
         let leadingZero = byte == UInt8(ascii: "0")
         let digits = skipDigits()
-        guard digits > 0, !(leadingZero && digits > 1) else { throw failure("no value is found") }
+        guard digits > 0, !(leadingZero && digits > 1) else { throw failure("a value is expected") }
         if take(UInt8(ascii: ".")) {
             isWhole = false
             guard skipDigits() > 0 else { throw failure("a digit is missing") }
@@ -266,7 +266,7 @@ private struct JSONParser {
         let text = String(decoding: bytes[start..<position], as: UTF8.self)
         if isWhole, let integer = Int64(text) { return .integer(integer) }
         guard let number = Double(text), number.isFinite else {
-            throw failure("a number out of range ends")
+            throw failure("number out of range")
         }
         return isWhole ? .largeInteger(text) : .number(number)
     }

@@ -15,8 +15,8 @@ package enum JSONValue: Sendable, Equatable {
         switch self {
         case .null: "null"
         case .bool: "a boolean"
-        case .integer: "a whole number"
-        case .largeInteger: "a whole number of more than 64 bits"
+        case .integer: "an integer"
+        case .largeInteger: "an integer of more than 64 bits"
         case .number: "a number"
         case .string: "a string"
         case .array: "an array"

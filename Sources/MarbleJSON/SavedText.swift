@@ -33,7 +33,8 @@ package enum SavedText {
         case (0xFF, 0xFE): return try utf16(bytes.dropFirst(2)) { UInt16($1) << 8 | UInt16($0) }
         case (0xFE, 0xFF): return try utf16(bytes.dropFirst(2)) { UInt16($0) << 8 | UInt16($1) }
         case (0, _), (_, 0):
-            throw Flaw(message: "has zero bytes, as UTF-16 and binary data do: \(remedy)")
+            throw Flaw(
+                message: "contains NUL bytes, which suggests UTF-16 or binary data: \(remedy)")
         default: return nil
         }
     }
@@ -47,7 +48,8 @@ package enum SavedText {
         guard bytes.count.isMultiple(of: 2), !units.contains(0),
             let text = String(validating: units, as: UTF16.self)
         else {
-            throw Flaw(message: "begins with the mark of UTF-16, but isn't UTF-16: \(remedy)")
+            throw Flaw(
+                message: "begins with a UTF-16 byte order mark, but isn't valid UTF-16: \(remedy)")
         }
         return Array(text.utf8)
     }

@@ -30,10 +30,10 @@ import Testing
 
     @Test(
         arguments: [
-            ([0xFF, 0xFE, 0x7B], "mark of UTF-16"),  // half a unit
-            ([0xFF, 0xFE, 0x00, 0xD8], "mark of UTF-16"),  // half a surrogate pair
-            ([0xFF, 0xFE, 0, 0, 0x7B, 0, 0, 0], "mark of UTF-16"),  // UTF-32
-            ([0x7B, 0, 0x7D, 0], "zero bytes"), ([0, 0x7B, 0, 0x7D], "zero bytes"),
+            ([0xFF, 0xFE, 0x7B], "UTF-16 byte order mark"),  // half a unit
+            ([0xFF, 0xFE, 0x00, 0xD8], "UTF-16 byte order mark"),  // half a surrogate pair
+            ([0xFF, 0xFE, 0, 0, 0x7B, 0, 0, 0], "UTF-16 byte order mark"),  // UTF-32
+            ([0x7B, 0, 0x7D, 0], "NUL bytes"), ([0, 0x7B, 0, 0x7D], "NUL bytes"),
             ([0x7B, 0xE4, 0x7D], "isn't UTF-8"),
         ] as [([UInt8], String)])
     func `what can't be decoded is named, with what to do`(bytes: [UInt8], flaw: String) {
