@@ -89,7 +89,7 @@ package struct ProtobufFieldReader<Failure: ProtobufFailure> {
     @inlinable
     package mutating func fixed64(_ field: ProtobufWireType) throws(Failure) -> UInt64 {
         guard field == .fixed64, end - offset >= 8 else {
-            throw .malformed(type, "a field doesn't have the 8 bytes of its number")
+            throw .malformed(type, "a 64-bit field has fewer than 8 bytes")
         }
         let bits = bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
         offset += 8

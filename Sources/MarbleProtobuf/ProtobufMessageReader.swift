@@ -53,7 +53,7 @@ package struct ProtobufMessageReader<Failure: ProtobufFailure> {
     package mutating func string(_ field: ProtobufWireType) throws(Failure) -> String {
         let slice = try bytes(field)
         guard let text = String(validating: slice.readableBytesView, as: UTF8.self) else {
-            throw .malformed(type, "a text is not UTF-8")
+            throw .malformed(type, "a string is not valid UTF-8")
         }
         return text
     }
