@@ -35,7 +35,7 @@ public struct FlightBatchDecoder: Sendable {
             guard data.dataBody.readableBytes == 0 else {
                 throw FlightError(
                     .invalidArgument,
-                    "a message has a data_body, but no data_header that says what it is")
+                    "a message has a data_body, but no data_header that describes it")
             }
             return nil
         }

@@ -52,8 +52,8 @@ extension FlightClient {
         for (number, batch) in batches.enumerated() where !batch.schema.hasSameFields(as: schema) {
             throw FlightError(
                 .invalidArgument,
-                "batch \(number) (counted from 0) is of \(batch.schema), the first one of \(schema);"
-                    + " write them on streams of their own")
+                "batch \(number) (counted from 0) has the schema \(batch.schema), but the first batch has \(schema);"
+                    + " write them to separate streams")
         }
         let call = doPut(options: options)
         // The answers are read at the same time: a server that answers each batch would stall if nobody read

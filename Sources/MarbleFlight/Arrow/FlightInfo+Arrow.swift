@@ -5,7 +5,7 @@ public import NIOCore
 // Schemas travel in `FlightInfo` and `SchemaResult` as encapsulated IPC messages.
 
 extension FlightInfo {
-    /// Makes the information of a flight with a schema.
+    /// Creates the description of a flight with a schema.
     public init(
         _ schema: ArrowSchema, descriptor: FlightDescriptor? = nil,
         endpoints: [FlightEndpoint] = [], totalRecords: Int64 = -1, totalBytes: Int64 = -1,
@@ -26,7 +26,7 @@ extension FlightInfo {
 }
 
 extension FlightSchemaResult {
-    /// Makes the answer of `GetSchema`.
+    /// Creates the response to `GetSchema`.
     public init(_ schema: ArrowSchema) {
         self.init(schema: ByteBuffer(encapsulating: schema))
     }

@@ -322,6 +322,7 @@ extension FlightError {
     }
 
     static var streamOver: FlightError {
-        FlightError(.failedPrecondition, "the stream was ended before; nothing more can be written")
+        FlightError(
+            .failedPrecondition, "the stream is already finished; nothing more can be written")
     }
 }

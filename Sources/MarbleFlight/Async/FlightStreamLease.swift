@@ -51,7 +51,7 @@ extension FlightStreamBridge {
             stream.cancel()
         case .unfinishedWrite:
             logger?.warning(
-                "a call was dropped before its end, and is cancelled: what was written may be lost; call finish(), or cancel() if this is meant",
+                "an unfinished call was dropped and is cancelled, so written data may be lost; call finish(), or cancel() if this is intended",
                 metadata: callMetadata)
             stream.cancel()
         case .finishedWrite(let isReadingPaused):
@@ -64,7 +64,7 @@ extension FlightStreamBridge {
     /// A write failed whose outcome the program doesn't wait for.
     func logUnattended(_ error: FlightError) {
         logger?.warning(
-            "a write failed, and nobody waits for its outcome: what was written may be lost; call finish() to learn of it",
+            "a write failed and its result was never awaited, so written data may be lost; call finish() to receive the error",
             metadata: callMetadata.merging(["error": "\(error)"]) { $1 })
     }
 

@@ -36,7 +36,7 @@ final class AnswerCollector: FlightStreamDelegate {
                 returning: .failure(
                     FlightError(
                         .resourceExhausted,
-                        "the answers have more than \(byteCountMax) bytes together; read them as a "
+                        "the responses exceed \(byteCountMax) bytes in total; read them as a "
                             + "stream")))
         } else if let error {
             continuation.resume(returning: .failure(error))

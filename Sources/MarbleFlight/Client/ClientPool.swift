@@ -120,7 +120,7 @@ final class ClientPool: Sendable {
         }
         guard isNews else { return }
         logger.warning(
-            "the server takes fewer pings: raise keepaliveInterval, or the server's pingsPerMinuteMax",
+            "the server received too many pings: raise keepaliveInterval, or the server's pingsPerMinuteMax",
             metadata: ["peer": "\(configuration.peerName)", "next_interval": "\(interval * 2)"])
     }
 

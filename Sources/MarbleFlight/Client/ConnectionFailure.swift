@@ -38,7 +38,7 @@ struct ConnectionFailure: Sendable {
             self.init(.tls, to: peer, "the TLS handshake failed: \(words)", cause: error)
         case is HTTP2ConnectionError:
             self.init(
-                .notFlight, to: peer, "what it answers isn't HTTP/2; " + Self.silentPeerAdvice,
+                .notFlight, to: peer, "the response isn't HTTP/2; " + Self.silentPeerAdvice,
                 cause: error)
         default:
             self.init(to: peer, system: error, cause: error)
@@ -73,7 +73,8 @@ struct ConnectionFailure: Sendable {
         case ECONNREFUSED:
             self.init(
                 .refused, to: peer,
-                "connection refused; check that the server runs, and the address", cause: cause)
+                "connection refused; check the address and that the server is running", cause: cause
+            )
         case ECONNRESET, EPIPE:
             self.init(
                 .notFlight, to: peer, "connection reset; " + Self.silentPeerAdvice, cause: cause)
@@ -82,10 +83,10 @@ struct ConnectionFailure: Sendable {
         case EHOSTUNREACH:
             self.init(.unreachable, to: peer, "no route to the host; \(network)", cause: cause)
         case ETIMEDOUT:
-            self.init(.timeout, to: peer, "no answer; \(network)", cause: cause)
+            self.init(.timeout, to: peer, "no response; \(network)", cause: cause)
         default:
             self.init(
-                .other, to: peer, "\(error); check that the server runs, and the address",
+                .other, to: peer, "\(error); check the address and that the server is running",
                 cause: cause)
         }
     }
@@ -95,7 +96,7 @@ struct ConnectionFailure: Sendable {
     ) -> ConnectionFailure {
         ConnectionFailure(
             .timeout, to: peer,
-            "no answer within \(timeout); check the address, the network and its firewalls",
+            "no response within \(timeout); check the address, the network and its firewalls",
             cause: cause)
     }
 
@@ -103,23 +104,24 @@ struct ConnectionFailure: Sendable {
     static func silence(of peer: String, for timeout: Duration) -> ConnectionFailure {
         ConnectionFailure(
             .timeout, to: peer,
-            "it took the connection, but said nothing within \(timeout); " + silentPeerAdvice)
+            "the server accepted the connection, but sent nothing within \(timeout); "
+                + silentPeerAdvice)
     }
 
     static func closed(by peer: String, cause: (any Error)?) -> ConnectionFailure {
         ConnectionFailure(
             .notFlight, to: peer,
-            "it closed the connection before it had said anything; " + silentPeerAdvice,
+            "the server closed the connection without responding; " + silentPeerAdvice,
             cause: cause)
     }
 
     private static let silentPeerAdvice =
-        "check that it is a Flight server, whether it wants TLS, and whether it has too many clients"
+        "check that it is a Flight server, whether it requires TLS, and whether it has too many clients"
 }
 
 extension FlightError {
     static var clientClosed: FlightError {
-        FlightError(.cancelled, "the client was closed; make another one")
+        FlightError(.cancelled, "the client was closed; create a new client")
     }
 
     /// A call that was made in the pause after several failures.
@@ -130,7 +132,7 @@ extension FlightError {
         var error = FlightError(
             .unavailable,
             "\(last?.message ?? "can't connect to \(peer)") (\(failureCount) attempts failed; the "
-                + "next call that is made after \(milliseconds) ms tries again)", cause: last?.cause
+                + "next call after \(milliseconds) ms tries again)", cause: last?.cause
         )
         error.reach = .nowhere
         return error

@@ -148,7 +148,8 @@ extension FlightClient {
         guard answers.count == 1 else {
             // gRPC, `doc/statuscodes.md`: "Response cardinality violation".
             throw FlightError(
-                .unimplemented, "\(method.rawValue) got \(answers.count) answers instead of one")
+                .unimplemented,
+                "\(method.rawValue) returned \(answers.count) responses instead of one")
         }
         return try FlightError.readingAnswer { () throws(FlightError) in
             try decode(answers[0].appMetadata)

@@ -28,8 +28,8 @@ extension FlightClient {
         guard let authorization else {
             throw FlightError(
                 .unauthenticated,
-                "\(configuration.peerName) took user and password, but gave no token for later calls; send"
-                    + " them with each call, by the client's authorization")
+                "\(configuration.peerName) accepted the user name and password, but returned no token for later calls; send"
+                    + " them with each call by setting the client's authorization")
         }
         loginAuthorization.withLockedValue { $0 = authorization }
         return authorization

@@ -102,7 +102,7 @@ final class FlightClientChannel: @unchecked Sendable {
     /// because of the version or cipher of TLS.
     func refused(_ reason: ByteBuffer?) {
         var words = reason.map { String(buffer: $0) } ?? ""
-        if words.isEmpty { words = "it asks for TLS, or for a better version or cipher of it" }
+        if words.isEmpty { words = "it requires TLS, or a newer TLS version or stronger cipher" }
         connection.failure = FlightError(
             .unavailable, "\(connection.peerName) refuses this connection: \(words)")
         connection.failure?.reach = .nowhere

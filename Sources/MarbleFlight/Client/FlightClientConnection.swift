@@ -68,7 +68,7 @@ final class FlightClientConnection: @unchecked Sendable {
         guard stream.openingCount < Self.openingsMax else {
             var error = FlightError(
                 .unavailable,
-                "connections to \(peerName) close as soon as they are open; see why the server closes them"
+                "connections to \(peerName) close as soon as they are open; check the server's log for the reason"
             )
             error.reach = .refused
             return stream.openingFailed(error)

@@ -53,7 +53,7 @@ package final class FlightClientDirectory: Sendable {
                     FlightError(
                         .resourceExhausted,
                         "calls to \(serversMax) servers are open, which is the limit; "
-                            + "end some, or raise it"))
+                            + "finish some calls, or raise the limit"))
             }
             let client = makeClient(address)
             state.entries[address] = Entry(client: client, useCount: 1, lastUse: state.useCount)

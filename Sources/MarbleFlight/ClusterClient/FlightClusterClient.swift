@@ -40,7 +40,7 @@ public final class FlightClusterClient: Sendable {
         logger: Logger = Logger(label: "marble.flight.client")
     ) throws(FlightError) {
         guard !configuration.locations.isEmpty else {
-            throw FlightError(.invalidArgument, "a cluster has at least one location; give one")
+            throw FlightError(.invalidArgument, "a cluster client requires at least one location")
         }
         var addresses: [FlightAddress] = []
         for location in configuration.locations {
@@ -169,13 +169,13 @@ public final class FlightClusterClient: Sendable {
 
 extension FlightError {
     static var noServers: FlightError {
-        FlightError(.invalidArgument, "the call has no location that a server could be at")
+        FlightError(.invalidArgument, "the call has no usable server location")
     }
 
     static func noServer(at location: FlightLocation) -> FlightError {
         FlightError(
             .invalidArgument,
-            "\"\(location.uri)\" isn't the location of a server that this client can call; it wants "
+            "\"\(location.uri)\" isn't the location of a server that this client can call; use "
                 + "grpc+tls://HOST:PORT, grpc+tcp://HOST:PORT without TLS, or grpc+unix:///PATH")
     }
 

@@ -56,7 +56,7 @@ struct HTTPActionCall {
                     }
                     let value = try JSONValue(parsing: text, subject: subject)
                     guard let bytes = value.stringValue.flatMap({ Base64.decode($0) }) else {
-                        throw JSONError("\"body_base64\" in \(subject) isn't a string of base64")
+                        throw JSONError("\"body_base64\" in \(subject) isn't a base64 string")
                     }
                     argument = ByteBuffer(bytes: bytes)
                 default:
@@ -136,7 +136,7 @@ struct HTTPActionCall {
             return end(
                 FlightError(
                     .resourceExhausted,
-                    "the results have more than \(byteCountMax) bytes together, which is the limit"
+                    "the results exceed \(byteCountMax) bytes in total, which is the limit"
                         + " over plain HTTP; call do_action with an Arrow Flight client"))
         }
     }
@@ -149,7 +149,7 @@ struct HTTPActionCall {
         status = .some(error ?? Self.cutOff)
     }
 
-    private static let cutOff = FlightError(.internal, "the call was cut off before its status")
+    private static let cutOff = FlightError(.internal, "the call ended without a status")
 
     /// The answer once the call is over.
     func answer() -> HTTPAnswer {

@@ -119,7 +119,7 @@ final class HTTPExchange {
         guard routes.budget.reserve(chunk.readableBytes) else {
             let error = FlightError(
                 .resourceExhausted,
-                "the requests in transit take all the memory there is for them; try again later")
+                "the memory for incoming requests is exhausted; try again later")
             return answer(HTTPAnswer(error, status: .serviceUnavailable), to: head)
         }
         reservedByteCount += chunk.readableBytes

@@ -22,7 +22,7 @@ struct HTTPRefusal: Error {
         }
         guard route.allows(head.method) else {
             let error = FlightError(
-                .unimplemented, "\(head.uri.prefix(128)) takes \(route.methods) only")
+                .unimplemented, "\(head.uri.prefix(128)) accepts only \(route.methods)")
             var answer = HTTPAnswer(error, status: .methodNotAllowed)
             answer.headers.add(name: "allow", value: route.methods)
             throw HTTPRefusal(answer: answer)
@@ -35,7 +35,8 @@ struct HTTPRefusal: Error {
         }
         if let encoding = head.headers.first(name: "content-encoding"), encoding != "identity" {
             let error = FlightError(
-                .unimplemented, "a body in content-encoding \(encoding) isn't taken; send it plain")
+                .unimplemented,
+                "content-encoding \(encoding) is not supported; send the body uncompressed")
             throw HTTPRefusal(answer: HTTPAnswer(error, status: .unsupportedMediaType))
         }
         return route
@@ -48,7 +49,7 @@ struct HTTPRefusal: Error {
         let host = head.headers.first(name: "host") ?? ""
         guard origin != "http://\(host)", origin != "https://\(host)" else { return }
         let error = FlightError(
-            .permissionDenied, "requests of web pages from elsewhere (\(origin)) aren't taken")
+            .permissionDenied, "cross-origin requests (from \(origin)) are not allowed")
         throw HTTPRefusal(answer: HTTPAnswer(error))
     }
 
@@ -95,7 +96,8 @@ struct HTTPRefusal: Error {
             return HTTPRefusal(answer: HTTPAnswer(error))
         }
         let error = FlightError(
-            .resourceExhausted, "the request's headers are over the limit; send fewer",
+            .resourceExhausted,
+            "the request's headers exceed the limit; send fewer or shorter headers",
             cause: error)
         return HTTPRefusal(answer: HTTPAnswer(error, status: .requestHeaderFieldsTooLarge))
     }

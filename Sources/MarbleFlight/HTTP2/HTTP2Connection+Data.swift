@@ -12,21 +12,22 @@ extension HTTP2Connection {
         try limits.dataCame(part)
         guard window.received(part.windowByteCount) else {
             throw HTTP2ConnectionError(
-                .flowControlError, "more data came than the connection's window allows")
+                .flowControlError, "received more data than the connection's window allows")
         }
         if let increment = window.takeIncrement() { openWindow(of: .rootStream, by: increment) }
         let id = part.streamID
         guard let stream = find(id) else {
             guard !isIdle(id) else {
                 throw HTTP2ConnectionError(
-                    .protocolError, "data came for a stream that never began")
+                    .protocolError, "received data on an idle stream")
             }
             return try checkClosed(id, isHeaders: false)
         }
         guard stream.countReceived(part.windowByteCount) else {
             return try fail(
                 stream,
-                HTTP2StreamError(.flowControlError, "more data came than the window allows"))
+                HTTP2StreamError(
+                    .flowControlError, "received more data than the stream's window allows"))
         }
         if let error = stream.state.receivedData(part.byteCount, isEnd: part.isEnd) {
             return try fail(stream, error)

@@ -38,7 +38,8 @@ extension HTTP2Connection {
     private func giveUp() {
         let error = FlightError(
             .unavailable,
-            "\(handler.peerName) gave no sign of life in time; it or the network is down")
+            "\(handler.peerName) didn't answer a keepalive ping in time; the peer or the network is down"
+        )
         handler.failure = handler.failure ?? error
         // At once: with TLS, the channel waits for the peer a while before it closes.
         endAll()

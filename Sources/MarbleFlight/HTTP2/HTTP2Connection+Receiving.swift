@@ -102,7 +102,7 @@ extension HTTP2Connection {
         }
         guard isIdle(id) else { return try checkClosed(id, isHeaders: true) }
         guard role == .server, id.isClientInitiated else {
-            throw HTTP2ConnectionError(.protocolError, "headers came for a stream that never began")
+            throw HTTP2ConnectionError(.protocolError, "received headers on an idle stream")
         }
         lastPeerStreamID = id
         guard id <= lastServed else { return }
@@ -155,12 +155,12 @@ extension HTTP2Connection {
         switch closed.kind(of: id) {
         case .reset: return
         case .ended where isHeaders && role == .server:
-            throw HTTP2ConnectionError(.streamClosed, "headers came for a stream that has ended")
+            throw HTTP2ConnectionError(.streamClosed, "received headers on a closed stream")
         case .forgotten where isHeaders && role == .server:
-            throw HTTP2ConnectionError(.protocolError, "a stream's number is lower than the last")
+            throw HTTP2ConnectionError(.protocolError, "a stream ID is lower than the previous one")
         case .ended, .forgotten:
             guard !isHeaders else { return }
-            try refuse(id, HTTP2StreamError(.streamClosed, "data came for a stream that has ended"))
+            try refuse(id, HTTP2StreamError(.streamClosed, "received data on a closed stream"))
         }
     }
 
@@ -198,7 +198,7 @@ extension HTTP2Connection {
     ) throws(HTTP2ConnectionError) {
         if let stream = find(id) { return remove(stream, reason: code, isReset: false) }
         guard !isIdle(id) else {
-            throw HTTP2ConnectionError(.protocolError, "a stream was reset that never began")
+            throw HTTP2ConnectionError(.protocolError, "received RST_STREAM on an idle stream")
         }
     }
 
@@ -215,7 +215,7 @@ extension HTTP2Connection {
         guard let stream = find(id) else {
             guard !isIdle(id) else {
                 throw HTTP2ConnectionError(
-                    .protocolError, "a window was opened of a stream that never began")
+                    .protocolError, "received WINDOW_UPDATE on an idle stream")
             }
             return
         }

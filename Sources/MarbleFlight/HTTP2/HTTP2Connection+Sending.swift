@@ -171,7 +171,7 @@ extension HTTP2Connection {
         guard !wasWritable, !hasFailed else { return }
         untakenByteCount += bytes.readableBytes
         guard untakenByteCount > Self.untakenByteCountMax else { return }
-        fail(HTTP2ConnectionError(.enhanceYourCalm, "the peer doesn't read what it is sent"))
+        fail(HTTP2ConnectionError(.enhanceYourCalm, "the peer isn't reading from the connection"))
     }
 
     private func writeToChannel(_ bytes: ByteBuffer, _ promise: EventLoopPromise<Void>?) {

@@ -38,7 +38,7 @@ struct HTTP2FieldRules {
             hasRegular = true
             return regularViolation(name, value)
         }
-        guard !hasRegular else { return "\(name) comes behind other fields" }
+        guard !hasRegular else { return "the pseudo-header \(name) follows regular fields" }
         let field: PseudoFields
         switch name {
         case ":method":
@@ -51,17 +51,17 @@ struct HTTP2FieldRules {
         case ":authority": field = .authority
         case ":status": field = .status
         default:
-            return "there is no field with a name of \(name.utf8.count) bytes that begins with :"
+            return "unknown pseudo-header with a name of \(name.utf8.count) bytes"
         }
-        guard seen.insert(field).inserted else { return "\(name) comes twice" }
+        guard seen.insert(field).inserted else { return "\(name) occurs twice" }
         let isClean = value.allBytes { $0 > 0x20 && $0 != 0x7F }
-        return isClean ? nil : "\(name) has a byte that can't be in it"
+        return isClean ? nil : "\(name) contains an invalid byte"
     }
 
     private func regularViolation(_ name: String, _ value: String) -> String? {
         guard !name.isEmpty, name.allBytes(Self.isNameByte) else {
             return
-                "a field's name is empty or has a byte that can't be in it, such as a capital letter"
+                "a field's name is empty or contains an invalid byte, such as an uppercase letter"
         }
         switch name {
         case "connection", "transfer-encoding", "proxy-connection", "keep-alive", "upgrade":
@@ -71,7 +71,7 @@ struct HTTP2FieldRules {
         default: break
         }
         let isClean = value.allBytes { $0 != 0 && $0 != 0x0A && $0 != 0x0D }
-        return isClean ? nil : "the field \(name) has a byte that ends a line"
+        return isClean ? nil : "the field \(name) contains a NUL, CR or LF byte"
     }
 
     private var missing: String? {
@@ -83,9 +83,9 @@ struct HTTP2FieldRules {
             case .response: (.status, .status)
             case .trailers: ([], [])
             }
-        guard seen.isSuperset(of: needed) else { return "a field that begins with : is missing" }
+        guard seen.isSuperset(of: needed) else { return "a required pseudo-header is missing" }
         guard seen.isSubset(of: allowed) else {
-            return "a field that begins with : doesn't belong there"
+            return "a pseudo-header is not allowed in this header block"
         }
         return nil
     }

@@ -29,7 +29,7 @@ struct HTTP2PeerSettings {
             case .maxFrameSize:
                 guard Self.frameByteCounts.contains(setting.value) else {
                     throw HTTP2ConnectionError(
-                        .protocolError, "MAX_FRAME_SIZE isn't in its bounds")
+                        .protocolError, "MAX_FRAME_SIZE is out of range")
                 }
                 frameByteCountMax = setting.value
             case .maxHeaderListSize, nil: break

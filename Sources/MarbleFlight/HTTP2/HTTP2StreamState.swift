@@ -37,13 +37,13 @@ struct HTTP2StreamState {
         _ fields: HTTP2FieldDecoder.Fields, isEnd: Bool
     ) -> HTTP2StreamError? {
         if case .ended = input {
-            return HTTP2StreamError(.streamClosed, "headers came behind the end of the stream")
+            return HTTP2StreamError(.streamClosed, "received headers after the end of the stream")
         }
         if let reason = fields.violation { return HTTP2StreamError(.protocolError, reason) }
         if case .head = input {
             if let error = receivedHead(fields.headers, isEnd: isEnd) { return error }
         } else if !isEnd {
-            return HTTP2StreamError(.protocolError, "trailers came that don't end the stream")
+            return HTTP2StreamError(.protocolError, "received trailers that don't end the stream")
         }
         return isEnd ? receivedEnd() : nil
     }
@@ -51,13 +51,16 @@ struct HTTP2StreamState {
     private mutating func receivedHead(_ headers: HPACKHeaders, isEnd: Bool) -> HTTP2StreamError? {
         if !isServer, headers.first(name: ":status")?.utf8.first == UInt8(ascii: "1") {
             guard isEnd else { return nil }
-            return HTTP2StreamError(.protocolError, "the stream ends before its answer")
+            return HTTP2StreamError(.protocolError, "the stream ended before its response")
         }
         input = .body
         for (name, value, _) in headers where name == "content-length" {
             guard let byteCount = Int(value), byteCount >= 0, value.utf8.first != UInt8(ascii: "+"),
                 expectedByteCount == nil || expectedByteCount == byteCount
-            else { return HTTP2StreamError(.protocolError, "content-length isn't one length") }
+            else {
+                return HTTP2StreamError(
+                    .protocolError, "content-length is invalid or has conflicting values")
+            }
             expectedByteCount = byteCount
         }
         return nil
@@ -68,12 +71,13 @@ struct HTTP2StreamState {
         switch input {
         case .body: break
         case .ended:
-            return HTTP2StreamError(.streamClosed, "data came behind the end of the stream")
-        case .head: return HTTP2StreamError(.protocolError, "data came ahead of the headers")
+            return HTTP2StreamError(.streamClosed, "received data after the end of the stream")
+        case .head: return HTTP2StreamError(.protocolError, "received data before the headers")
         }
         if let expected = expectedByteCount {
             guard byteCount <= expected else {
-                return HTTP2StreamError(.protocolError, "more data came than content-length says")
+                return HTTP2StreamError(
+                    .protocolError, "received more data than content-length declares")
             }
             expectedByteCount = expected - byteCount
         }
@@ -83,7 +87,8 @@ struct HTTP2StreamState {
     private mutating func receivedEnd() -> HTTP2StreamError? {
         input = .ended
         guard expectedByteCount ?? 0 == 0 else {
-            return HTTP2StreamError(.protocolError, "less data came than content-length says")
+            return HTTP2StreamError(
+                .protocolError, "received less data than content-length declares")
         }
         return nil
     }

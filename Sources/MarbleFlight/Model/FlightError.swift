@@ -1,12 +1,12 @@
 public import MarbleEnvironment
 
-/// Why a Flight call failed: a gRPC status, words for a person, and what caused it.
+/// The failure of a Flight call: a gRPC status, a human-readable message and the underlying cause.
 ///
-/// It is the one error type of this module: servers answer a call with it, clients throw it.
+/// This is the module's only error type: servers fail calls with it, and clients throw it.
 public struct FlightError: Error, Sendable {
     /// The gRPC status code; never ``FlightStatusCode/ok``.
     public var code: FlightStatusCode
-    /// Why the call failed, as a stable word. Travels as the trailer `marble-reason`.
+    /// A stable identifier of the failure's cause, sent as the trailer `marble-reason`.
     ///
     /// It is the name of the status code in lowercase unless a specific reason was set or received.
     public var reason: ErrorReason {
@@ -14,16 +14,18 @@ public struct FlightError: Error, Sendable {
         set { specificReason = newValue == ErrorReason(statusCode: code.rawValue) ? nil : newValue }
     }
     private var specificReason: ErrorReason?
-    /// What failed, why, and what to do about it. Travels as `grpc-message`.
+    /// What failed, why, and what to do about it. Sent as `grpc-message`.
     public var message: String
-    /// The bytes of `grpc-status-details-bin`, where the server gave them.
+    /// The bytes of `grpc-status-details-bin`, if the server sent them.
     public var details: [UInt8]?
-    /// The error below this one on this machine; never sent to the peer.
+    /// The underlying local error; never sent to the peer.
     public var cause: (any Error)?
-    /// On a client: whether the server certainly hasn't worked on the call, so that it can be made again
-    /// whatever it does: no connection came about, or the server refused the call unread. Never sent.
+    /// On a client, whether the server certainly didn't process the call: no connection was
+    /// established, or the server refused the call unread. Such a call is safe to retry even if it
+    /// isn't idempotent. Never sent.
     public var isUnprocessed: Bool { reach == .refused || reach == .nowhere }
-    /// On a client: whether the server has answered the call with this error, rather than the client found it. Never sent.
+    /// On a client, whether the server returned this error, as opposed to the client detecting it.
+    /// Never sent.
     public var isAnswer: Bool { reach == .service }
 
     /// How far a client's call got.
@@ -43,7 +45,7 @@ public struct FlightError: Error, Sendable {
     /// What the server says about making the call again.
     var pushback: RetryPushback?
 
-    /// Makes an error that a call can end with.
+    /// Creates an error with which a call can fail.
     public init(
         _ code: FlightStatusCode, _ message: String, details: [UInt8]? = nil,
         cause: (any Error)? = nil
@@ -65,7 +67,7 @@ public struct FlightError: Error, Sendable {
 }
 
 extension FlightError: CustomStringConvertible {
-    /// `CODE: message`, followed by the cause where there is one.
+    /// `CODE: message`, followed by the cause if there is one.
     public var description: String {
         guard let cause else { return "\(code): \(message)" }
         return "\(code): \(message) (cause: \(cause))"

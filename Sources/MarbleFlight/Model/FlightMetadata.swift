@@ -42,7 +42,8 @@ public struct FlightMetadata: Sendable {
 
     /// Adds a binary entry. `name` must end in `-bin`.
     public mutating func add(_ name: String, bytes: [UInt8]) {
-        precondition(name.hasSuffix("-bin"), "a name of bytes ends in -bin: \(name)")
+        precondition(
+            name.hasSuffix("-bin"), "the name of a binary header must end in -bin: \(name)")
         headers.add(name: name.lowercased(), value: Base64.encode(bytes))
     }
 

@@ -50,7 +50,7 @@ final class HandshakeHandler: FlightStreamDelegate {
         stream.fail(
             FlightError(
                 .unauthenticated,
-                "a handshake needs user and password: as the header authorization: Basic …, or as a"
+                "a handshake requires a user name and password: as the header authorization: Basic …, or as a"
                     + " BasicAuth message"))
     }
 

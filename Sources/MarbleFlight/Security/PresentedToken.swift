@@ -20,13 +20,14 @@ package enum PresentedToken {
         let token = SavedText.trimmed(text)
         guard !token.isEmpty else {
             throw FlightError(
-                .failedPrecondition, "\(source) is empty; write the token of marble token to it")
+                .failedPrecondition,
+                "\(source) is empty; write the token that marble token prints to it")
         }
         // Only visible ASCII characters can be in a token in the `authorization` header.
         guard token.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else {
             throw FlightError(
                 .failedPrecondition,
-                "\(source) holds more than a token: leave nothing but what marble token has printed"
+                "\(source) holds more than a token: it must contain only the token that marble token printed"
             )
         }
         return token

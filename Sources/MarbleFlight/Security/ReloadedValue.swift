@@ -70,11 +70,11 @@ package final class ReloadedValue<Value: Sendable>: Sendable {
                 $0.value = value
                 $0.revision += 1
             }
-            logger.info("\(subject): the changed files are in use", metadata: fileNames)
+            logger.info("\(subject): reloaded the changed files", metadata: fileNames)
         } catch {
             failures.increment()
             logger.error(
-                "\(subject): the changed files can't be used, what they held before stays in use",
+                "\(subject): the changed files can't be used; the previous contents remain in use",
                 metadata: fileNames.merging(["error": "\(error)"]) { $1 })
         }
     }

@@ -176,7 +176,7 @@
                 throw FlightError(
                     .failedPrecondition,
                     "the certificate \(identity.certificateChain) and the key \(identity.privateKey)"
-                        + " can't be used together: check that the key is the certificate's",
+                        + " can't be used together: check that the key matches the certificate",
                     cause: error)
             }
         }

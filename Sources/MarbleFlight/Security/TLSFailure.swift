@@ -61,8 +61,8 @@
                 (reason, remedy) = Self.explain(failure)
             case NIOSSLError.unableToValidateCertificate, is NIOSSLExtraError:
                 (reason, remedy) = (
-                    "its certificate isn't for the name or address that was connected to (\(error))",
-                    "use one of the certificate's names, or set the server name that it has"
+                    "its certificate doesn't match the host name or address (\(error))",
+                    "use one of the certificate's names, or set the server name to one of them"
                 )
             case let failure as BoringSSLError:
                 (reason, remedy) = Self.explain(failure)
@@ -108,12 +108,13 @@
                 )
             case "WRONG_VERSION_NUMBER":
                 return (
-                    "it doesn't speak TLS on this port", "connect without TLS, or turn it on there"
+                    "the peer doesn't use TLS on this port",
+                    "connect without TLS, or enable TLS on the server"
                 )
             case "EOF during handshake":
                 return (
                     "it closed the connection during the handshake",
-                    "check that it speaks TLS, and whether it asks for a client certificate"
+                    "check that it uses TLS, and whether it requires a client certificate"
                 )
             case "TLSV1_ALERT_CERTIFICATE_REQUIRED", missingCertificate:
                 return (
@@ -121,21 +122,24 @@
                 )
             case "SSLV3_ALERT_CERTIFICATE_EXPIRED":
                 return (
-                    "the peer refused the certificate that it was shown: it has expired",
+                    "the peer refused the presented certificate: it has expired",
                     "renew it, or set the peer's clock"
                 )
             case "TLSV1_ALERT_UNKNOWN_CA":
                 return (
-                    "the peer refused the certificate that it was shown: it doesn't trust who signed it",
+                    "the peer refused the presented certificate: it doesn't trust the issuing CA",
                     "check the roots that the peer trusts"
                 )
             case "SSLV3_ALERT_BAD_CERTIFICATE", "SSLV3_ALERT_CERTIFICATE_UNKNOWN":
                 return (
-                    "the peer refused the certificate that it was shown (\(name))",
-                    "check that it trusts the root that signed it, and its dates"
+                    "the peer refused the presented certificate (\(name))",
+                    "check that the peer trusts the issuing CA, and the certificate's dates"
                 )
             case "TLSV1_ALERT_PROTOCOL_VERSION", "UNSUPPORTED_PROTOCOL":
-                return ("the ends share no version of TLS", "both must speak TLS 1.2 or later")
+                return (
+                    "client and server have no TLS version in common",
+                    "both must support TLS 1.2 or later"
+                )
             default:
                 return (name, "check both ends' TLS settings")
             }

@@ -2,37 +2,37 @@ import NIOConcurrencyHelpers
 public import NIOCore
 public import Tracing
 
-/// A call that has just come in, before its first message.
+/// An incoming call, before its first message.
 public struct FlightCall: Sendable {
     /// The server's end of the call.
     public let stream: FlightStream
 
-    /// What kind of call it is.
+    /// The Flight method that was called.
     public var method: FlightMethod { stream.method }
     /// The request's headers.
     public var metadata: FlightMetadata { stream.metadata }
     /// The client's address.
     public var remoteAddress: SocketAddress? { stream.remoteAddress }
-    /// When the client stops waiting.
+    /// The client's deadline for the call.
     public var deadline: NIODeadline? { stream.deadline }
-    /// The context of the call's span, for what a delegate does on its behalf; `nil` in a program without a
-    /// tracer. Async methods have it as their task's (`ServiceContext.current`).
+    /// The context of the call's span, for work that a delegate does for the call; `nil` if the
+    /// program has no tracer. Async methods receive it as `ServiceContext.current`.
     public var serviceContext: ServiceContext? { stream.span?.context }
-    /// Who calls; `nil` on a server without an authenticator.
+    /// The caller's identity; `nil` on a server without an authenticator.
     public var identity: FlightIdentity? { stream.identity }
 }
 
-/// What an async method of a ``FlightService`` knows about its call besides the messages.
+/// The context of a call to an async method of a ``FlightService``.
 public final class FlightCallContext: Sendable {
-    /// What kind of call it is.
+    /// The Flight method that was called.
     public let method: FlightMethod
     /// The request's headers.
     public let metadata: FlightMetadata
     /// The client's address.
     public let remoteAddress: SocketAddress?
-    /// When the client stops waiting.
+    /// The client's deadline for the call.
     public let deadline: NIODeadline?
-    /// Who calls; `nil` on a server without an authenticator.
+    /// The caller's identity; `nil` on a server without an authenticator.
     public let identity: FlightIdentity?
 
     /// The client's connection; `nil` for a call from within the process, or over HTTP/1.
@@ -59,11 +59,11 @@ public final class FlightCallContext: Sendable {
         identity = call.identity
     }
 
-    /// Checks that the caller has a role.
+    /// Checks that the caller has a role. Always succeeds on a server without an authenticator.
     /// - Parameters:
-    ///   - role: The role that is needed, or one that covers it.
-    ///   - what: What needs the role, for the message.
-    /// - Throws: `PERMISSION_DENIED` unless the caller has it, or the server has no authenticator.
+    ///   - role: The required role. A role that covers it is also accepted.
+    ///   - what: The operation that requires the role, for the error message.
+    /// - Throws: `PERMISSION_DENIED` if the caller lacks the role.
     public func require(_ role: FlightRole, for what: String) throws(FlightError) {
         try identity?.require(role, for: what)
     }
@@ -76,7 +76,7 @@ public final class FlightCallContext: Sendable {
         }
     }
 
-    /// Adds a trailer, which goes out with the call's status.
+    /// Adds a trailer, which is sent with the call's status.
     public func addResponseTrailer(_ name: String, _ value: String) {
         answer.withLockedValue {
             $0.trailers.add(name, value)

@@ -108,7 +108,7 @@ public final class FlightServer: Sendable {
         }
         guard isFirst else {
             throw FlightError(
-                .failedPrecondition, "the server was started before; make another one")
+                .failedPrecondition, "the server was already started; create a new server")
         }
         do {
             try await tls?.start(on: eventLoopGroup.next())
@@ -250,7 +250,7 @@ public final class FlightServer: Sendable {
     private func warnOfLimit() {
         guard connections.isWarningDue() else { return }
         logger.warning(
-            "clients are refused: no further connection is possible; close some, or raise the limit of open files (ulimit -n)",
+            "clients are refused because the connection limit is reached; close some connections, or raise the limit of open files (ulimit -n)",
             metadata: [
                 "connections": "\(connections.count)",
                 "connections_max": "\(connections.limits.ordinaryMax)",

@@ -119,7 +119,7 @@ extension FlightService {
 
 extension FlightError {
     static func unimplemented(_ method: FlightMethod) -> FlightError {
-        FlightError(.unimplemented, "this service doesn't have the method \(method.rawValue)")
+        FlightError(.unimplemented, "this service doesn't implement the method \(method.rawValue)")
     }
 }
 

@@ -145,7 +145,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler {
         guard !isRefused else { return context.close(promise: nil) }
         metrics.handshakeFailed()
         logger.debug(
-            "connection closed before it spoke Flight",
+            "connection closed before its first request",
             metadata: Self.peer(context).merging(["reason": "\(reason)"]) { $1 })
         context.close(promise: nil)
     }
@@ -163,7 +163,7 @@ private enum TLSRecord {
 extension ByteBuffer {
     /// An answer of HTTP/1.1.
     fileprivate static var tlsOnly: ByteBuffer {
-        let words = "this server speaks TLS only: use https\n"
+        let words = "this server requires TLS: use https\n"
         return ByteBuffer(
             string: "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n"
                 + "content-length: \(words.utf8.count)\r\n\r\n" + words)

@@ -35,7 +35,7 @@ struct ServerCallRequest {
         if let text = headers.first(name: GRPCHeader.timeout) {
             guard let timeout = GRPCTimeout.decode(text) else {
                 throw FlightError(
-                    .invalidArgument, "grpc-timeout \(text.prefix(128)) is not a timeout")
+                    .invalidArgument, "grpc-timeout \(text.prefix(128)) is not a valid timeout")
             }
             deadline = .now() + timeout
         } else {

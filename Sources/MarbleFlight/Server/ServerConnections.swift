@@ -139,8 +139,8 @@ struct ReservedConnection: Sendable {
     var refusal: FlightError {
         FlightError(
             .unavailable,
-            "the server has \(connections.limits.ordinaryMax) connections, as many as it may; close"
-                + " connections that aren't used, ask another server, or raise the server's limit of"
+            "the server has \(connections.limits.ordinaryMax) connections, which is its limit; close"
+                + " idle connections, use another server, or raise the server's limit of"
                 + " open files (ulimit -n)")
     }
 }

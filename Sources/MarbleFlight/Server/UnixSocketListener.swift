@@ -20,8 +20,8 @@ struct UnixSocketListener {
         } catch {
             let advice =
                 (error as? IOError)?.errnoCode == EADDRINUSE
-                ? "another process listens there, or a file has this name; choose another path"
-                : "\(error); check that the folder is there and may be written to, and that the path is short"
+                ? "another process is listening on it, or a file with this name exists; choose another path"
+                : "\(error); check that the directory exists and is writable, and that the path is short"
                     + " (about 100 bytes)"
             throw FlightError(.unavailable, "can't listen on \(path): \(advice)", cause: error)
         }

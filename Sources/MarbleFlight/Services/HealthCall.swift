@@ -70,7 +70,9 @@ final class HealthCall: FlightStreamDelegate {
         guard let service, !stream.isClosed, stream.isWritable else { return }
         let status = health.status(of: service)?.rawValue ?? Self.serviceUnknown
         if status != lastSent { send(status, stream) }
-        if health.hasEnded { stream.finish(FlightError(.unavailable, "the server stops")) }
+        if health.hasEnded {
+            stream.finish(FlightError(.unavailable, "the server is shutting down"))
+        }
     }
 
     private func send(_ status: UInt64, _ stream: FlightStream) {

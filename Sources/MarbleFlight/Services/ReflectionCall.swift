@@ -56,7 +56,7 @@ final class ReflectionCall: FlightStreamDelegate {
                 answer = ReflectionAnswer(file: .defining(name), "symbol \(name)")
             case 5:
                 try reader.skip(field.type)
-                answer = ReflectionAnswer(.notFound, "the messages here have no extensions")
+                answer = ReflectionAnswer(.notFound, "this server's messages have no extensions")
             case 6: answer = ReflectionAnswer(extensionsOf: try reader.string(field.type))
             case 7:
                 try reader.skip(field.type)
@@ -79,7 +79,7 @@ private struct ReflectionAnswer {
 
     /// The request asks for nothing that is known.
     init() {
-        self.init(.invalidArgument, "the request asks for nothing that is known here")
+        self.init(.invalidArgument, "the reflection request is empty or of an unknown kind")
     }
 
     init(_ code: FlightStatusCode, _ text: String) {

@@ -47,7 +47,7 @@ extension FlightStream {
     private func deadlineExpired() {
         let error = FlightError(
             .deadlineExceeded,
-            "the call's deadline passed before it was complete; allow it more time, or ask for less"
+            "the call's deadline passed before it was complete; increase the timeout, or request less data"
         )
         // A status is sent after the pending data: if the client doesn't read that, the status would never
         // arrive.
@@ -116,13 +116,13 @@ extension FlightError {
         case .refusedStream:
             self.init(
                 .unavailable,
-                "the server refused the call before it worked on it, or stops; try again",
+                "the server refused the call without processing it, or is shutting down; try again",
                 cause: error)
             reach = .refused
         case .enhanceYourCalm:
-            self.init(.resourceExhausted, "the peer asks for fewer calls", cause: error)
+            self.init(.resourceExhausted, "the peer reports excessive load", cause: error)
         case .inadequateSecurity:
-            self.init(.permissionDenied, "the peer asks for a secure connection", cause: error)
+            self.init(.permissionDenied, "the peer requires a secure connection", cause: error)
         default:
             self.init(.internal, "the peer reset the stream: \(closed.errorCode)", cause: error)
         }

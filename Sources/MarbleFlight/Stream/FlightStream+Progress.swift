@@ -32,7 +32,7 @@ extension FlightStream {
         fail(
             FlightError(
                 .deadlineExceeded,
-                "a message took longer than the server waits for it; send it as a whole, or smaller "
+                "timed out waiting for a complete message; send it without pauses, or send smaller "
                     + "ones"))
     }
 }

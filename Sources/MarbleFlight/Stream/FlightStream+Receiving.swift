@@ -203,7 +203,7 @@ extension FlightStream {
             if let failure = connection?.failure { return failure }
             return FlightError(
                 .unavailable,
-                "the connection to \(peerName) ended before the call's status came; the server may "
+                "the connection to \(peerName) ended before the call's status arrived; the server may "
                     + "have stopped: try again")
         case .server:
             if let closeReason { return closeReason }

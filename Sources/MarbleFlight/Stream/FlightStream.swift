@@ -65,7 +65,7 @@ public final class FlightStream: @unchecked Sendable {
         }
         return shownPendingByteCount.load(ordering: .relaxed)
     }
-    /// Whether the stream has ended; nothing can be sent any more.
+    /// Whether the stream has ended; nothing more can be sent.
     public var isClosed: Bool { closed.load(ordering: .acquiring) }
 
     /// Whether tasks may use the stream too, through a reader or writer. Set before they can.

@@ -10,7 +10,7 @@ struct FlightClientTests {
         #expect(error?.code == .unavailable)
         #expect(
             error?.message == "can't connect to 127.0.0.1:1: connection refused; "
-                + "check that the server runs, and the address")
+                + "check the address and that the server is running")
         await client.close()
     }
 

@@ -75,7 +75,7 @@ struct SilentServerTests {
         }
     }
 
-    @Test(arguments: [("", "it asks for TLS"), ("no RC4, please", "no RC4, please")])
+    @Test(arguments: [("", "it requires TLS"), ("no RC4, please", "no RC4, please")])
     func `a server that the connection isn't secure enough for isn't asked again`(
         reason: String, words: String
     ) async throws {
@@ -94,7 +94,7 @@ struct SilentServerTests {
         }) { client in
             let error = await flightError { _ = try await client.listActions() }
             #expect(error?.code == .unavailable)
-            #expect(error?.message.contains("sign of life") == true)
+            #expect(error?.message.contains("didn't answer a keepalive ping") == true)
         }
     }
 }

@@ -90,7 +90,7 @@ struct FlightClusterTLSTests {
             let error = await flightError { _ = try await cluster.listActions() }
             #expect(error?.code == .unavailable)
             #expect(
-                error?.message.contains("check that it speaks TLS") == true,
+                error?.message.contains("check that it uses TLS") == true,
                 "\(String(describing: error))")
             // That one of its locations asks for TLS is enough.
             var configuration = cluster.configuration

@@ -123,7 +123,7 @@ struct TLSPeerTests {
             let output = try await Command.run(
                 "curl", ["--silent", "--show-error", "http://\(endpoint)/health"]
             ).output
-            #expect(output == "this server speaks TLS only: use https\n")
+            #expect(output == "this server requires TLS: use https\n")
         }
     }
 }

@@ -54,7 +54,7 @@ struct TLSReloadTests {
     }
 
     private func reloadCount() -> Int {
-        log.lines.count { $0.contains("the changed files are in use") }
+        log.lines.count { $0.contains("reloaded the changed files") }
     }
 
     @Test func `certificates are replaced under load without a failed call`() async throws {

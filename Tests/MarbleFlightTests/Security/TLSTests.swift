@@ -90,7 +90,7 @@ struct TLSTests {
         try await withTLS(tls, FlightClientTLS(trustRoots: roots)) { server, client in
             let error = await flightError { _ = try await client.listActions() }
             #expect(
-                error?.message.contains("isn't for the name") == true,
+                error?.message.contains("doesn't match the host name") == true,
                 "\(String(describing: error))")
             var configuration = FlightClientConfiguration.patient(
                 host: "127.0.0.1", port: try #require(server.boundPort))
@@ -175,7 +175,8 @@ struct TLSTests {
             let error = await flightError { _ = try await client.listActions() }
             #expect(error?.code == .unavailable)
             #expect(
-                error?.message.contains("speaks TLS only") == true, "\(String(describing: error))")
+                error?.message.contains("this server requires TLS") == true,
+                "\(String(describing: error))")
             #expect(server.counters.plaintextRefused == 1)
         }
     }
@@ -201,7 +202,7 @@ struct TLSTests {
             let error = await flightError { _ = try await client.listActions() }
             #expect(error?.code == .unavailable)
             #expect(
-                error?.message.contains("check that it speaks TLS") == true,
+                error?.message.contains("check that it uses TLS") == true,
                 "\(String(describing: error))")
         }
         authority.remove()
@@ -212,7 +213,7 @@ struct TLSTests {
         for (pem, reason) in [
             (FlightPEM.file("/nowhere/key.pem"), "/nowhere/key.pem can't be read"),
             (.bytes(Array("nonsense".utf8)), "holds no private key"),
-            (.file(authority.root.keyPath), "check that the key is the certificate's"),
+            (.file(authority.root.keyPath), "check that the key matches the certificate"),
         ] {
             var configuration = FlightServerConfiguration(host: "127.0.0.1")
             configuration.tls = FlightServerTLS(

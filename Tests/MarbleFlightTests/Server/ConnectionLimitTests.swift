@@ -51,7 +51,7 @@ struct ConnectionLimitTests {
                 configuration: .patient(host: "127.0.0.1", port: client.configuration.port))
             let error = await flightError { _ = try await second.listActions() }
             #expect(error?.code == .unavailable)
-            #expect(error?.message.contains("1 connections, as many as it may") == true)
+            #expect(error?.message.contains("1 connections, which is its limit") == true)
             #expect(server.counters.connectionsMax == 1)
             #expect(server.counters.connectionsRefused >= 1)
             _ = try await client.listActions()

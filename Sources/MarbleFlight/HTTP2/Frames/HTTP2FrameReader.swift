@@ -287,7 +287,8 @@ struct HTTP2FrameReader {
             let dependency = bytes.getInteger(at: bytes.readerIndex, as: UInt32.self)
         else {
             return .malformed(
-                header.streamID, HTTP2StreamError(.frameSizeError, "a priority has five bytes"))
+                header.streamID,
+                HTTP2StreamError(.frameSizeError, "a priority must have five bytes"))
         }
         guard Int(dependency & 0x7FFF_FFFF) != Int(header.streamID) else {
             return .malformed(

@@ -32,7 +32,7 @@ struct HTTP2FrameRules {
         }
         guard Self.hasSensibleLength(header) else {
             throw HTTP2ConnectionError(
-                .frameSizeError, "a frame's length of \(header.byteCount) doesn't fit its kind")
+                .frameSizeError, "a frame's length of \(header.byteCount) is invalid for its type")
         }
         try checkBlock(header)
     }
@@ -46,13 +46,14 @@ struct HTTP2FrameRules {
         }
         if let openBlock {
             guard header.kind == .continuation, header.streamID == openBlock else {
-                throw HTTP2ConnectionError(.protocolError, "a frame came amid a block of headers")
+                throw HTTP2ConnectionError(.protocolError, "a frame interrupted a header block")
             }
         } else if header.kind == .continuation {
-            throw HTTP2ConnectionError(.protocolError, "a CONTINUATION continues nothing")
+            throw HTTP2ConnectionError(
+                .protocolError, "a CONTINUATION frame has no preceding header block")
         }
         if header.kind == .pushPromise {
-            throw HTTP2ConnectionError(.protocolError, "a push was promised, which isn't allowed")
+            throw HTTP2ConnectionError(.protocolError, "PUSH_PROMISE is not allowed")
         }
     }
 
