@@ -56,7 +56,8 @@ struct AccessList: Sendable {
     private mutating func add(_ words: [String]) throws(FlightError) {
         guard words.count >= 4 else {
             throw Self.invalid(
-                "a line is: token, user or certificate; a name; a role; and what it is known by")
+                "a line must have a kind (token, user or certificate), a name, a role and a credential"
+            )
         }
         let name = words[1]
         guard name.utf8.count <= 255 else {
@@ -71,17 +72,20 @@ struct AccessList: Sendable {
             try addToken(name, role, words[3], options: words[4...])
         case "user":
             guard let password = PasswordHash(words[3]), words.count == 4 else {
-                throw Self.invalid("what follows the role isn't a hash of marble password")
+                throw Self.invalid("the field after the role must be a hash from marble password")
             }
-            guard !name.contains(":") else { throw Self.invalid("a user's name has no colon") }
+            guard !name.contains(":") else {
+                throw Self.invalid("a user name can't contain a colon")
+            }
             guard users.updateValue(User(role: role, password: password), forKey: name) == nil
             else {
-                throw Self.invalid("the user \(name) is there twice")
+                throw Self.invalid("the user \(name) is listed twice")
             }
         case "certificate":
             try addCertificate(name, role, words[3], hasMore: words.count > 4)
         default:
-            throw Self.invalid("\"\(words[0])\" is none of token, user and certificate")
+            throw Self.invalid(
+                "\"\(words[0])\" is not a valid kind; use token, user or certificate")
         }
     }
 
@@ -89,7 +93,7 @@ struct AccessList: Sendable {
         _ name: String, _ role: FlightRole, _ hash: String, options: ArraySlice<String>
     ) throws(FlightError) {
         guard let hash = TokenHash(hash) else {
-            throw Self.invalid("what follows the role isn't sha256: and 64 hexadecimal digits")
+            throw Self.invalid("the field after the role must be sha256: and 64 hexadecimal digits")
         }
         var token = Token(name: name, role: role, hash: hash)
         for option in options {
@@ -97,13 +101,13 @@ struct AccessList: Sendable {
                 let date = Self.date(String(option.dropFirst("expires=".count)))
             else {
                 throw Self.invalid(
-                    "\"\(option)\" isn't expires= with a date like 2030-01-31 or 2030-01-31T12:00:00Z"
+                    "\"\(option)\" is not a valid option; use expires= with a date like 2030-01-31 or 2030-01-31T12:00:00Z"
                 )
             }
             token.expiry = date
         }
         guard !tokens.contains(where: { $0.hash.equals(hash) }) else {
-            throw Self.invalid("this token is there twice")
+            throw Self.invalid("this token is listed twice")
         }
         tokens.append(token)
     }
@@ -115,12 +119,12 @@ struct AccessList: Sendable {
         guard !hasMore, let kind = kinds.first(where: { pattern.hasPrefix($0) }),
             pattern.utf8.count > kind.utf8.count
         else {
-            throw Self.invalid("what follows the role isn't dns:NAME, cn:NAME or uri:URI")
+            throw Self.invalid("the field after the role must be dns:NAME, cn:NAME or uri:URI")
         }
         let key = kind == "dns:" ? pattern.lowercased() : pattern
         let certificate = Certificate(name: name, role: role)
         guard certificates.updateValue(certificate, forKey: key) == nil else {
-            throw Self.invalid("\(pattern) is there twice")
+            throw Self.invalid("\(pattern) is listed twice")
         }
     }
 

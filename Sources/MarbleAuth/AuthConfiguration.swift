@@ -1,20 +1,22 @@
-/// The files that define who may call; their formats are described in `docs/formats/access-list.md`.
+/// The files that configure authentication; their formats are described in
+/// `docs/formats/access-list.md`.
 public struct AuthConfiguration: Sendable, Hashable {
     /// How JSON Web Tokens (RFC 7519) of an external issuer are checked.
     public struct JWT: Sendable, Hashable {
         /// The issuer's keys: a public key in PEM, or a JSON Web Key Set (RFC 7517).
         public var keysPath: String
-        /// What `iss` must be; `nil`: anything.
+        /// The required value of `iss`; `nil` accepts any issuer.
         public var issuer: String?
-        /// What `aud` must contain; `nil`: a token may lack it, but one that has it must be for
-        /// ``recipient``.
+        /// The value that `aud` must contain. If `nil`, a token may omit `aud`, but an `aud` that
+        /// is present must contain ``recipient``.
         public var audience: String?
-        /// The `aud` value that means this program where ``audience`` isn't set; `nil`: no value does.
+        /// The `aud` value that identifies this program if ``audience`` isn't set; `nil` matches no
+        /// value.
         public var recipient: String?
-        /// How far the issuer's clock may be off.
+        /// The tolerated clock skew between the issuer and this machine.
         public var leeway: Duration = .seconds(30)
 
-        /// Makes a configuration.
+        /// Creates a configuration.
         public init(
             keysPath: String, issuer: String? = nil, audience: String? = nil,
             recipient: String? = nil
@@ -29,14 +31,14 @@ public struct AuthConfiguration: Sendable, Hashable {
     /// The credentials that a node presents to the other nodes of its cluster, which have the same access
     /// list.
     public struct Peer: Sendable, Hashable {
-        /// The file of the token that it presents.
+        /// The file that contains the node's token.
         public var tokenPath: String?
         /// The file of the node's TLS certificate (PEM), which identifies it if there is no token.
         public var certificatePath: String?
-        /// Whether an access list that doesn't know the node as a peer is refused.
+        /// Whether to reject an access list that doesn't list the node as a peer.
         public var mustBeKnown: Bool
 
-        /// Makes a description of a node.
+        /// Creates a description of a node's credentials.
         public init(tokenPath: String?, certificatePath: String?, mustBeKnown: Bool) {
             self.tokenPath = tokenPath
             self.certificatePath = certificatePath
@@ -50,7 +52,7 @@ public struct AuthConfiguration: Sendable, Hashable {
     public var accessListPath: String?
     /// The node that uses the access list, if one does.
     public var peer: Peer?
-    /// JSON Web Tokens, if they are taken.
+    /// The settings for JSON Web Tokens; `nil` if they aren't accepted.
     public var jwt: JWT?
     /// A file of at least 32 secret bytes, the same on all nodes: a session token from one node is then valid
     /// on all. Without it, a session token is only valid on the node that issued it, until that node
@@ -61,7 +63,7 @@ public struct AuthConfiguration: Sendable, Hashable {
     /// How often the files are checked for changes.
     public var reloadInterval: Duration = .seconds(1)
 
-    /// Makes a configuration.
+    /// Creates a configuration.
     public init(
         accessListPath: String? = nil, peer: Peer? = nil, jwt: JWT? = nil,
         sessionKeyPath: String? = nil

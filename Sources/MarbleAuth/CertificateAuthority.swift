@@ -42,7 +42,7 @@ package struct CertificateAuthority {
                 certificate: try certificate.serializeAsPEM().pemString + "\n",
                 key: key.pemRepresentation + "\n", expiry: certificate.notValidAfter)
         } catch {
-            throw FlightError(.internal, "no authority can be made: \(error)", cause: error)
+            throw FlightError(.internal, "the CA can't be created: \(error)", cause: error)
         }
         self.key = signingKey
     }
@@ -55,14 +55,14 @@ package struct CertificateAuthority {
             key = try Certificate.PrivateKey(pemEncoded: keyText)
         } catch {
             throw FlightError(
-                .failedPrecondition, "they aren't a certificate and a key in PEM (\(error))",
+                .failedPrecondition, "the files aren't a certificate and a key in PEM (\(error))",
                 cause: error)
         }
         guard key.publicKey == certificate.publicKey else {
-            throw FlightError(.failedPrecondition, "the key isn't that of the certificate")
+            throw FlightError(.failedPrecondition, "the key doesn't match the certificate")
         }
         guard case .isCertificateAuthority = try? certificate.extensions.basicConstraints else {
-            throw FlightError(.failedPrecondition, "the certificate isn't an authority's")
+            throw FlightError(.failedPrecondition, "the certificate isn't a CA certificate")
         }
         identity = Identity(certificate: text, key: keyText, expiry: certificate.notValidAfter)
     }
@@ -80,7 +80,7 @@ package struct CertificateAuthority {
         to subject: CertificateSubject, now: Date, expiry: Date
     ) throws(FlightError) -> Identity {
         guard now < certificate.notValidAfter else {
-            throw FlightError(.failedPrecondition, "the authority has ended")
+            throw FlightError(.failedPrecondition, "the CA certificate has expired")
         }
         let subjectKey = P256.Signing.PrivateKey()
         let publicKey = Certificate.PublicKey(subjectKey.publicKey)
@@ -110,7 +110,8 @@ package struct CertificateAuthority {
                 key: subjectKey.pemRepresentation + "\n", expiry: issued.notValidAfter)
         } catch {
             throw FlightError(
-                .internal, "no certificate can be made for \(subject.name): \(error)", cause: error)
+                .internal, "no certificate can be issued for \(subject.name): \(error)",
+                cause: error)
         }
     }
 }

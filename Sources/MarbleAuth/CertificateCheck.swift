@@ -23,10 +23,10 @@ package struct CertificateCheck: Sendable {
         let leaf = certificates[0]
         expiry = leaf.notValidAfter
         guard let key = try? Certificate.PrivateKey(pemEncoded: key) else {
-            throw CertificateUnreadable("the key file has no private key in PEM that can be read")
+            throw CertificateUnreadable("the key file contains no valid PEM private key")
         }
-        if key.publicKey != leaf.publicKey { flaws.append("the key isn't that of the certificate") }
-        if now > leaf.notValidAfter { flaws.append("the certificate has ended") }
+        if key.publicKey != leaf.publicKey { flaws.append("the key doesn't match the certificate") }
+        if now > leaf.notValidAfter { flaws.append("the certificate has expired") }
         if now < leaf.notValidBefore {
             flaws.append("the certificate isn't valid yet, or this machine's clock is wrong")
         }
@@ -39,12 +39,12 @@ package struct CertificateCheck: Sendable {
         guard let roots else { return }
         var verifier = Verifier(
             rootCertificates: CertificateStore(
-                try Self.certificates(roots, "the file of authorities"))
+                try Self.certificates(roots, "the CA file"))
         ) { AnyValidity() }
         let result = await verifier.validate(
             leaf: leaf, intermediates: CertificateStore(certificates.dropFirst()))
         if case .couldNotValidate = result {
-            flaws.append("none of the authorities that nodes trust has signed the certificate")
+            flaws.append("the certificate isn't signed by a CA that the nodes trust")
         }
     }
 
@@ -55,7 +55,7 @@ package struct CertificateCheck: Sendable {
         let certificates = blocks.filter { $0.discriminator == "CERTIFICATE" }
             .compactMap { try? Certificate(derEncoded: $0.derBytes) }
         guard !certificates.isEmpty else {
-            throw CertificateUnreadable("\(name) has no certificate in PEM that can be read")
+            throw CertificateUnreadable("\(name) contains no valid PEM certificate")
         }
         return certificates
     }

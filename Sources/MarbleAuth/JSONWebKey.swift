@@ -43,14 +43,14 @@ struct JSONWebKey: Decodable {
     func signatureKey() throws(Unusable) -> JWTKey {
         if let use, use != "sig" { throw Unusable(reason: "its use is \(use), not sig") }
         if let operations, !operations.contains("verify") {
-            throw Unusable(reason: "its key_ops don't have verify")
+            throw Unusable(reason: "its key_ops don't include verify")
         }
         switch type {
         case "RSA": return try rsaKey()
         case "EC": return try ellipticKey()
         case "OKP": return try edwardsKey()
         case "oct": return try symmetricKey()
-        default: throw Unusable(reason: "its kty \(type) is none of RSA, EC, OKP and oct")
+        default: throw Unusable(reason: "its kty \(type) is not RSA, EC, OKP or oct")
         }
     }
 
@@ -63,14 +63,14 @@ struct JSONWebKey: Decodable {
         guard let modulus, let exponent,
             let key = try? Insecure.RSA.PublicKey(modulus: modulus, exponent: exponent)
         else {
-            throw Unusable(reason: "its n and e make no RSA key of 2048 bits or more")
+            throw Unusable(reason: "its n and e are not an RSA key of 2048 bits or more")
         }
         return family == "RS" ? .rsa(key, digest) : .pss(key, digest)
     }
 
     private func ellipticKey() throws(Unusable) -> JWTKey {
         guard let curve, let expected = Self.curveAlgorithms[curve] else {
-            throw Unusable(reason: "its crv is none of P-256, P-384 and P-521")
+            throw Unusable(reason: "its crv is not P-256, P-384 or P-521")
         }
         if let algorithm, algorithm != expected { throw wrong(algorithm) }
         let point: ECDSAParameters = (x ?? "", y ?? "")
@@ -80,7 +80,7 @@ struct JSONWebKey: Decodable {
             case "ES384": try? ES384PublicKey(parameters: point)
             default: try? ES512PublicKey(parameters: point)
             }
-        guard let key else { throw Unusable(reason: "its x and y make no point of \(curve)") }
+        guard let key else { throw Unusable(reason: "its x and y are not a point on \(curve)") }
         return .ecdsa(key)
     }
 
@@ -88,7 +88,7 @@ struct JSONWebKey: Decodable {
         guard curve == "Ed25519" else { throw Unusable(reason: "its crv isn't Ed25519") }
         if let algorithm, algorithm != "EdDSA", algorithm != "Ed25519" { throw wrong(algorithm) }
         guard let x, let key = try? EdDSA.PublicKey(x: x, curve: .ed25519) else {
-            throw Unusable(reason: "its x makes no point of Ed25519")
+            throw Unusable(reason: "its x is not a point on Ed25519")
         }
         return .eddsa(key)
     }
@@ -109,6 +109,6 @@ struct JSONWebKey: Decodable {
     }
 
     private func wrong(_ algorithm: String) -> Unusable {
-        Unusable(reason: "its alg \(algorithm) isn't one that signs with a key like this")
+        Unusable(reason: "its alg \(algorithm) isn't a signature algorithm for this key type")
     }
 }

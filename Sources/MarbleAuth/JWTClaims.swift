@@ -69,7 +69,7 @@ struct JWTClaims: JWTPayload {
         let leeway = Double(configuration.leeway.components.seconds)
         let time = now.timeIntervalSince1970
         guard let exp, exp.isFinite, exp < 1e12 else { throw Self.refused("it has no exp") }
-        guard time < exp + leeway else { throw Self.refused("it has expired; get another one") }
+        guard time < exp + leeway else { throw Self.refused("it has expired; obtain a new token") }
         guard time >= (nbf ?? 0) - leeway else { throw Self.refused("it isn't valid yet (nbf)") }
         if let issuer = configuration.issuer, iss != issuer {
             throw Self.refused("its iss isn't \(issuer)")
@@ -82,7 +82,7 @@ struct JWTClaims: JWTPayload {
         let roles = ((role?.values ?? []) + (roles?.values ?? []))
             .compactMap(FlightRole.init(rawValue:)).filter { $0 != .peer }
         guard let role = roles.max() else {
-            throw Self.refused("its role (or roles) names none of reader, writer and admin")
+            throw Self.refused("its role (or roles) doesn't include reader, writer or admin")
         }
         return (FlightIdentity(name: sub, role: role), Date(timeIntervalSince1970: exp + leeway))
     }
@@ -98,8 +98,9 @@ struct JWTClaims: JWTPayload {
             let given = aud.values.map { "\"\($0)\"" }.joined(separator: ", ")
             let expected = configuration.recipient.map { " (\"\($0)\")" } ?? ""
             throw Self.refused(
-                "it is for others, as its aud [\(given)] doesn't have this cluster's name\(expected): if the"
-                    + " issuer means this cluster by one of these, set auth_jwt_audience to it")
+                "it is for another audience: its aud [\(given)] doesn't include this cluster's name\(expected): if the"
+                    + " issuer uses one of these values for this cluster, set auth_jwt_audience to that value"
+            )
         }
     }
 

@@ -11,8 +11,8 @@ extension JWTHeader {
         let header = try? JSONDecoder().decode(Self.self, from: Data(bytes))
         guard let header, header.fields["crit"] == nil else {
             throw JWTClaims.refused(
-                "its header has crit, and the extensions that it names aren't known here; have the"
-                    + " issuer make tokens without")
+                "its crit header lists unsupported extensions; configure the"
+                    + " issuer to omit them")
         }
     }
 }

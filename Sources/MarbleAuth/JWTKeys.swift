@@ -84,7 +84,7 @@ private struct KeySet: Decodable {
             let reasons = unusable.map { "\($0.name): \($0.reason)" }.joined(separator: "; ")
             throw FlightError(
                 .failedPrecondition,
-                "\(path) holds no key that web tokens can be signed with"
+                "\(path) holds no key that can verify JSON web tokens"
                     + (reasons.isEmpty ? "" : " (\(reasons))"))
         }
         for (name, reason) in unusable {

@@ -35,7 +35,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
             guard key.count >= 32 else {
                 throw FlightError(
                     .failedPrecondition,
-                    "\(path) has fewer than 32 bytes; make it with: openssl rand -hex 32 > \(path)"
+                    "\(path) has fewer than 32 bytes; generate it with: openssl rand -hex 32 > \(path)"
                 )
             }
             sessions = SessionTokens(key: key)
@@ -52,7 +52,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
                 }
             }
             jwtKeys = try (configuration.jwt?.keysPath).map { path in
-                try ReloadedValue("keys of web tokens", paths: [path], logger: logger) {
+                try ReloadedValue("JWT keys", paths: [path], logger: logger) {
                     try JWTKeys(
                         WatchedFile.readText(path, byteCountMax: Self.keysByteCountMax),
                         path: path, logger: logger)
@@ -131,7 +131,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
             }
             guard now < expiry else {
                 throw FlightError(
-                    .unauthenticated, "the token of \(known.name) has expired; get another one")
+                    .unauthenticated, "the token of \(known.name) has expired; obtain a new token")
             }
             return FlightIdentity(
                 name: known.name, role: known.role, validUntil: .at(expiry, now: now))
@@ -141,7 +141,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
         }
         throw FlightError(
             .unauthenticated,
-            "the token isn't known here: check it, or have one made with marble token")
+            "the token is unknown: check it, or create one with marble token")
     }
 
     private func identity(session token: Substring) throws(FlightError) -> FlightIdentity {
@@ -152,7 +152,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
         else {
             throw FlightError(
                 .unauthenticated,
-                "the login has expired, or was on another node (see auth_session_key_path): log in"
+                "the login has expired, or was made on another node (see auth_session_key_path): log in"
                     + " again")
         }
         return FlightIdentity(
@@ -164,7 +164,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
     ) async throws(FlightError) -> FlightIdentity {
         let user = list?.users[name]
         guard try await passwords.isRight(password, user?.password), let user else {
-            throw FlightError(.unauthenticated, "user and password don't fit: check both")
+            throw FlightError(.unauthenticated, "the user name or password is incorrect")
         }
         return FlightIdentity(name: name, role: user.role)
     }
@@ -192,7 +192,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
             claims = try await collection.verify(String(token), iteratingKeys: true)
         } catch {
             throw JWTClaims.refused(
-                "its signature isn't of a key that is known here, or its content can't be read")
+                "its signature doesn't match any configured key, or its content is malformed")
         }
         try JWTHeader.checkCritical(of: token)
         let now = Date()

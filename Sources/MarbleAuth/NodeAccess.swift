@@ -35,12 +35,12 @@ struct NodeAccess: Sendable {
         guard let known = list.token(TokenHash(of: token)), known.role == .peer else {
             throw Self.locksOut(
                 "\(listPath) has no line with the role peer for the token in \(path)",
-                "add the line that marble token NAME --role peer gave with the token")
+                "add the line that marble token NAME --role peer printed with the token")
         }
         guard known.expiry.map({ $0 > Date() }) ?? true else {
             throw Self.locksOut(
-                "the token in \(path) has expired by its line in \(listPath)",
-                "make another one with marble token NAME --role peer")
+                "the token in \(path) has expired according to its line in \(listPath)",
+                "create a new token with marble token NAME --role peer")
         }
     }
 

@@ -15,20 +15,24 @@ struct AccessListTests {
     }
 
     @Test(arguments: [
-        ("token a reader", "a line is"), ("king a reader sha256:00", "\"king\" is none of"),
+        ("token a reader", "a line must have"),
+        ("king a reader sha256:00", "\"king\" is not a valid kind"),
         (
             "token a king sha256:00",
             "there is no role \"king\"; there are reader, writer, admin, peer"
         ),
         ("token a reader sha256:00", "64 hexadecimal digits"),
         ("token a reader md5:00", "64 hexadecimal digits"),
-        ("user a reader secret", "isn't a hash of marble password"),
-        ("user a reader scrypt:30:8:1:AAAAAAAAAAAAAAAA:AAAA", "isn't a hash of marble password"),
-        ("certificate a reader node", "isn't dns:NAME"),
-        ("certificate a reader dns:", "isn't dns:"),
+        ("user a reader secret", "must be a hash from marble password"),
+        (
+            "user a reader scrypt:30:8:1:AAAAAAAAAAAAAAAA:AAAA",
+            "must be a hash from marble password"
+        ),
+        ("certificate a reader node", "must be dns:NAME"),
+        ("certificate a reader dns:", "must be dns:"),
         (
             "certificate a peer dns:x\ncertificate b peer dns:X",
-            "list, line 2: dns:X is there twice"
+            "list, line 2: dns:X is listed twice"
         ),
     ])
     func `a line that makes no sense is named`(text: String, reason: String) {
@@ -103,7 +107,7 @@ struct AccessListTests {
         let error = #expect(throws: FlightError.self) {
             try AccessListText.addition(of: line, to: path.path)
         }
-        #expect(error?.message.contains("this token is there twice") == true)
+        #expect(error?.message.contains("this token is listed twice") == true)
     }
 
     @Test func `a password's hash is salted, and says what it was made with`() throws {

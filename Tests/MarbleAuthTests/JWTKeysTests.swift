@@ -19,24 +19,24 @@ struct JWTKeysTests {
     }
 
     @Test(arguments: [
-        (#"{"kty": "AKP", "alg": "ML-DSA-44", "pub": "AA"}"#, "kty AKP is none of"),
+        (#"{"kty": "AKP", "alg": "ML-DSA-44", "pub": "AA"}"#, "kty AKP is not RSA"),
         (#"{"kty": "RSA", "use": "enc", "n": "AA", "e": "AQAB"}"#, "use is enc"),
         (#"{"kty": "RSA", "key_ops": ["encrypt"], "n": "AA", "e": "AQAB"}"#, "key_ops"),
         (#"{"kty": "RSA", "alg": "RSA-OAEP-256", "n": "AA", "e": "AQAB"}"#, "alg RSA-OAEP-256"),
         (#"{"kty": "RSA", "alg": "ES256", "n": "AA", "e": "AQAB"}"#, "alg ES256"),
         (#"{"kty": "RSA", "alg": "", "n": "AA", "e": "AQAB"}"#, "alg  isn't"),
-        (#"{"kty": "RSA", "n": "AQAB", "e": "AQAB"}"#, "n and e make no RSA key"),
-        (#"{"kty": "RSA", "n": "", "e": ""}"#, "n and e make no RSA key"),
-        (#"{"kty": "RSA", "e": "AQAB"}"#, "n and e make no RSA key"),
+        (#"{"kty": "RSA", "n": "AQAB", "e": "AQAB"}"#, "n and e are not an RSA key"),
+        (#"{"kty": "RSA", "n": "", "e": ""}"#, "n and e are not an RSA key"),
+        (#"{"kty": "RSA", "e": "AQAB"}"#, "n and e are not an RSA key"),
         (#"{"kty": "RSA", "n": 5, "e": "AQAB"}"#, "a member of the wrong type"),
-        (#"{"kty": "EC", "crv": "secp256k1", "x": "AA", "y": "AA"}"#, "crv is none of"),
-        (#"{"kty": "EC", "x": "AA", "y": "AA"}"#, "crv is none of"),
+        (#"{"kty": "EC", "crv": "secp256k1", "x": "AA", "y": "AA"}"#, "crv is not P-256"),
+        (#"{"kty": "EC", "x": "AA", "y": "AA"}"#, "crv is not P-256"),
         (#"{"kty": "EC", "crv": "P-384", "alg": "ES256", "x": "AA", "y": "AA"}"#, "alg ES256"),
         (#"{"kty": "EC", "crv": "P-256", "alg": "ECDH-ES", "x": "AA", "y": "AA"}"#, "alg ECDH-ES"),
-        (#"{"kty": "EC", "crv": "P-521", "x": "AA", "y": "AA"}"#, "no point of P-521"),
-        (#"{"kty": "EC", "crv": "P-256"}"#, "no point of P-256"),
+        (#"{"kty": "EC", "crv": "P-521", "x": "AA", "y": "AA"}"#, "not a point on P-521"),
+        (#"{"kty": "EC", "crv": "P-256"}"#, "not a point on P-256"),
         (#"{"kty": "OKP", "crv": "X25519", "x": "AA"}"#, "crv isn't Ed25519"),
-        (#"{"kty": "OKP", "crv": "Ed25519", "x": "AA"}"#, "no point of Ed25519"),
+        (#"{"kty": "OKP", "crv": "Ed25519", "x": "AA"}"#, "not a point on Ed25519"),
         (#"{"kty": "oct", "k": "aHVzaA"}"#, "32 bytes or more, for HS256"),
         (#"{"kty": "oct", "alg": "A256GCM", "k": "aHVzaA"}"#, "alg A256GCM"),
         (#"{"kty": "oct", "k": "!"}"#, "isn't base64"), (#"{"alg": "RS256"}"#, "it has no kty"),
@@ -46,7 +46,7 @@ struct JWTKeysTests {
         let error = refusal(JWKText.set([key]))
         #expect(error?.code == .failedPrecondition)
         let message = error?.message ?? ""
-        #expect(message.hasPrefix("keys.json holds no key that web tokens can be signed with"))
+        #expect(message.hasPrefix("keys.json holds no key that can verify JSON web tokens"))
         #expect(message.contains("(key 1: "), "\(message)")
         #expect(message.contains(reason), "\(message)")
         #expect(!message.contains("aHVzaA"))
@@ -73,7 +73,7 @@ struct JWTKeysTests {
     @Test func `an empty set is refused`() {
         let error = refusal(JWKText.set([]))
         #expect(
-            error?.message == "keys.json holds no key that web tokens can be signed with")
+            error?.message == "keys.json holds no key that can verify JSON web tokens")
     }
 
     @Test func `a key that can't be used is logged with its identifier`() {

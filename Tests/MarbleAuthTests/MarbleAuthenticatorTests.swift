@@ -166,7 +166,7 @@ struct MarbleAuthenticatorTests: AuthenticatorSuite {
                 let wrong = FlightCredentials.basic(user: user, password: password)
                 #expect(
                     await outcome(authenticator, wrong)
-                        == "UNAUTHENTICATED: user and password don't fit: check both")
+                        == "UNAUTHENTICATED: the user name or password is incorrect")
             }
             let identity = try await authenticator.authenticate(
                 FlightCredentials(authorization: right))

@@ -308,7 +308,8 @@ struct WebTokenTests: AuthenticatorSuite {
             for kid: JWKIdentifier in ["stranger", "confusion"] {
                 let token = try await forger.sign(Payload(), kid: kid)
                 #expect(
-                    await outcome($0, "Bearer \(token)").contains("its signature isn't of a key"),
+                    await outcome($0, "Bearer \(token)").contains(
+                        "its signature doesn't match any configured key"),
                     "\(kid)")
             }
             for garbage in ["a.b.c", "..", "eyJhbGciOiJub25lIn0.e30.", "\u{0}.\u{0}.\u{0}"] {
