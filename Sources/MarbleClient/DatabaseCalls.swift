@@ -68,7 +68,7 @@ extension [FlightResult] {
 /// What becomes of calls to a database that was closed.
 struct ClosedCalls: DatabaseCalls {
     private static let error = FlightError(
-        .failedPrecondition, "the database was closed; open it, or connect, again")
+        .failedPrecondition, "the database was closed; reopen it or reconnect")
 
     func get(_ ticket: FlightTicket) async throws(FlightError) -> FlightReader<FlightData> {
         throw Self.error

@@ -110,7 +110,7 @@ extension MarbleDatabase {
         guard !known.key.isEmpty else {
             throw MarbleDatabaseError(
                 .doesNotFit,
-                "table \"\(table)\" has no key by which rows could be deleted; write those that stay to a new table, and drop this one",
+                "table \"\(table)\" has no key, so rows can't be deleted by key; write the rows to keep to a new table, and drop this one",
                 table: table)
         }
         return known.key

@@ -91,7 +91,8 @@ public final class MarbleDatabase: Sendable {
             throw MarbleDatabaseError(error)
         } catch {
             throw MarbleDatabaseError(
-                .failed, "the list of tables can't be read: is this a MarbleDB of this version?",
+                .failed,
+                "the list of tables can't be read: check that the server is a compatible version of MarbleDB",
                 cause: error)
         }
     }

@@ -1,57 +1,60 @@
 public import MarbleEnvironment
 package import MarbleFlight
 
-/// Why a ``MarbleDatabase`` can't do what was asked.
+/// The failure of a ``MarbleDatabase`` operation.
 public struct MarbleDatabaseError: Error, Sendable {
     /// What kind of failure it is.
     #if hasAttribute(nonexhaustive)
         @nonexhaustive(warn)
     #endif
     public enum Code: String, Sendable {
-        /// The call, its condition, or the rows must change.
+        /// The call's arguments, condition or rows are invalid.
         case invalidArgument
-        /// There is no such table.
+        /// The table doesn't exist.
         case notFound
-        /// A row with this key, or the table, exists already.
+        /// The table, or a row with this key, already exists.
         case alreadyExists
-        /// The rows don't fit the table, it has no key for this, or the database was closed.
+        /// The rows don't match the table's schema, the operation requires a key that the table
+        /// lacks, or the database was closed.
         case doesNotFit
-        /// Others have changed the table meanwhile; read it again.
+        /// The table was modified concurrently; read it again.
         case conflict
-        /// The database can't be reached or has no majority now; nothing was written. Worth trying again.
+        /// The database is unreachable or has no quorum. Nothing was written, so the call can be
+        /// retried.
         case unavailable
-        /// A write may have taken effect or not.
+        /// The write may or may not have taken effect.
         case outcomeUnknown
-        /// Credentials are missing, or don't allow this.
+        /// The credentials are missing or don't permit the operation.
         case accessDenied
-        /// More than a limit allows, or a full disk.
+        /// A limit was exceeded, or the disk is full.
         case limitExceeded
-        /// This isn't supported.
+        /// The operation isn't supported.
         case unsupported
         /// The waiting task was cancelled.
         case cancelled
         /// Another process, or this one, has the directory open.
         case directoryInUse
-        /// The directory is damaged, another cluster's, or can't be read or written.
+        /// The directory is damaged, belongs to another cluster, or can't be read or written.
         case unusableDirectory
-        /// A setting can't be, or the port can't be listened on.
+        /// A setting is invalid, or the port can't be bound.
         case invalidConfiguration
-        /// A fault of the database, or data that it sent and that can't be read.
+        /// An internal error of the database, or a response that can't be decoded.
         case failed
     }
 
-    /// What kind of failure it is.
+    /// The category of the failure.
     public var code: Code
-    /// Why the call to the database failed, as a stable word; `nil` for an error that didn't come from a call.
+    /// A stable identifier of the failure's cause; `nil` for an error that didn't come from a call
+    /// to the database.
     public var reason: ErrorReason?
-    /// The table that the call was about, if it was about one.
+    /// The table that the call referred to, if any.
     public var table: String?
     /// What happened, why, and what to do about it.
     public var message: String
-    /// The error below this one.
+    /// The underlying error.
     public var cause: (any Error)?
 
-    /// Makes an error.
+    /// Creates an error.
     public init(
         _ code: Code, _ message: String, table: String? = nil, cause: (any Error)? = nil
     ) {
@@ -81,7 +84,7 @@ public struct MarbleDatabaseError: Error, Sendable {
         var message = error.message
         if code == .notFound, let table {
             // The node's words are for other clients.
-            message = "there is no table \"\(table)\"; tables() shows those that there are"
+            message = "there is no table \"\(table)\"; tables() lists the existing tables"
         }
         self.init(code, message, table: table, cause: error)
         reason = code == .outcomeUnknown ? .outcomeUnknown : error.reason
@@ -93,7 +96,7 @@ public struct MarbleDatabaseError: Error, Sendable {
         guard [.unavailable, .limitExceeded, .accessDenied].contains(code) else { return self }
         var error = MarbleDatabaseError(
             .outcomeUnknown,
-            "the write got no answer, so it may or may not take effect, and can't be repeated: \(message)",
+            "the write got no response, so it may or may not take effect, and can't be retried safely: \(message)",
             table: table, cause: cause)
         error.reason = .outcomeUnknown
         return error
@@ -107,7 +110,7 @@ public struct MarbleDatabaseError: Error, Sendable {
 }
 
 extension MarbleDatabaseError: CustomStringConvertible {
-    /// The message, behind the table's name where it doesn't have it.
+    /// The message, prefixed with the table's name unless the message contains it.
     public var description: String {
         guard let table, !message.contains(table) else { return message }
         return "table \"\(table)\": \(message)"
