@@ -1,4 +1,4 @@
-# For `promtool test rules`: what each alert says, and when.
+# For `promtool test rules`: when each alert fires, and with which annotations.
 rule_files: [ALERTS]
 evaluation_interval: 1m
 tests:
@@ -21,6 +21,7 @@ tests:
       - {series: 'backup_last_success_timestamp_seconds{instance="a:1"}', values: "-93300x20"}
       - {series: 'archive_lag_seconds{instance="a:1", archive="x", location="/b"}', values: "0+60x20"}
       - {series: 'archive_missing_entries{instance="a:1", archive="x", location="/b"}', values: "0 0 7x20"}
+      - {series: 'archive_missing_entries{instance="b:1", archive="x", location="/b"}', values: "0 0 7x20"}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 1m, exp_samples: [{labels: "{}", value: 1}]}
       - {expr: 'count(count by (alertname) (ALERTS{alertstate="firing"}))', eval_time: 15m, exp_samples: [{labels: "{}", value: 15}]}
@@ -29,4 +30,21 @@ tests:
         alertname: MarbleNodeDown
         exp_alerts:
           - exp_labels: {severity: critical, job: marble, instance: "a:1"}
-            exp_annotations: {summary: "a:1 doesn't answer"}
+            exp_annotations:
+              summary: "a:1 is down"
+              description: "Prometheus cannot scrape the node. Check its service and its log."
+      - eval_time: 6m
+        alertname: MarbleArchiveBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, archive: x, location: /b}
+            exp_annotations:
+              summary: "The log archive in /b is 6m 0s behind"
+              description: "Check that marble archive is running and can reach its storage."
+      # One alert for the archive, although every node reports the gap.
+      - eval_time: 4m
+        alertname: MarbleArchiveGap
+        exp_alerts:
+          - exp_labels: {severity: critical, archive: x, location: /b}
+            exp_annotations:
+              summary: "The log archive in /b is missing 7 entries"
+              description: "Later points in time cannot be restored until the next backup. Run marble backup."

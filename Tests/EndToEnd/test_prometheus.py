@@ -10,7 +10,7 @@ import urllib.request
 import pytest
 from data import events
 from rig.client import act, read_system, write
-from rig.processes import ROOT, Process, free_ports, wait_until
+from rig.processes import ROOT, Process, binary, free_ports, wait_until
 
 needs_prometheus = pytest.mark.skipif(
     shutil.which("prometheus") is None, reason="needs Debian's prometheus"
@@ -206,6 +206,9 @@ def test_prometheus_scrapes_a_cluster(cluster, table, tmp_path):
 
     write(cluster.leader(), table, events(0, 10))
     act(cluster.leader(), "compact", {"table": table})
+    location = [tmp_path / "backups", "--endpoint", cluster.leader().endpoint]
+    subprocess.run([binary("marble"), "backup", *location], check=True, timeout=60)
+    archiver = Process([binary("marble"), "archive", *location], tmp_path / "archive.log")
     try:
         wait_until(lambda: query('up{job="marble"}') == ["1"] * 3, 60, "all nodes are scraped")
         wait_until(
@@ -222,3 +225,4 @@ def test_prometheus_scrapes_a_cluster(cluster, table, tmp_path):
                     wait_until(lambda text=expression: query(text), 30, panel["title"])
     finally:
         prometheus.kill()
+        archiver.kill()

@@ -7,83 +7,98 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} doesn't answer"
+          summary: "{{ $labels.instance }} is down"
+          description: "Prometheus cannot scrape the node. Check its service and its log."
       - alert: MarbleNoLeader
         expr: raft_has_leader == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader: a majority is gone, or the node is cut off, and writes fail there"
+          summary: "{{ $labels.instance }} has no leader"
+          description: "The cluster has lost its quorum, or this node is partitioned. Writes to this node fail. Run marble doctor."
       - alert: MarbleNotVoting
         expr: raft_voter == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} doesn't vote: it has lost data or was never promoted, so fewer nodes may fail"
+          summary: "{{ $labels.instance }} is not voting"
+          description: "The node has lost its data or was never promoted, so the cluster tolerates fewer failures. Run marble doctor, and promote or replace the node."
       - alert: MarblePeerUnreachable
         expr: raft_peer_connected == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} doesn't reach {{ $labels.peer }}"
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
+          description: "The peer is down, or the network or its credentials prevent a connection. Run marble doctor."
       - alert: MarbleFollowerBehind
         expr: raft_peer_lag_entries > 100000
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.peer }} is {{ $value }} entries behind, and doesn't catch up"
+          summary: "{{ $labels.peer }} lags by {{ $value | humanize }} log entries"
+          description: "Check the follower's disk and network, and the leader's transfer_bytes_per_second."
       - alert: MarbleDiskFillsUp
         expr: data_disk_free_bytes / data_disk_bytes < 0.2
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of {{ $labels.instance }}'s disk is free"
+          summary: "Only {{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free"
+          description: "Enlarge the disk, or compact or drop tables."
       - alert: MarbleDiskFull
         expr: data_disk_free_bytes / data_disk_bytes < 0.05
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}'s disk is full: {{ $value | humanizePercentage }} is free"
+          summary: "The disk of {{ $labels.instance }} is almost full: {{ $value | humanizePercentage }} is free"
+          description: "The node rejects writes when its disk is full. Free space, enlarge the disk, or drop a table."
       - alert: MarbleFilesDamaged
         expr: table_files_damaged > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}'s disk has damaged files of tables, and no other node has given good ones"
+          summary: "{{ $labels.instance }} has corrupt table files"
+          description: "The node could not repair them from another node. Check the disk, and run marble store verify."
       - alert: MarbleDiskSlow
         expr: histogram_quantile(0.99, rate(log_sync_duration_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}'s disk takes {{ $value | humanizeDuration }} to make a write durable"
+          summary: "The p99 log sync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: "Slow syncs delay commits and can cause elections. Check the disk."
       - alert: MarbleWritersSlowed
         expr: rate(table_write_pause_seconds_total[5m]) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} holds up writes, as its disk doesn't keep up with new rows"
+          summary: "{{ $labels.instance }} is throttling writes"
+          description: "Rows arrive faster than the node can write table files. Reduce the write rate, or use a faster disk."
       - alert: MarbleCertificateEnds
         expr: flight_server_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}'s certificate ends in {{ $value | humanizeDuration }}"
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Renew the certificate. The node reloads it without a restart."
       - alert: MarbleCredentialsNotReloaded
         expr: increase(credentials_reload_failures_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} can't use a changed certificate, key or access list, and goes on with the old one"
+          summary: "{{ $labels.instance }} failed to reload its credentials"
+          description: "A changed certificate, key or access list is invalid, so the previous one remains in use. The node's log names the file."
       - alert: MarbleBackupOld
         expr: time() - max by (job) (backup_last_success_timestamp_seconds) > 26 * 3600
         labels: {severity: warning}
         annotations:
           summary: "The last successful backup is {{ $value | humanizeDuration }} old"
+          description: "Check the job that runs marble backup."
       - alert: MarbleArchiveBehind
-        expr: min by (job, archive) (archive_lag_seconds) > 300
+        expr: min by (job, archive, location) (archive_lag_seconds) > 300
         labels: {severity: warning}
         annotations:
-          summary: "The log archive {{ $labels.archive }} is {{ $value | humanizeDuration }} behind: check marble archive and its storage"
+          summary: "The log archive in {{ $labels.location }} is {{ $value | humanizeDuration }} behind"
+          description: "Check that marble archive is running and can reach its storage."
       - alert: MarbleArchiveGap
-        expr: archive_missing_entries > 0
+        expr: min by (job, archive, location) (archive_missing_entries) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The log archive in {{ $labels.location }} lacks {{ $value }} entries: run marble backup, or later points in time cannot be restored"
+          summary: "The log archive in {{ $labels.location }} is missing {{ $value }} entries"
+          description: "Later points in time cannot be restored until the next backup. Run marble backup."
