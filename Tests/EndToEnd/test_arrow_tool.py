@@ -158,7 +158,7 @@ def test_streams_that_were_joined_are_read_to_the_end(tmp_path):
     other = write(tmp_path / "other", [pa.record_batch({"x": [1]})], kind="stream")
     joined.write_bytes(streams[0] + other.read_bytes())
     result = marble("cat", joined)
-    assert result.returncode == 1 and "other columns: {x: int64}" in result.stderr
+    assert result.returncode == 1 and "different columns: {x: int64}" in result.stderr
     files = [write(tmp_path / "a.arrow", batches()[:count]).read_bytes() for count in (1, 2)]
     for first, second in (files, files[::-1]):
         joined.write_bytes(first + second)
@@ -249,7 +249,7 @@ def test_an_output_that_says_nothing_asks_for_the_format(tmp_path):
     for level, status in ((99, 64), (23, 64), (22, 0), (-131073, 64), (-5, 0)):
         result = marble("convert", source, tmp_path / "b.arrow", f"--compression=zstd:{level}")
         assert result.returncode == status, result.stderr
-        assert status == 0 or "levels from -131072 to 22" in result.stderr
+        assert status == 0 or "level must be from -131072 to 22" in result.stderr
 
 
 def test_an_output_says_by_its_kind_or_by_its_name_in_any_case_what_is_written(tmp_path):

@@ -305,7 +305,7 @@ def test_a_restored_node_does_not_mix_with_the_old_cluster(filled, kept, tmp_pat
     old = marble(*serve, "--nodes", endpoint, "--cluster-id", filled.cluster_id, check=False)
     assert 'belongs to cluster "restored"' in old.stderr
     joining = [*serve, "--join", filled.nodes[0].endpoint, "--cluster-id", "restored"]
-    assert "founds a cluster" in marble(*joining, check=False).stderr
+    assert "bootstraps a new cluster" in marble(*joining, check=False).stderr
 
 
 def test_a_full_disk_is_named_and_the_copied_files_stay(filled, tmp_path):

@@ -129,7 +129,7 @@ def test_nothing_is_replaced_without_being_asked(tmp_path):
     before = contents(tmp_path)
     done = certificates(tmp_path, "node0", "node1")
     assert done.returncode == 1
-    assert "node1.key is there already: with --renew it is replaced" in done.stderr
+    assert "node1.key already exists; use --renew to replace it" in done.stderr
     assert contents(tmp_path) == before
     made(tmp_path, "node1", "--renew")
     changed = {name for name, text in contents(tmp_path).items() if before[name] != text}
@@ -154,8 +154,8 @@ def test_certificates_end_when_they_are_said_to_or_with_their_authority(tmp_path
 def test_what_is_no_authority_is_not_used_and_stays(tmp_path):
     made(tmp_path, "node1")
     for name, text, reason in [
-        ("authority.key", (tmp_path / "node1.key").read_text(), "the key isn't that of"),
-        ("authority.pem", "hello", "they aren't a certificate and a key in PEM"),
+        ("authority.key", (tmp_path / "node1.key").read_text(), "the key doesn't match"),
+        ("authority.pem", "hello", "the files aren't a certificate and a key in PEM"),
         ("authority.pem", None, "authority.pem can't be read"),
     ]:
         if text is None:
@@ -171,14 +171,14 @@ def test_what_is_no_authority_is_not_used_and_stays(tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "named"),
     [
-        ([], "name the nodes"),
+        ([], "specify at least one node"),
         (["node1:5001"], "without a port"),
-        (["node1,"], '"" is no host'),
-        (["10.0.0.256"], '"10.0.0.256" is no host'),
-        (["node1", "node1,node2"], "node1 is there twice"),
-        (["authority"], "authority's own files"),
-        (["--client", "../ann"], "no client's name"),
-        (["--client", "ann b"], "no client's name"),
+        (["node1,"], '"" is not a valid host'),
+        (["10.0.0.256"], '"10.0.0.256" is not a valid host'),
+        (["node1", "node1,node2"], "node1 is specified twice"),
+        (["authority"], "reserved for the CA's files"),
+        (["--client", "../ann"], "not a valid client name"),
+        (["--client", "ann b"], "not a valid client name"),
         (["node1", "--days", "0"], "--days"),
         (["--renew"], "nothing to renew"),
     ],

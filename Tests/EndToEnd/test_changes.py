@@ -102,7 +102,7 @@ def test_the_last_message_says_where_other_columns_begin(cluster, table):
     seen, progress = [], {}
     with connected(cluster.nodes[1]) as client:
         reader = client.do_get(ticket(table, after=0))
-        with pytest.raises(pa.ArrowException, match="subscribe anew after that index"):
+        with pytest.raises(pa.ArrowException, match="subscribe again after that index"):
             for chunk in reader:
                 seen += chunk.data["id"].to_pylist()
                 progress = json.loads(chunk.app_metadata.to_pybytes())
@@ -119,7 +119,7 @@ def test_what_is_not_kept_is_refused_with_the_way_on(make_cluster):
     altered = add_column(node, "rows", "more")
     with connected(node) as client:
         assert client.do_get(ticket("rows", after=altered, follow=False)).read_all().num_rows == 0
-        with pytest.raises(pa.ArrowException, match="read the table, and go on after the index"):
+        with pytest.raises(pa.ArrowException, match="read the table, then resume after the index"):
             client.do_get(ticket("rows", after=altered - 1)).read_all()
         with pytest.raises(pa.ArrowException, match="the log ends at index"):
             client.do_get(ticket("rows", after=altered + 9)).read_all()

@@ -118,13 +118,13 @@ def test_another_node_list_than_the_directorys_is_refused(start, endpoint, tmp_p
 
 
 @pytest.mark.parametrize(
-    ("peers", "remedy"), [(0, "marble restore"), (1, "the others fill it")]
+    ("peers", "remedy"), [(0, "marble restore"), (1, "receives the data from the other nodes")]
 )
 def test_a_damaged_directory_comes_with_what_helps_there(start, endpoint, tmp_path, peers, remedy):
     nodes = ",".join([endpoint, *(f"127.0.0.1:{port}" for port in free_ports(peers))])
     process = start(*serve_flags(tmp_path / "data", endpoint, nodes))
     process.wait_for_line("ready ")
-    assert f"data_dir={tmp_path / 'data'}" in process.wait_for_line("marble starts")
+    assert f"data_dir={tmp_path / 'data'}" in process.wait_for_line("marble is starting")
     process.terminate()
     assert "marble has stopped" in process.output()
     (tmp_path / "data/identity.json").unlink()
@@ -273,7 +273,7 @@ def test_a_node_serves_though_it_cannot_say_that_it_is_ready(endpoint, tmp_path)
         )
     try:
         wait_until(
-            lambda: "can't say so on standard output" in (tmp_path / "log").read_text(),
+            lambda: "can't report it on standard output" in (tmp_path / "log").read_text(),
             30, "it says so in its log",
         )  # fmt: skip
         write(f"grpc://{endpoint}", "rows", events(0, 10))
@@ -287,10 +287,10 @@ def test_status_names_the_node_that_a_new_cluster_lacks(make_cluster):
     first, second, missing = cluster.nodes
     for node in (first, second):
         node.start()
-    need = "a new cluster needs all its nodes once, to begin"
+    need = "a new cluster needs all its nodes for the first election"
     done = run("status", "--endpoint", first.endpoint)
     assert done.returncode == 2
-    assert f"no node leads: {need}; start node 3 ({missing.endpoint})" in done.stdout
+    assert f"no leader: a new cluster needs all its nodes to bootstrap; start node 3 ({missing.endpoint})" in done.stdout
     assert f"{need}: start {missing.endpoint}" in second.process.wait_for_line("not ready")
 
 

@@ -40,9 +40,9 @@ def test_a_setting_changes_until_the_node_ends(node, file):
     done = config(node, "set", "snapshot_distance", 50)
     assert done.returncode == 0, done.stderr
     first, lasting, common = done.stdout.splitlines()
-    assert first == "snapshot_distance of node 1 is 50 now, and was 100000"
-    assert "until the node ends" in lasting and str(file) in lasting
-    assert "change it on the others, too" in common
+    assert first == "snapshot_distance of node 1 is now 50 (was 100000)"
+    assert "until the node restarts" in lasting and str(file) in lasting
+    assert "change it on the other nodes too" in common
     assert settings(node)["snapshot_distance"]["source"] == "changed"
     write(node, "rows", [events(i, 1) for i in range(200)])
     wait_until(
@@ -84,11 +84,11 @@ def test_the_configuration_file_is_read_again(node, file):
     done = config(node, "reload")
     assert done.stdout.splitlines() == [
         "snapshot_distance is now 70",
-        "heartbeat_interval_ms waits for a restart, to be 200",
+        "heartbeat_interval_ms requires a restart to become 200",
     ]
     assert settings(node)["heartbeat_interval_ms"]["value"] == 100
     file.write_text('{"leader_priority": "high"}')
-    assert "must be a whole number" in config(node, "reload").stderr
+    assert "must be an integer" in config(node, "reload").stderr
     file.write_text('{"leader_priority": 3}')
     node.process.signal(signal.SIGHUP)
     node.process.wait_for_line("settings reloaded")

@@ -62,7 +62,7 @@ def test_what_is_cut_off_the_log_is_told(make_cluster):
     (node,) = cluster.nodes
     write(node, "rows", [events(0, 10)])
     node.kill()
-    assert "is cut off" not in node.process.output()
+    assert "damaged and was truncated" not in node.process.output()
     # As a write that the crash has cut short.
     path = max((node.data_directory / "log").glob("*.segment"))
     content = path.read_bytes()
@@ -71,7 +71,7 @@ def test_what_is_cut_off_the_log_is_told(make_cluster):
         file.seek(end)
         file.write(b"x" * 1000)
     node.start()
-    line = node.process.wait_for_line("is cut off")
+    line = node.process.wait_for_line("damaged and was truncated")
     assert 1000 <= int(line.partition("bytes=")[2].split()[0]) <= 1064
     assert read(node, "rows").num_rows == 10
 

@@ -76,10 +76,10 @@ def test_what_keeps_a_node_from_starting_is_found(settings, tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         found = examine("--config", settings(endpoint=f"127.0.0.1:{port}"))
-        assert any("something listens" in text for text in found["problem"])
+        assert any("a process listens" in text for text in found["problem"])
     # An address for documentation, which no machine has.
     found = examine("--config", settings(endpoint="192.0.2.1:5001"))
-    assert any("no address of this machine" in text for text in found["problem"])
+    assert any("not an address of this machine" in text for text in found["problem"])
     (tmp_path / "file").write_text("")
     found = examine("--config", settings(data_dir=str(tmp_path / "file" / "data")))
     assert any(text.startswith("disk: ") for text in found["problem"])
@@ -114,7 +114,7 @@ def test_a_node_that_has_ended_is_to_be_started(make_cluster, settings):
     found = json.loads(marble("doctor", "--json", "--config", path).stdout)["findings"]
     (remedy,) = (each["remedy"] for each in found if each["subject"] == f"node {node.number}")
     # What was just run isn't the next step.
-    assert "start it" in remedy and "log" in remedy and "doctor" not in remedy
+    assert "start the node" in remedy and "log" in remedy and "doctor" not in remedy
 
 
 def test_a_node_that_starts_says_so(make_cluster, settings):

@@ -90,7 +90,7 @@ def test_a_statement_that_quotes_a_fatal_error_does_not_restart_sql(cluster):
     node = cluster.nodes[0]
     call = get(sql="select error('FATAL Error: database has been invalidated')")
     assert [reason_of(node, call) for _ in range(2)] == ["invalid_argument"] * 2
-    assert node.process.output().count("SQL runs") == 1
+    assert node.process.output().count("SQL process started") == 1
 
 
 def test_every_reason_is_in_the_manual():

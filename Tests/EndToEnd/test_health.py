@@ -54,7 +54,7 @@ def test_a_node_whose_peers_are_frozen_is_not_ready(make_cluster):
     wait_ready(cluster)
     code, table, facts = overview(cluster.nodes[0])
     assert code == 0
-    assert "3 of 3 voters work: 1 may fail before the cluster stops" in table
+    assert "3 of 3 voters are healthy: 1 may fail before the cluster stops" in table
     assert facts["healthy"] and facts["may_fail"] == 1
     assert facts["problems"] == []
     assert facts["leader"]["node_id"] == cluster.leader().number
@@ -68,7 +68,7 @@ def test_a_node_whose_peers_are_frozen_is_not_ready(make_cluster):
     assert code == 2
     assert table.count("unreachable") == 2
     assert "not ready" in table
-    assert "takes no writes: it needs a leader, and 2 of its 3 voters" in table
+    assert "can't accept writes: it needs a leader, and 2 of its 3 voters" in table
     assert facts["leader"] is None and facts["may_fail"] == 0
     assert not facts["healthy"]
     for node in others:
@@ -84,7 +84,7 @@ def test_one_frozen_node_is_shown_and_the_others_are_ready(make_cluster):
     wait_until(lambda: is_ready(other), 60, "the others are ready")
     code, table, facts = overview(other)
     assert code == 0
-    assert "2 of 3 voters work: the cluster stops if one fails" in table
+    assert "2 of 3 voters are healthy: the cluster stops if one fails" in table
     assert facts["may_fail"] == 0
     (line,) = [line for line in table.splitlines() if frozen.endpoint in line]
     assert "unreachable" in line

@@ -55,7 +55,7 @@ def begin(*nodes):
     nodes[0].flags = ["--new-cluster"]
     for node in nodes:
         node.start(wait=False)
-    nodes[0].process.wait_for_line("the cluster begins without all of its nodes")
+    nodes[0].process.wait_for_line("bootstrapping the cluster without all of its nodes")
     for node in nodes:
         node.wait_ready()
         wait_until(node.is_serving, 30, "the majority begins")
@@ -142,7 +142,7 @@ def test_an_emptied_node_does_not_vote_among_members_that_have_never_met_it(make
     away.wipe()
     away.arguments = lambda: arguments
     away.start()
-    away.process.wait_for_line("its peers know the node by another one")
+    away.process.wait_for_line("its peers have recorded a different one for this node")
     assert ids(away) == list(range(5))
 
 
@@ -224,7 +224,7 @@ def test_a_member_that_a_recovered_node_never_heard_of_is_refused(make_cluster):
     unheard.start(wait=False)
     assert unheard.process.wait(60) == 1
     assert "was removed" in unheard.process.output()
-    assert "the node is no member" in recover(unheard).stdout
+    assert "the node is not a member" in recover(unheard).stdout
     assert ids(kept) == ids(new) == list(range(5))
 
 
@@ -275,13 +275,13 @@ def test_a_first_node_goes_on_with_a_member_to_join_in_the_place_of_its_list(mak
     second.start()
     assert ids(first) == list(range(20))
     assert members(first) == {1: "voter", 2: "voter", 3: "voter"}
-    assert "would begin another cluster" not in first.process.output()
+    assert "would bootstrap another cluster" not in first.process.output()
 
 
 def test_of_two_clusters_of_one_name_the_later_one_can_go_on(make_cluster):
     first, second, _ = grown_from_one(make_cluster).nodes
     first.start()
-    assert "would begin another cluster" in first.process.output()
+    assert "would bootstrap another cluster" in first.process.output()
     first.kill()
     first.wipe()
     fill(first.start(), 100, 3)
@@ -402,7 +402,7 @@ def test_a_change_that_would_lose_the_majority_is_refused(make_cluster):
     other.kill()
     refused = command(leader, "remove", follower.number)
     assert refused.returncode != 0
-    assert "2 voters" in refused.stderr and f"node {other.number} doesn't answer" in refused.stderr
+    assert "2 voters" in refused.stderr and f"node {other.number} doesn't respond" in refused.stderr
     # It is refused before anything is done for it: the leader stays.
     before = status_of(leader)["groups"][0]
     kept = command(leader, "remove", leader.number)
@@ -410,7 +410,7 @@ def test_a_change_that_would_lose_the_majority_is_refused(make_cluster):
     after = status_of(leader)["groups"][0]
     assert (after["role"], after["term"]) == ("leader", before["term"])
     given = command(leader, "transfer", other.number)
-    assert given.returncode != 0 and f"node {other.number} doesn't answer" in given.stderr
+    assert given.returncode != 0 and f"node {other.number} doesn't respond" in given.stderr
     unknown = command(leader, "remove", 17)
     assert unknown.returncode != 0 and "there is no node 17" in unknown.stderr
     # Without the dead one, it is two of two; then one alone.
@@ -440,7 +440,7 @@ def test_a_cluster_grows_from_one_node(make_cluster):
     # What stands in its configuration is the list of before.
     first.start()
     wait_until(lambda: ids(first) == list(range(610)), 30, "the first one has caught up")
-    assert "isn't the cluster's any more" in first.process.output()
+    assert "differs from the cluster's current membership" in first.process.output()
 
 
 def test_a_learner_follows_and_does_not_count(make_cluster):
@@ -518,7 +518,7 @@ def test_a_founder_that_comes_late_votes(make_cluster):
     write(late, "rows", events(5, 5))
     assert read(second, "rows").num_rows == 10
     first.start()
-    first.process.wait_for_line("new_cluster is for a node's first start")
+    first.process.wait_for_line("new_cluster is only for a node's first start")
 
 
 def test_a_founder_that_never_comes_is_replaced(make_cluster):
@@ -542,7 +542,7 @@ def test_a_late_founder_votes_once_the_one_that_never_comes_is_removed(make_clus
     late.start()
     wait_until(late.is_serving, 30, "the late node serves")
     assert missing.endpoint in act(late, "health")["components"]["vote"]["reason"]
-    assert "3 of 5 voters work" in status(late).stdout
+    assert "3 of 5 voters are healthy" in status(late).stdout
     act(cluster.leader(), "remove_member", {"node_id": missing.number})
     wait_until(lambda: act(late, "health")["components"]["vote"]["healthy"], 30, "it votes")
 

@@ -246,9 +246,9 @@ def test_both_versions_lead_and_follow(make_cluster, earlier):
             assert ids(each) == list(range(first))
     # What only one version knows is refused until all have it.
     if earlier in BEFORE_0_2:
-        with pytest.raises(Exception, match="not all nodes know"):
+        with pytest.raises(Exception, match="not all nodes (know|are known to support)"):
             act(new, "add_member", {"endpoint": "127.0.0.1:9"})
-        with pytest.raises(Exception, match="not all nodes know witnesses"):
+        with pytest.raises(Exception, match="not all nodes (know|are known to support) witnesses"):
             act(new, "add_member", {"endpoint": "127.0.0.1:9", "witness": True})
     for node in cluster.nodes:
         node.kill()

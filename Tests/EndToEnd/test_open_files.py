@@ -56,7 +56,7 @@ def test_clients_over_the_limit_are_refused_and_the_log_goes_on(make_cluster, cr
     follower = cluster.followers()[0]
     error = fill_up(crowd, leader)
     assert isinstance(error, flight.FlightUnavailableError)
-    assert "as many as it may" in str(error)
+    assert "connections, which is its limit" in str(error)
     assert "ulimit -n" in str(error)
     assert "clients are refused" in leader.process.output()
 
@@ -109,7 +109,7 @@ def test_a_full_node_says_so_in_its_health(make_cluster, crowd):
         (result,) = crowd[0].do_action(flight.Action("health", b""))
         return json.loads(result.body.to_pybytes())
 
-    assert "further clients are refused" in health_inside()["components"]["connections"]["reason"]
+    assert "new clients are refused" in health_inside()["components"]["connections"]["reason"]
     wait_until(lambda: health_inside()["ready"], 30, "it is ready for those inside")
 
 

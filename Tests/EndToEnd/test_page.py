@@ -229,7 +229,7 @@ def test_the_cluster_is_shown(cluster, open_page):
     page = open_page(cluster.followers()[0])
     page.wait(lambda: len(page.texts("#members li")) == 3, "the members")
     leader = cluster.leader().number
-    page.wait(lambda: f"Node {leader} leads" in page.text("#cluster-note"), "the leader")
+    page.wait(lambda: f"Node {leader} is the leader" in page.text("#cluster-note"), "the leader")
     page.wait(lambda: "commits/s" in page.text("#rates"), "rates")
 
 
@@ -257,13 +257,13 @@ def test_a_token_opens_the_page(make_cluster, open_page, tmp_path):
     page = open_page(cluster.nodes[0])
     page.wait(lambda: page.texts("#login"), "that it asks for credentials")
     page.element("#token").send_keys("wrong", Keys.ENTER)
-    page.wait(lambda: "isn't known" in page.text("#login-error"), "that the token is wrong")
+    page.wait(lambda: "the token is unknown" in page.text("#login-error"), "that the token is wrong")
     page.element("#token").clear()
     page.element("#token").send_keys(tokens["reader"], Keys.ENTER)
     page.wait(lambda: page.texts("#members li") and not page.texts("#login"), "the node")
     page.run("select 6 * 7 as answer")
     assert page.rows() == [["42"]]
-    assert "role isn't enough" in page.run("create table mine (id bigint primary key)")
+    assert "role doesn't permit" in page.run("create table mine (id bigint primary key)")
     assert "writer" in page.text("#error")
     kept = page.browser.execute_script("return JSON.stringify({...localStorage}) + document.cookie")
     assert "select 6" in kept and tokens["reader"] not in kept

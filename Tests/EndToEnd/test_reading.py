@@ -101,7 +101,7 @@ def test_a_scan_that_makes_no_sense_is_refused_with_the_key(cluster, filled, sca
 
 
 def test_a_state_that_nobody_pinned_is_named(cluster, filled):
-    with pytest.raises(pa.ArrowKeyError, match="the state at index 3"):
+    with pytest.raises(pa.ArrowKeyError, match="no pinned snapshot at index 3"):
         read(cluster.nodes[0], filled, as_of=3)
 
 

@@ -147,7 +147,7 @@ def test_snapshots_come_from_the_last_good_node_and_cost_no_vote(make_cluster, r
     cluster.start()
     good.terminate()
     for node in damaged:
-        assert "a snapshot came from another node" in node.process.output()
+        assert "fetched a snapshot from another node" in node.process.output()
         wait_for_rows(node)
 
 
@@ -177,7 +177,7 @@ def test_a_node_that_gets_no_snapshot_names_all_that_it_has_asked(make_cluster):
     fill(cluster)
     node, *others = without_first_snapshots(cluster)
     node.start(wait=False)
-    advice = last_words(node).partition("no other node gives a snapshot")[2]
+    advice = last_words(node).partition("no other node can provide a snapshot")[2]
     assert all(other.endpoint in advice for other in others)
     assert "marble restore" in advice
 
@@ -197,7 +197,7 @@ def test_a_node_that_is_asked_for_a_damaged_file_replaces_it(make_cluster):
     (path,) = other.data_directory.glob("tables/*.arrow")
     with pytest.raises(pa.ArrowException, match=path.name), connected(other) as client:
         client.do_get(flight.Ticket(f"raft.file/1/0/{path.name}")).read_all()
-    other.process.wait_for_line("came from another node")
+    other.process.wait_for_line("fetched a missing or damaged file from another node")
 
 
 def test_a_damaged_file_comes_from_members_that_joined_after_the_start(make_cluster):
@@ -233,7 +233,7 @@ def test_a_voter_that_is_being_filled_is_not_one_that_may_fail(make_cluster):
             marble("config", "set", "transfer_bytes_per_second", "1600", "--endpoint", node.endpoint)
     away.start()
     wait_until(lambda: "catching up" in json.dumps(act(away, "health")), 60, "it is catching up")
-    assert "2 of 3 voters work" in marble("status", "--endpoint", cluster.leader().endpoint).stdout
+    assert "2 of 3 voters are healthy" in marble("status", "--endpoint", cluster.leader().endpoint).stdout
 
 
 @pytest.mark.parametrize("by_sql", [False, True])
@@ -247,7 +247,7 @@ def test_a_node_that_cannot_read_a_table_does_not_skip_its_new_columns(make_clus
             client.do_get(flight.Ticket('{"sql": "alter table rows add column more int"}')).read_all()
     else:
         write(leader, "rows", pa.table({"id": [0], "note": ["typed"]}))
-    assert "start this node again" in last_words(node)
+    assert "restart this node" in last_words(node)
     node.start()
     wait_for_rows(node)
     assert read(node, "rows").equals(read(leader, "rows"))
@@ -261,7 +261,7 @@ def test_a_file_that_is_cut_short_under_a_node_ends_it_with_what_helps(make_clus
     os.truncate(path, 4096)
     with pytest.raises(pa.ArrowException):
         read(node, "rows", consistency="stale")
-    assert "a table file was cut short" in last_words(node)
+    assert "a table file is truncated" in last_words(node)
     node.start()
     wait_for_rows(node)
 
@@ -281,7 +281,7 @@ def test_recover_names_damage(make_cluster):
     damage(node, "tables/*.arrow")
     assert "copy them from" in marble("recover", node.data_directory).stdout
     damage(node, "snapshots/*[0-9]")
-    assert "a checksum doesn't fit" in marble("recover", node.data_directory, "--yes").stderr
+    assert "a checksum doesn't match" in marble("recover", node.data_directory, "--yes").stderr
 
 
 def test_a_column_that_is_laid_out_anew_in_its_file_is_not_taken_for_damaged(make_cluster):

@@ -200,7 +200,7 @@ def test_a_role_may_do_no_more_than_it_covers(cluster, table):
 
 @pytest.mark.parametrize("token", ["wrong", ""])
 def test_a_wrong_token_is_refused(cluster, table, token):
-    with pytest.raises(flight.FlightUnauthenticatedError, match="the token isn't known"):
+    with pytest.raises(flight.FlightUnauthenticatedError, match="the token is unknown"):
         put(cluster, cluster.nodes[0], table, token or "marble_")
 
 
@@ -234,12 +234,12 @@ def test_a_stranger_without_tls_gets_nothing(cluster):
     node = cluster.nodes[0]
     before = counted(node, "flight_server_plaintext_refused_total")
     with connected(f"grpc://{node.endpoint}") as client:
-        with pytest.raises(flight.FlightUnavailableError, match="speaks TLS only"):
+        with pytest.raises(flight.FlightUnavailableError, match="server requires TLS"):
             list(client.list_actions(flight.FlightCallOptions(timeout=10)))
     host, _, port = node.endpoint.rpartition(":")
     with socket.create_connection((host, int(port)), timeout=30) as stranger:
         stranger.sendall(b"GET /metrics HTTP/1.1\r\nHost: t\r\n\r\n")
-        assert stranger.makefile("rb").read().endswith(b"speaks TLS only: use https\n")
+        assert stranger.makefile("rb").read().endswith(b"server requires TLS: use https\n")
     assert counted(node, "flight_server_plaintext_refused_total") >= before + 2
 
 
@@ -262,7 +262,7 @@ def test_status_with_roots_and_a_token(cluster, tmp_path):
     done = marble(
         "status", "--endpoint", endpoint, "--tls-root", cluster.authority.root, env=environment
     )
-    assert done.returncode == 1 and "the token isn't known" in done.stderr
+    assert done.returncode == 1 and "the token is unknown" in done.stderr
 
 
 def test_members_gives_the_answer_of_a_node_that_refuses(cluster):
@@ -272,12 +272,12 @@ def test_members_gives_the_answer_of_a_node_that_refuses(cluster):
     stranger = {**os.environ, "MARBLE_TOKEN": "wrong"}
     for command, environment, answer in (
         (("members", "remove", "2"), reader, "needs the role admin"),
-        (("members",), stranger, "the token isn't known"),
+        (("members",), stranger, "the token is unknown"),
     ):
         done = marble(*command, *flags, env=environment)
         assert done.returncode == 1
-        assert f"{endpoint} answers: " in done.stderr and answer in done.stderr
-        assert "can't be asked" not in done.stderr
+        assert f"{endpoint} returned an error: " in done.stderr and answer in done.stderr
+        assert "can't be queried" not in done.stderr
 
 
 def test_backups_are_for_administrators(cluster, table, tmp_path):
@@ -301,7 +301,7 @@ def test_status_names_the_flags_that_a_node_asks_for(cluster, tmp_path):
     roots = ("--tls-root", cluster.authority.root)
     for flags, named in (
         ([], "use --tls-root"), (roots, "--token-file"),
-        (["--tls"], "name its authority with --tls-root"),
+        (["--tls"], "specify the CA certificate with --tls-root"),
     ):  # fmt: skip
         done = marble(*status, *flags, env=environment)
         assert done.returncode == 1
@@ -412,15 +412,15 @@ def test_an_issuer_s_keys_are_exchanged_while_a_node_runs(tmp_path):
         put(cluster, node, "rows", before)
         put(cluster, node, "rows", issuer.token("old", role=["reader", "writer"]))
         for token, reason in (
-            (after, "its signature isn't of a key that is known here"),
-            (issuer.token("encrypting", role="reader"), "its signature isn't of a key"),
+            (after, "its signature doesn't match any configured key"),
+            (issuer.token("encrypting", role="reader"), "its signature doesn't match any configured key"),
             (issuer.token("old", role="reader", aud="others"), "its aud isn't marble"),
             (issuer.token("old", role="reader", iss="stranger"), "its iss isn't"),
             (issuer.token("old", role="reader", exp=int(time.time()) - 60), "it has expired"),
             (issuer.token("old"), "its role"),
             (issuer.token("old", role=[1]), "its claim role must be a string or an array"),
             (issuer.token("old", role="reader", exp="soon"), "its claim exp must be a number"),
-            (issuer.token("new", role=[1]), "its signature isn't of a key"),
+            (issuer.token("new", role=[1]), "its signature doesn't match any configured key"),
         ):
             assert reason in (refusal(token) or "")
         log = node.process.output()
@@ -436,12 +436,12 @@ def test_an_issuer_s_keys_are_exchanged_while_a_node_runs(tmp_path):
             list(lasting.list_actions(TIMEOUT))
             issuer.publish(new)
             wait_until(lambda: refusal(before) is not None, 30, "the old key is out of use")
-            with pytest.raises(flight.FlightUnauthenticatedError, match="its signature isn't of"):
+            with pytest.raises(flight.FlightUnauthenticatedError, match="its signature doesn't match"):
                 list(lasting.list_actions(TIMEOUT))
         assert refusal(after) is None
 
         issuer.publish(UNUSABLE)
-        node.process.wait_for_line("what they held before stays in use")
+        node.process.wait_for_line("the previous contents remain in use")
         assert refusal(after) is None
 
 
@@ -454,7 +454,7 @@ def test_a_set_without_a_key_for_signatures_is_refused(tmp_path):
         "--data-dir", tmp_path / "data", *issuer.flags,
     )  # fmt: skip
     assert done.returncode == 1
-    assert "holds no key that web tokens can be signed with (newer: its kty AKP" in done.stderr
+    assert "holds no key that can verify JSON web tokens (newer: its kty AKP" in done.stderr
 
 
 def insert(cluster, node):
@@ -476,7 +476,7 @@ def test_a_node_alone_needs_no_token_of_its_own(tmp_path):
         assert insert(cluster, first) == 10
         # With another node, the first one hears what it lacks.
         cluster.add(flags=peer_flags)
-        first.process.wait_for_line("set auth_peer_token_path here")
+        first.process.wait_for_line("set auth_peer_token_path on this node")
 
 
 def test_nodes_know_each_other_by_their_certificates(tmp_path):
@@ -572,7 +572,7 @@ def test_a_line_is_added_to_a_list_without_a_last_line_end(tmp_path):
             input=password, capture_output=True, check=False, timeout=60,
         )  # fmt: skip
         assert done.returncode == status, done.stderr
-    assert b"the user ann is there twice" in done.stderr
+    assert b"the user ann is listed twice" in done.stderr
     assert [line.split()[0] for line in path.read_text().splitlines()[1:]] == [
         "token", "token", "user",
     ]  # fmt: skip
@@ -665,8 +665,8 @@ def test_several_nodes_need_credentials_for_each_other(tmp_path):
     [
         (["a b", "--role", "reader"], "spaces"),
         (["a", "--role", "king"], "king"),
-        (["a", "--role", "reader", "--expires", "soon"], "--expires soon is no date"),
-        (["a", "--role", "reader", "--expires", "2031-02-30"], "--expires 2031-02-30 is no date"),
+        (["a", "--role", "reader", "--expires", "soon"], "--expires soon is not a valid date"),
+        (["a", "--role", "reader", "--expires", "2031-02-30"], "--expires 2031-02-30 is not a valid date"),
         (["a", "--role", "reader", "--expires", "2020-01-31"], "is in the past"),
         (["a", "--role", "reader", "--file", "/nowhere/list"], "/nowhere/list"),
     ],

@@ -423,7 +423,7 @@ def test_a_column_is_never_taken_for_another_that_differs_in_case(cluster, table
     write(node, table, written.to_batches())
     assert rows(node, f"select id from {table} where id = 2") == [(2,)]
     for statement in ("select * from {} where \"Id\" = 2", "delete from {} where Id = 2"):
-        with pytest.raises(REFUSED, match="apart"):
+        with pytest.raises(REFUSED, match="can't distinguish"):
             query(node, statement.format(table))
     assert rows(node, f"select count(*) from {table}") == [(2,)]
 

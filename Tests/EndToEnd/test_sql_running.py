@@ -86,4 +86,4 @@ def test_a_statement_ends_at_the_timeout(make_cluster):
     assert ended(node, "timeout") == 1
     act(node, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 0})
     assert rows(node, "select count(sleep_ms(600))") == [(0,)]
-    assert node.process.output().count("SQL runs") == 1
+    assert node.process.output().count("SQL process started") == 1

@@ -44,7 +44,7 @@ def test_nothing_behind_a_refused_batch_is_written(cluster, table):
         first = 10 * turn
         batches = [first, first + 1, -1, first + 2, first + 3, first + 4]
         error = send(cluster.nodes[turn % 3], table, batches, duplicate=-1)
-        assert "batch 2" in error and "none behind it" in error
+        assert "batch 2" in error and "no later batch was written" in error
     expected = [-1, *(10 * turn + each for turn in range(30) for each in range(2))]
     assert ids_of(cluster.nodes[0], table) == expected
 

@@ -124,7 +124,7 @@ def test_what_a_node_logs_can_be_changed_while_it_runs(make_cluster):
     assert levels["flight.server"] == "info"
     levels = act(node, "set_log_level", {"level": "debug"})["levels"]
     assert set(levels.values()) == {"debug"}
-    with pytest.raises(pa.ArrowInvalid, match="there are node, flight.server"):
+    with pytest.raises(pa.ArrowInvalid, match="the components are node, flight.server"):
         act(node, "set_log_level", {"component": "rft", "level": "debug"})
     with pytest.raises(pa.ArrowInvalid, match="trace, debug"):
         act(node, "set_log_level", {"level": "loud"})

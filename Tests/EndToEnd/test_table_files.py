@@ -190,7 +190,7 @@ def test_a_pinned_state_is_read_from_all_nodes_in_parts(filled):
         try:
             read(node, "rows", as_of=pinned["index"])
         except pa.ArrowException as error:
-            assert "doesn't keep the state at index" in str(error)
+            assert "has no pinned snapshot at index" in str(error)
             return True
         return False
 
@@ -212,7 +212,7 @@ def one_small_file(make_cluster, row_count):
 
 def test_files_that_no_snapshot_names_yet_are_verified_too(make_cluster):
     node = one_small_file(make_cluster, 10_000)
-    assert "1 files are as they were" in marble("store", "verify", node.data_directory).stdout
+    assert "1 files are intact" in marble("store", "verify", node.data_directory).stdout
     node.kill()
     (path,) = files(node)
     content = bytearray(path.read_bytes())
@@ -264,7 +264,7 @@ def test_the_storage_says_what_it_has_and_can_be_checked_and_compacted(filled):
 
     inspected = json.loads(marble("store", "inspect", node.data_directory, "--json").stdout)
     assert {table["table"] for table in inspected["tables"]} == {"rows", "others"}
-    assert "files are as they were written" in marble("store", "verify", node.data_directory).stdout
+    assert "files are intact" in marble("store", "verify", node.data_directory).stdout
     node.terminate()
     inspected = json.loads(marble("store", "inspect", node.data_directory, "--json").stdout)
     listed = [file for table in inspected["tables"] for file in table["files"]]

@@ -107,7 +107,7 @@ def test_a_witness_says_that_it_is_one(make_cluster, tmp_path):
     assert "1 table, 10 rows" in subprocess.check_output(backup, text=True, timeout=60)
     with pytest.raises(flight.FlightUnavailableError, match=r"a witness, .* node 1 \("):
         act(witness, "sql", {"sql": "SELECT 1"})
-    with pytest.raises(flight.FlightUnavailableError, match="following changes is for node 1"):
+    with pytest.raises(flight.FlightUnavailableError, match="a change subscription must use node 1"):
         read_changes(witness)
 
 
@@ -124,7 +124,7 @@ def test_a_refused_change_names_a_step_that_works(make_cluster):
     replaced = command(leader, "replace", leader.number, witness.number)
     assert replaced.returncode != 0 and "only a new node can" in replaced.stderr
     removed = command(leader, "remove", leader.number)
-    assert removed.returncode != 0 and "let new nodes take their places" in removed.stderr
+    assert removed.returncode != 0 and "replace the unavailable nodes first" in removed.stderr
     new = cluster.add()
     replace(cluster, gone, new, asked=leader)
     replaced = command(leader, "replace", leader.number, witness.number)
@@ -132,7 +132,7 @@ def test_a_refused_change_names_a_step_that_works(make_cluster):
     assert command(leader, "remove", leader.number).returncode == 0
     cluster.nodes.remove(leader)
     last = command(new, "remove", new.number)
-    assert last.returncode != 0 and "let a new node with tables take its place" in last.stderr
+    assert last.returncode != 0 and "replace the voter with a new node that has tables" in last.stderr
     newest = cluster.add(through=new)
     replace(cluster, new, newest)
     assert ids(newest) == list(range(10))
@@ -152,7 +152,7 @@ def test_a_witness_that_starts_alone_is_no_learner(make_cluster):
 
     text = wait_until(shown, 30, "the witness answers")
     assert " witness " in text and "learner" not in text
-    assert "the cluster takes no writes: it needs a leader, and 2 of its 3 voters" in text
+    assert "the cluster can't accept writes: it needs a leader, and 2 of its 3 voters" in text
 
 
 def test_what_would_leave_too_little_is_refused(make_cluster):
@@ -162,7 +162,7 @@ def test_what_would_leave_too_little_is_refused(make_cluster):
     assert transfer.returncode != 0 and "is a witness" in transfer.stderr
     other = cluster.add(flags=["--witness"])
     promoted = command(first, "promote", other.number)
-    assert promoted.returncode != 0 and "one witness that votes at most" in promoted.stderr
+    assert promoted.returncode != 0 and "can have only one voting witness" in promoted.stderr
     replaced = command(first, "replace", witness.number, other.number)
     assert replaced.returncode == 0, replaced.stderr
     assert witness.process.wait(30) == 1
