@@ -110,8 +110,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
         }
         throw FlightError(
             .unauthenticated,
-            "credentials are missing: send the header authorization: Bearer TOKEN, or log in with user"
-                + " and password")
+            "credentials are missing: \(ConnectionRemedy.sendCredentials)")
     }
 
     public func sessionToken(for identity: FlightIdentity) async throws(FlightError) -> String? {

@@ -15,7 +15,7 @@ struct PlaintextRefusal: HTTP2StreamOpener {
             headers.add(
                 contentsOf: HPACKHeaders(
                     status: FlightError(
-                        .unavailable, "this server requires TLS: connect with TLS")))
+                        .unavailable, "this server requires TLS: \(ConnectionRemedy.useTLS)")))
         }
         stream.refuse(headers, isComplete: endStream)
     }

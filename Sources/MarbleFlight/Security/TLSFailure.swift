@@ -38,7 +38,8 @@
                 return ("the peer's certificate isn't valid yet", "set the clocks of both machines")
             }
             return (
-                "the peer's certificate isn't signed by a trusted root", "check the trusted roots"
+                "the peer's certificate isn't signed by a trusted root",
+                "\(ConnectionRemedy.checkRoots)"
             )
         }
     }
@@ -104,12 +105,12 @@
                 // Without the certificate nothing more is known.
                 return (
                     "the peer's certificate can't be trusted",
-                    "check the trusted roots, and the certificate's dates"
+                    "\(ConnectionRemedy.checkRoots), and the certificate's dates"
                 )
             case "WRONG_VERSION_NUMBER":
                 return (
                     "the peer doesn't use TLS on this port",
-                    "connect without TLS, or enable TLS on the server"
+                    "\(ConnectionRemedy.omitTLS), or enable TLS on the server"
                 )
             case "EOF during handshake":
                 return (
@@ -118,7 +119,7 @@
                 )
             case "TLSV1_ALERT_CERTIFICATE_REQUIRED", missingCertificate:
                 return (
-                    "a client certificate is required", "give the client a certificate and its key"
+                    "a client certificate is required", "\(ConnectionRemedy.presentCertificate)"
                 )
             case "SSLV3_ALERT_CERTIFICATE_EXPIRED":
                 return (

@@ -82,26 +82,23 @@ struct ClientAccess: ParsableArguments {
         }
     }
 
-    /// What a node or its client said, with this command's flags as the remedies.
+    /// The message of a node or its client, with this command's flags as the remedies.
     static func explain(_ message: String) -> String {
-        remedies.reduce(message) { text, remedy in
-            text.replacingOccurrences(of: remedy.general, with: remedy.own)
+        ConnectionRemedy.allCases.reduce(message) { text, remedy in
+            text.replacingOccurrences(of: remedy.description, with: flags(for: remedy))
         }
     }
 
-    private static let remedies: [(general: String, own: String)] = [
-        (
-            "send the header authorization: Bearer TOKEN, or log in with user and password",
-            "specify a token file with --token-file, or set MARBLE_TOKEN"
-        ),
-        (
-            "connect with TLS",
+    private static func flags(for remedy: ConnectionRemedy) -> String {
+        switch remedy {
+        case .sendCredentials: "specify a token file with --token-file, or set MARBLE_TOKEN"
+        case .useTLS:
             "use --tls-root with the CA certificate, or --tls if the CA is in the system trust store"
-        ),
-        ("connect without TLS", "omit --tls and --tls-root"),
-        ("check the trusted roots", "specify the CA certificate with --tls-root"),
-        ("give the client a certificate and its key", "use --tls-cert and --tls-key"),
-    ]
+        case .omitTLS: "omit --tls and --tls-root"
+        case .checkRoots: "specify the CA certificate with --tls-root"
+        case .presentCertificate: "use --tls-cert and --tls-key"
+        }
+    }
 
     private func token() throws(ServerError) -> String? {
         do {
