@@ -193,10 +193,10 @@ package struct FlightSQLTableFilter: Sendable, Equatable {
     }
 
     /// What makes a character of a pattern stand for itself.
-    static let escape: Character = "\\"
+    static let escape: Unicode.Scalar = "\\"
 
     private enum Piece: Equatable {
-        case character(Character)
+        case character(Unicode.Scalar)
         case anyCharacter
         case anyText
     }
@@ -206,7 +206,7 @@ package struct FlightSQLTableFilter: Sendable, Equatable {
         guard let pattern else { return true }
         var pieces: [Piece] = []
         var isEscaped = false
-        for character in pattern {
+        for character in pattern.unicodeScalars {
             if isEscaped {
                 pieces.append(.character(character))
                 isEscaped = false
@@ -218,10 +218,10 @@ package struct FlightSQLTableFilter: Sendable, Equatable {
                         ? .anyText : character == "_" ? .anyCharacter : .character(character))
             }
         }
-        return matches(Array(name), pieces)
+        return matches(Array(name.unicodeScalars), pieces)
     }
 
-    private static func matches(_ name: [Character], _ pattern: [Piece]) -> Bool {
+    private static func matches(_ name: [Unicode.Scalar], _ pattern: [Piece]) -> Bool {
         var (position, place) = (0, 0)
         // Where the last % was, and how much it stands for.
         var (any, covered) = (-1, 0)
