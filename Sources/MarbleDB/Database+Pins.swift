@@ -158,13 +158,13 @@ extension Database {
     package func compactTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
         try checkPins()
         let table = try find(name)
-        return !table.isKeyed && membersHave(.commands6)
+        return !table.isKeyed && membersHave(.unkeyedCompaction)
             ? CommandEncoder.compactUnkeyedTable(id: table.writeID)
             : CommandEncoder.compactTable(id: table.writeID)
     }
 
     private func checkPins() throws(DatabaseError) {
-        guard membersHave(.commands3) else {
+        guard membersHave(.pins) else {
             throw DatabaseError(
                 .failedPrecondition, "this needs all nodes to run this version; upgrade the others",
                 reason: .upgradeRequired)

@@ -6,6 +6,8 @@ package import NIOCore
 import Synchronization
 
 extension Database: RaftEvolvingStateMachine {
+    package static var features: RaftFeatures { .database }
+
     package static func isIncompatible(_ command: ByteBuffer) -> Bool {
         CommandFormat.isIncompatible(command)
     }

@@ -41,7 +41,7 @@ public final class Database: RaftStateMachine {
     /// Odd while a transaction is applied in several steps, and incremented before and after.
     let transactionEpoch = Atomic<UInt64>(0)
     /// What all members can do. Until they have said so, a node uses only what the first release knew.
-    let memberFeatures = Mutex(FeatureSource(read: { .own }))
+    let memberFeatures = Mutex(FeatureSource(read: { [.replication, .database] }))
     private let applied = Atomic<UInt64>(0)
 
     /// Creates an empty database that keeps its tables in memory.
@@ -165,7 +165,7 @@ public final class Database: RaftStateMachine {
         _ = try lookUp(name)
         let definition = try TableDefinition(
             proposed: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
-            hasAllKeys: membersHave(.commands3))
+            hasAllKeys: membersHave(.pins))
         return CommandEncoder.createTable(definition, ifNotExists: ifNotExists)
     }
 
@@ -199,12 +199,12 @@ public final class Database: RaftStateMachine {
     /// Whether a session's sequence was refused, and all members can try it again.
     private func isRefused(session: String, sequence: UInt64) -> Bool {
         sessions.withLock { $0.hasRefused(session: session, sequence: sequence) }
-            && membersHave(.commands6)
+            && membersHave(.retriedWrites)
     }
 
     /// The IDs of tables that a write depends on.
     private func tableIDs(_ names: [String]) throws(DatabaseError) -> [UInt64] {
-        guard membersHave(.commands4) else {
+        guard membersHave(.conditionalWrites) else {
             throw DatabaseError(
                 .failedPrecondition,
                 "\"unchanged_since\" needs all nodes to run this version; upgrade the others",
@@ -217,7 +217,7 @@ public final class Database: RaftStateMachine {
 
     /// A proposal that removes all rows of a table.
     package func truncateTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
-        guard membersHave(.commands4) else {
+        guard membersHave(.conditionalWrites) else {
             throw DatabaseError(
                 .failedPrecondition, "this needs all nodes to run this version; upgrade the others",
                 reason: .upgradeRequired)
@@ -254,7 +254,7 @@ public final class Database: RaftStateMachine {
         } else {
             definition = try TableDefinition(
                 proposed: name, schemaMessage: schemaMessage, primaryKey: nil,
-                hasAllKeys: membersHave(.commands3))
+                hasAllKeys: membersHave(.pins))
             preparation = .create(definition)
         }
         return try TableWriter(

@@ -358,7 +358,9 @@ import Testing
         throws
     {
         let log = LoggedDatabase(Self.database(hasThreads: false))
-        log.database.setMemberFeatures { RaftFeatures.own.subtracting(.commands6) }
+        log.database.setMemberFeatures {
+            RaftFeatures([.replication, .database]).subtracting(.unkeyedCompaction)
+        }
         try log.create()
         for _ in 0..<2 {
             try log.write([Row(id: 1)])

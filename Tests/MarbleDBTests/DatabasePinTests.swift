@@ -99,7 +99,7 @@ import Testing
 
     @Test func `while a member doesn't know pins, nobody pins`() throws {
         let log = LoggedDatabase(database())
-        log.database.setMemberFeatures { .commands2 }
+        log.database.setMemberFeatures { .writeStreams }
         #expect(throws: DatabaseError.self) { try log.database.pinCommand(for: .seconds(1)) }
     }
 

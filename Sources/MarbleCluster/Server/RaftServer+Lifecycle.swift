@@ -37,6 +37,9 @@ extension RaftServer: Service {
         var settings = MemberSettings(
             config, endpoint: transport.localEndpoint, isJoining: joinedEndpoint != nil)
         settings.clientEndpoint = transport.advertisedEndpoint ?? ""
+        if let stateMachine = stateMachine as? any RaftEvolvingStateMachine {
+            settings.features.formUnion(type(of: stateMachine).features)
+        }
         return settings
     }
 

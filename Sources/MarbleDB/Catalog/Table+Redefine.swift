@@ -76,7 +76,7 @@ extension Database {
     package func renameTableCommand(name: String, to other: String) throws(DatabaseError)
         -> ByteBuffer
     {
-        try checkCommands5()
+        try requireTransactions()
         let table = try find(name)
         let definition = try TableDefinition(
             name: other, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
@@ -95,7 +95,7 @@ extension Database {
         name: String, schemaMessage: ByteBuffer, renamed: [String: String],
         defaults: ArrowRecordBatch?
     ) throws(DatabaseError) -> ByteBuffer {
-        try checkCommands5()
+        try requireTransactions()
         let table = try find(name)
         let (schema, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "table \"\(name)\"")

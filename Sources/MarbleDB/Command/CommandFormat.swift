@@ -4,9 +4,9 @@ import NIOCore
 enum CommandFormat {
     /// What every command had at first, and what belongs to no stream still has.
     static let version: UInt8 = 1
-    /// Writes that say to which stream they belong. All members must have `RaftFeatures.commands2`.
+    /// Writes that say to which stream they belong. All members must have `RaftFeatures.writeStreams`.
     static let streamVersion: UInt8 = 2
-    /// Writes that take effect only if tables haven't changed. All members must have `RaftFeatures.commands4`.
+    /// Writes that take effect only if tables haven't changed. All members must have `RaftFeatures.conditionalWrites`.
     static let conditionVersion: UInt8 = 3
     static let prefixByteCount = 32
     /// The stream's ID follows the prefix in version 2, and then, in a part of a batch, its number.
@@ -39,7 +39,7 @@ enum CommandFormat {
     static let truncatesFlag: UInt8 = 1
 
     /// In a write's layout byte, of a session: if the sequence was refused before, it is tried again. All members must have
-    /// `RaftFeatures.commands6`.
+    /// `RaftFeatures.retriedWrites`.
     static let retriesRefusedFlag: UInt8 = 1 << 7
 
     /// Whether a command is younger than the release that knew versions up to 2 and operations up to 9.
@@ -83,18 +83,18 @@ enum CommandOperation: UInt8, Sendable {
     case delete = 3
     case createTable = 4
     case dropTable = 5
-    /// All members must have `RaftFeatures.commands2`.
+    /// All members must have `RaftFeatures.writeStreams`.
     case alterTable = 6
-    // All members must have `RaftFeatures.commands3`.
+    // All members must have `RaftFeatures.pins`.
     case pin = 7
     case unpin = 8
     case compactTable = 9
-    /// All members must have `RaftFeatures.commands4`.
+    /// All members must have `RaftFeatures.conditionalWrites`.
     case truncateTable = 10
-    // All members must have `RaftFeatures.commands5`.
+    // All members must have `RaftFeatures.transactions`.
     case transaction = 11
     case redefineTable = 12
-    /// All members must have `RaftFeatures.commands6`.
+    /// All members must have `RaftFeatures.unkeyedCompaction`.
     case compactUnkeyedTable = 13
     /// All members must have `RaftFeatures.tableReplacement`.
     case publishTable = 14

@@ -33,7 +33,7 @@ extension Database {
         _ writes: [TableWrite], condition: WriteCondition?,
         truncations: [TransactionCommand.Truncation]
     ) throws(DatabaseError) -> ByteBuffer {
-        try checkCommands5()
+        try requireTransactions()
         var payloads: [ByteBuffer] = []
         var insertedTables: Set<String> = []
         var (rowCount, byteCount) = (0, 0)
@@ -75,7 +75,7 @@ extension Database {
         }
         if commit.emptiedTables.isEmpty, commit.writes.count == 1, let write = commit.writes.first {
             let partsThreshold = min((configuration.entryByteCountMax ?? .max) / 2, 16 << 20)
-            if write.rows.byteCount > partsThreshold, membersHave(.commands2),
+            if write.rows.byteCount > partsThreshold, membersHave(.writeStreams),
                 let parts = try writer(for: write).parts(write, streamID: streamID)
             {
                 return .parts(parts)
@@ -118,8 +118,8 @@ extension Database {
         return ids
     }
 
-    func checkCommands5() throws(DatabaseError) {
-        guard membersHave(.commands5) else {
+    func requireTransactions() throws(DatabaseError) {
+        guard membersHave(.transactions) else {
             throw DatabaseError(
                 .failedPrecondition, "this needs all nodes to run this version; upgrade the others",
                 reason: .upgradeRequired)

@@ -48,7 +48,8 @@ package struct DatabaseTransaction: Sendable {
     /// that its isolation level validates.
     package var reads: ReadSet
     private var changes: [String: Changes] = [:]
-    private var byteCount = 0
+    /// The size of the rows that it has changed.
+    package private(set) var byteCount = 0
 
     /// Begins with the tables as they are now.
     ///

@@ -54,6 +54,9 @@ public final class TableWriter: Sendable {
         columns = try StreamColumns(schema, of: table, isNew: preparation?.createsTable ?? false)
     }
 
+    /// The ID by which the proposals name the table. It changes when the table is truncated, altered or replaced.
+    package var writeID: UInt64 { target.writeID }
+
     /// The table that is written to.
     public var table: TableDescription {
         target.description

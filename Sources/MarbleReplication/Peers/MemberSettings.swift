@@ -13,6 +13,8 @@ package struct MemberSettings: Sendable {
     package var isJoining = false
     /// Whether the cluster is known never to have run, so that a majority may begin it.
     package var isNewCluster = false
+    /// What this release supports, including the features of its state machine.
+    package var features = RaftFeatures.replication
     package var leaseReads = false
     package var leaderPriority: UInt64 = 0
 

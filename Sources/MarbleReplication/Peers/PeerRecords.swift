@@ -322,7 +322,9 @@ package struct PeerRecords: Sendable {
         endpoints[peer] != nil && outages[peer] == nil
     }
 
-    private var ownFeatures: RaftFeatures { settings.leaseReads ? [.own, .leases] : .own }
+    private var ownFeatures: RaftFeatures {
+        settings.features.union(settings.leaseReads ? .leases : [])
+    }
 
     private func commonFeatures() -> RaftFeatures {
         // Nobody joins who doesn't know how members change, and with it all that is older. The same is asked of founders that
@@ -330,7 +332,7 @@ package struct PeerRecords: Sendable {
         let hasChanged = identity.membership != nil || identity.firstMajority != nil
         return endpoints.keys.reduce(ownFeatures) { features, peer in
             let isFounding = identity.members.isEmpty || peer <= identity.members.count
-            let unheard: RaftFeatures = isFounding && !hasChanged ? [] : .own
+            let unheard: RaftFeatures = isFounding && !hasChanged ? [] : settings.features
             return features.intersection(
                 identity.peerRecords[String(peer)]?.features ?? unheard)
         }

@@ -5,6 +5,8 @@ package import NIOCore
 /// An earlier release that finds such a command in its log, as after a downgrade, would refuse it and go on with another
 /// state than the other members. So these commands are marked, and it refuses the log.
 package protocol RaftEvolvingStateMachine: RaftStateMachine {
+    /// The features that the node advertises for it.
+    static var features: RaftFeatures { get }
     /// Whether there are releases that don't know a command.
     static func isIncompatible(_ command: ByteBuffer) -> Bool
     /// Whether there are releases that accept incompatible commands, but don't know this one.

@@ -94,7 +94,7 @@ extension DatabaseFlightService {
     func pinState(
         extending index: UInt64? = nil, for context: FlightCallContext
     ) async throws -> (index: UInt64, end: Date)? {
-        guard database.membersHave(.commands3) else { return nil }
+        guard database.membersHave(.pins) else { return nil }
         let end = Date(timeIntervalSinceNow: TimeInterval(Self.pinSecondsDefault))
         func pin(isFlight: Bool) async throws -> [FlightResult] {
             let body = JSONWriter.object { writer in

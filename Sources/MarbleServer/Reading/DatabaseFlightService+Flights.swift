@@ -83,7 +83,7 @@ extension DatabaseFlightService {
         let infos = try await answering {
             try await linearize()
             var infos: [FlightInfo] = []
-            for table in database.tables where table.name.hasPrefix(prefix) {
+            for table in database.tables where table.name.utf8.starts(with: prefix.utf8) {
                 infos.append(
                     try info(
                         ScanRequest(table: table.name), .path([table.name]), at: locations))

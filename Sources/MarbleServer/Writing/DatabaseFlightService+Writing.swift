@@ -70,7 +70,7 @@ extension DatabaseFlightService {
         while true {
             let writer = try database.openWriter(
                 table: table, schemaMessage: schema,
-                canAlter: raft.memberFeatures.contains(.commands2))
+                canAlter: raft.memberFeatures.contains(.writeStreams))
             guard isValid, let preparation = writer.preparation else { return writer }
             do {
                 try await commit(preparation.command)

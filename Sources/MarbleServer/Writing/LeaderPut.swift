@@ -71,7 +71,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
 
     private func write(_ messages: ArraySlice<FlightData>) {
         // A member of an older version can't read which stream a batch belongs to.
-        let streamID = raft.memberFeatures.contains(.commands2) ? streamID : nil
+        let streamID = raft.memberFeatures.contains(.writeStreams) ? streamID : nil
         let firstToken = nextBatch
         let byteCountBefore = inFlightByteCount
         var payloads: [ByteBuffer] = []

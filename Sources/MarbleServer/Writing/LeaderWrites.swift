@@ -90,7 +90,7 @@ struct LeaderWrites: Sendable {
     private func typingCommand(for write: TableWrite) -> ByteBuffer? {
         let writer = try? database.openWriter(
             table: write.table, schemaMessage: ByteBuffer(encapsulating: write.rows.schema),
-            canAlter: raft.memberFeatures.contains(.commands2))
+            canAlter: raft.memberFeatures.contains(.writeStreams))
         guard let preparation = writer?.preparation, !preparation.createsTable else { return nil }
         return preparation.command
     }
