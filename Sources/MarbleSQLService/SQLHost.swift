@@ -1,6 +1,8 @@
 package import MarbleArrow
+internal import MarbleArrowNIO
 package import MarbleDB
 package import MarbleFlight
+internal import NIOCore
 
 /// What the SQL service needs from its node. The node finds the leader; the service never sees where a write is applied.
 package protocol SQLHost: Sendable {
@@ -52,6 +54,25 @@ package enum CatalogChange: Sendable {
     /// `renamed` has the former names of columns by their new names; `defaults` has one row with the values of new columns.
     case alter(
         table: String, schema: ArrowSchema, renamed: [String: String], defaults: ArrowRecordBatch?)
+}
+
+extension CatalogChange {
+    /// Throws if the leader would refuse to propose the change. Changes nothing.
+    func check(in database: Database) throws(DatabaseError) {
+        switch self {
+        case .create(let table, let schema, let primaryKey):
+            _ = try database.createTableCommand(
+                name: table, schemaMessage: ByteBuffer(encapsulating: schema),
+                primaryKey: primaryKey)
+        case .rename(let table, let name):
+            _ = try database.renameTableCommand(name: table, to: name)
+        case .alter(let table, let schema, let renamed, let defaults):
+            _ = try database.redefineTableCommand(
+                name: table, schemaMessage: ByteBuffer(encapsulating: schema), renamed: renamed,
+                defaults: defaults)
+        case .drop, .truncate: break
+        }
+    }
 }
 
 extension DatabaseError {

@@ -15,6 +15,7 @@ package final class SQLResources: Sendable {
     let transactions: SQLTransactions
     let sessions: SQLSessions
     let prepared = PreparedStatements()
+    let returnedRows = ReturnedRows()
     let statements = StatementCache<ParsedStatement>()
     let descriptions = StatementCache<SQLService.Description>()
 
@@ -74,6 +75,17 @@ package struct SQLService: Sendable {
         try withStatus { () throws(DatabaseError) in try database.outline(of: name) }
     }
 
+    /// The refusal of a name that SQL can't tell from an existing table's.
+    static func tableExists(_ name: String, wanted: String) -> FlightError {
+        FlightError(
+            .alreadyExists,
+            "table \"\(name)\" exists already"
+                + (name == wanted
+                    ? "; drop it first, or choose another name"
+                    : ", and SQL finds names in any case"),
+            reason: .tableExists)
+    }
+
     /// The scope of a statement in a transaction. Only the statement that takes the snapshot needs the leader.
     private func scope(in name: String) async throws -> StatementScope {
         let transaction = try transactions.find(name)
@@ -92,13 +104,14 @@ package struct SQLService: Sendable {
             guard ticket.transaction == nil else {
                 throw FlightError(.failedPrecondition, "the statement belongs to a transaction")
             }
-            let name = try transactions.begin(SQLTransactionMode(begin: ticket.sql))
+            let name = try transactions.begin(
+                SQLTransactionMode(begin: ticket.sql), by: context.identity)
             return try Self.row(Self.beginSchema, .text(name))
         case .commit, .rollback:
             guard let transaction = ticket.transaction else {
                 throw FlightError(
                     .failedPrecondition,
-                    "there is no transaction; \"begin\" gives one, and the ticket's \"transaction\" names it"
+                    "there is no transaction; run \"begin\", and pass its result as the ticket's \"transaction\""
                 )
             }
             let rowCount = try await end(transaction, commits: change == .commit, context)
@@ -114,6 +127,7 @@ package struct SQLService: Sendable {
         _ change: SQLChange, _ ticket: SQLTicket, _ context: FlightCallContext
     ) async throws -> SQLChangeResult {
         try context.require(change.requiredRole, for: "this statement")
+        try transactions.checkUser(of: ticket.transaction, context)
         let transaction = try ticket.transaction.map { try transactions.find($0) }
         try transaction?.checkWritable()
         do {
@@ -173,7 +187,7 @@ package struct SQLService: Sendable {
             batches.append(batch)
         }
         guard let schema = decoder.schema else {
-            throw FlightError(.internal, "the SQL process gave no rows for the write")
+            throw FlightError(.internal, "the SQL process returned no result for the write")
         }
         return batches.isEmpty ? .empty(schema) : try .concatenate(batches)
     }
@@ -201,12 +215,9 @@ package struct SQLService: Sendable {
     ) async throws {
         let statement = try await statement(ticket.sql)
         guard statement.change == .query else {
-            let batch = try await perform(statement.change, ticket, context)
-            return try await writer.write(contentsOf: [
-                FlightData(schema: batch.schema), FlightData(batch: batch),
-            ])
+            return try await writer.write(result: perform(statement.change, ticket, context))
         }
-        try await read(statement, ticket) { try await writer.write($0, isFollowed: $1) }
+        try await read(statement, ticket, context) { try await writer.write($0, isFollowed: $1) }
     }
 
     /// A table as a query sees it; nil if there is none, which DuckDB then reports.
@@ -273,7 +284,7 @@ package struct SQLService: Sendable {
             guard byteCount <= Self.actionByteCountMax else {
                 throw FlightError(
                     .resourceExhausted,
-                    "the result has more than \(Self.actionByteCountMax) bytes as JSON; ask for fewer rows, or read it with do_get"
+                    "the result has more than \(Self.actionByteCountMax) bytes as JSON; request fewer rows, or read it with do_get"
                 )
             }
         }
@@ -281,7 +292,7 @@ package struct SQLService: Sendable {
         if statement.change == .query {
             var decoder = FlightBatchDecoder(validation: .structure)
             do {
-                try await read(statement, ticket) { data, _ in
+                try await read(statement, ticket, context) { data, _ in
                     let batch = try decoder.decode(data)
                     schema = decoder.schema ?? schema
                     if let batch { try add(batch) }
@@ -335,9 +346,10 @@ package struct SQLService: Sendable {
     ///
     /// - Parameter take: is also told whether the next message, or the end, comes at once.
     private func read(
-        _ statement: ParsedStatement, _ ticket: SQLTicket,
+        _ statement: ParsedStatement, _ ticket: SQLTicket, _ context: FlightCallContext,
         _ take: (FlightData, _ isFollowed: Bool) async throws -> Void
     ) async throws {
+        try transactions.checkUser(of: ticket.transaction, context)
         var scope: StatementScope?
         if let transaction = ticket.transaction {
             scope = try await self.scope(in: transaction)
@@ -478,6 +490,7 @@ package struct SQLService: Sendable {
 
     /// Ends a transaction, and returns how many rows it has written. It has ended also if it can't be committed.
     func end(_ name: String, commits: Bool, _ context: FlightCallContext) async throws -> Int64 {
+        try transactions.checkUser(of: name, context)
         let transaction = transactions.end(name)
         // A transaction that isn't open has been rolled back, which is what the client wants.
         guard commits else { return 0 }
@@ -512,10 +525,19 @@ extension FlightError {
         if let text = message.range(of: "\n\nLINE ") {
             error.message = String(message[..<text.lowerBound])
         }
+        error.message.replace(" in REPLACE list", with: "")
         for name in [SQLChange.target, "marble_rows"] {
             error.message.replace(name, with: change.table ?? "")
         }
         return error
+    }
+}
+
+extension FlightWriter<FlightData> {
+    /// Sends a complete result, in messages that gRPC's libraries accept by default.
+    func write(result rows: ArrowRecordBatch) async throws {
+        try await write(FlightData(schema: rows.schema), isFollowed: true)
+        for part in rows.parts(byteCountMax: 2 << 20) { try await write(FlightData(batch: part)) }
     }
 }
 

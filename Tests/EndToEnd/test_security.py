@@ -675,3 +675,22 @@ def test_marble_token_names_what_it_cannot_use(arguments, named):
     done = marble("token", *arguments)
     assert done.returncode != 0
     assert named in done.stderr
+
+
+def test_transactions_belong_to_their_users(cluster):
+    def sql(client, text, **others):
+        ticket = flight.Ticket(json.dumps({"sql": text, **others}).encode())
+        return client.do_get(ticket, TIMEOUT).read_all().column(0)[0].as_py()
+
+    node = cluster.nodes[0]
+    with connected(node, cluster.access_of("reader")) as reader, connected(node, cluster.access_of("writer")) as writer:
+        names = [sql(reader, "begin") for _ in range(1000)]
+        with pytest.raises(pa.ArrowInvalid, match="1000 transactions are open"):
+            sql(reader, "begin")
+        name = sql(writer, "begin")
+        for text in ("select 1", "rollback"):
+            with pytest.raises(flight.FlightUnauthorizedError, match="begun by another user"):
+                sql(reader, text, transaction=name)
+        assert sql(writer, "commit", transaction=name) == 0
+        for name in names:
+            sql(reader, "rollback", transaction=name)

@@ -337,7 +337,7 @@ def test_whole_numbers_of_64_bits_are_exact_parameters(cluster, cursor, table):
     cursor.execute(f"create table {table} (id ubigint primary key)")
     cursor.execute(f"insert into {table} values (9223372036854775808), (9223372036854775809)")
     statement = f"delete from {table} where id = ?"
-    with pytest.raises(pa.ArrowInvalid, match="text"):
+    with pytest.raises(pa.ArrowInvalid, match="as a string"):
         act(cluster.nodes[0], "sql", {"sql": statement, "params": [2**64]})
     act(cluster.nodes[0], "sql", {"sql": statement, "params": [2**63 + 1]})
     assert contents(cluster.nodes[1], table) == [(2**63,)]

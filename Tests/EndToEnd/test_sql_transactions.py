@@ -263,9 +263,9 @@ def test_a_row_that_is_joined_several_times_is_updated_once(cluster, accounts):
 
 def test_types_that_tables_lack_are_refused(cluster, table):
     for kind in ("bit", "uhugeint", "timetz", "struct(a bignum)"):
-        with pytest.raises(REFUSED, match="which tables don't have"):
+        with pytest.raises(REFUSED, match="which tables don't support"):
             statement(cluster.nodes[0], f"create table {table} (a {kind})")
-    with pytest.raises(REFUSED, match="which tables don't have"):
+    with pytest.raises(REFUSED, match="which tables don't support"):
         statement(cluster.nodes[0], f"create table {table} as select '101'::bit as a")
 
 

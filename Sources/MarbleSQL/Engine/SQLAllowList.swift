@@ -37,18 +37,29 @@ enum SQLAllowList {
             tree.tableFunctions.first {
                 !tableFunctions.contains($0) && !catalogFunctions.contains($0)
             } ?? tree.functions.intersection(refusedFunctions).min()
-        if let refused {
-            throw FlightError(
-                .permissionDenied,
-                "the function \(refused)() isn't available: statements can't access the node's files, extensions or settings. Load files with marble import"
-            )
-        }
+        if let refused { throw refusal(of: refused) }
         guard tree.nodeTypes.allSatisfy({ !$0.hasSuffix("_NODE") || queryNodeTypes.contains($0) })
         else {
             throw .unsupported(
                 "a query that changes data",
                 "run INSERT, UPDATE or DELETE as a statement of its own")
         }
+    }
+
+    /// Checks the scalar functions in a text for which DuckDB returns no syntax tree, such as a default or `RETURNING`.
+    static func checkFunctions(in text: SQLTokens) throws(FlightError) {
+        for position in text.tokens.indices where text.isSymbol(position + 1, "(") {
+            guard let name = text.name(position)?.lowercased(), refusedFunctions.contains(name)
+            else { continue }
+            throw refusal(of: name)
+        }
+    }
+
+    private static func refusal(of function: String) -> FlightError {
+        FlightError(
+            .permissionDenied,
+            "the function \(function)() isn't available: statements can't access the node's files, extensions or settings. Load files with marble import"
+        )
     }
 
     /// A statement that is claimed to only read.

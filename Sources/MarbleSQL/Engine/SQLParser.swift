@@ -31,8 +31,13 @@ final class SQLParser: Sendable {
             return (reading.text, SQLSyntax(trees, parameters: parameters))
         }
         // DuckDB serializes only queries. Outside the main one, a client's SQL can read only in subqueries, as of RETURNING.
-        let texts = (change.reads == nil ? [request.sql] : []) + change.steps + [change.result]
-        let subqueries = texts.map { SQLTokens($0) }.flatMap { $0.subqueries.map($0.text) }
+        let texts =
+            (change.reads == nil ? [request.sql] : []) + change.preparations + change.steps + [
+                change.result
+            ]
+        let tokens = texts.map { SQLTokens($0) }
+        for text in tokens { try SQLAllowList.checkFunctions(in: text) }
+        let subqueries = tokens.flatMap { $0.subqueries.map($0.text) }
         var main: [SQLSyntaxTree] = []
         if let reads = change.reads { main = try await requiredTrees(of: reads) }
         var others: [SQLSyntaxTree] = []

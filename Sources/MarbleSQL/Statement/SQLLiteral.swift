@@ -177,7 +177,8 @@ struct SQLLiteralReader {
                 tokens.text(position - 2..<position + 1) == "\(digits).\(fraction)"
             else { return nil }
             position += 1
-            return Double("\(sign)\(digits).\(fraction)").map { .number($0) }
+            // It is a decimal, which has no negative zero.
+            return Double("\(sign)\(digits).\(fraction)").map { .number($0 == 0 ? 0 : $0) }
         case .text where !isNegative:
             guard let text = tokens.string(position) else { return nil }
             position += 1

@@ -193,7 +193,7 @@ struct StatementReader {
         let table = try name()
         let returning = try takeReturning()
         let alias = try alias(before: "SET")
-        let source = tokens.text(nameStart..<position)
+        let source = source(nameStart..<position, of: table, alias: alias)
         guard skip("SET") else {
             throw .syntax("expected SET after the table name in UPDATE")
         }
@@ -255,7 +255,7 @@ struct StatementReader {
             throw .syntax(
                 "expected USING or WHERE in DELETE at \(tokens.text(position..<position + 1))")
         }
-        let source = tokens.text(nameStart..<position)
+        let source = source(nameStart..<position, of: table, alias: alias)
         let keys = try keys(table) ?? []
         guard !keys.isEmpty else {
             throw FlightError(
@@ -390,6 +390,15 @@ struct StatementReader {
     }
 
     // MARK: Parts
+
+    /// The changed table and its alias, for a `FROM` clause. A common table expression with its name must not hide it.
+    private func source(_ range: Range<Int>, of table: String, alias: String?) -> String {
+        let mayBeHidden = (0..<start).contains {
+            tokens.tokens[$0].depth == 0 && tokens.name($0)?.sqlKey == table.sqlKey
+        }
+        return mayBeHidden
+            ? "temp.main.\(table.sqlName) AS \(alias ?? table.sqlName)" : tokens.text(range)
+    }
 
     /// Steps over another name for the table, with `AS` or without, and returns it as it is written.
     private mutating func alias(before words: String...) throws(FlightError) -> String? {

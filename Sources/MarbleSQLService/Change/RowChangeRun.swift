@@ -64,6 +64,9 @@ struct RowChangeRun: Sendable {
         if operation == .delete, returned != nil {
             written = written.select(table.primaryKey.compactMap { table.schema.index(of: $0) })
         }
+        if written.rowCount > 0, table.losesKeyNanoseconds(in: written.schema) {
+            try table.checkKeysAreMicroseconds(scope.keys(of: table))
+        }
         let stored = try storedForm(of: written, in: table, keepsStoredValues: operation == .upsert)
         return try write(stored, operation, to: table, returning: returned)
     }

@@ -30,7 +30,7 @@ struct SQLRowSearch {
             guard !isDependent, !insert.isReplacing else {
                 throw FlightError(
                     .failedPrecondition,
-                    "table \"\(table.name)\" has no primary key, so no row can be in conflict with another"
+                    "table \"\(table.name)\" has no primary key, so rows can't conflict; use a plain INSERT"
                 )
             }
             return

@@ -10,7 +10,7 @@ struct SQLTableDefinition {
 
     /// Fails if a column is of a type whose values would come back as something else.
     static let typeCheck = """
-        SELECT error('column "' || column_name || '" is ' || data_type || ', which tables don''t have; cast it to another type') \
+        SELECT error('column "' || column_name || '" is ' || data_type || ', which tables don''t support; cast it to another type') \
         FROM duckdb_columns() WHERE table_name = '\(SQLChange.target)' \
         AND regexp_matches(data_type, '\\b(BIT|BIGNUM|GEOMETRY|UHUGEINT|VARIANT|TIME WITH TIME ZONE)\\b')
         """

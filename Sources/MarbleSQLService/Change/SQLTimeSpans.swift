@@ -35,7 +35,7 @@ extension DatabaseState.TableOutline {
             guard interval.months == 0, !days.overflow, !sum.overflow else {
                 throw FlightError(
                     .invalidArgument,
-                    "column \"\(name)\" has durations, and an interval with months, or of more than 292 years, is none; give it in days or less"
+                    "column \"\(name)\" stores durations, which can't hold an interval with months or of more than 292 years; specify it in days or smaller units"
                 )
             }
             builder.append(.int(sum.partialValue))
@@ -45,6 +45,35 @@ extension DatabaseState.TableOutline {
 
     /// Whether the table has spans of time, whose nanoseconds DuckDB doesn't see.
     var hasNanoseconds: Bool { schema.fields.contains { $0.type.hasNanoseconds } }
+
+    /// Whether rows of DuckDB with this schema have a key column in microseconds that the table has in nanoseconds.
+    func losesKeyNanoseconds(in found: ArrowSchema) -> Bool {
+        primaryKey.contains { name in
+            guard let own = schema.index(of: name), let other = found.index(of: name) else {
+                return false
+            }
+            return schema.fields[own].type.hasNanoseconds
+                && !found.fields[other].type.isNanosecondInstant
+        }
+    }
+
+    /// Throws if a key has nanoseconds, because DuckDB's rows would then name another key.
+    func checkKeysAreMicroseconds(_ keys: TableScan) throws {
+        while let batch = try keys.next() {
+            for (field, column) in zip(batch.schema.fields, batch.columns)
+            where field.type.hasNanoseconds {
+                for row in 0..<column.length {
+                    guard case .int(let value) = column.value(at: row), value % 1000 != 0 else {
+                        continue
+                    }
+                    throw FlightError(
+                        .unimplemented,
+                        "the key column \"\(field.name)\" has values with nanoseconds, which SQL rounds to microseconds; update or delete these rows with do_put"
+                    )
+                }
+            }
+        }
+    }
 
     /// Rows that have the nanoseconds of stored ones with their keys, where spans are the same in microseconds.
     ///

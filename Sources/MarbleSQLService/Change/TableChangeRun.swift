@@ -26,7 +26,11 @@ struct TableChangeRun: Sendable {
             try await ifThere(ifExists) { try await apply(.drop(table: sql.table(name).name)) }
         case .rename(let name, let other, let ifExists):
             try await ifThere(ifExists) {
-                try await apply(.rename(table: sql.table(name).name, to: other))
+                let table = try sql.table(name)
+                if let existing = try? sql.table(other), existing.id != table.id {
+                    throw SQLService.tableExists(existing.name, wanted: other)
+                }
+                try await apply(.rename(table: table.name, to: other))
             }
         case .alter(let alteration):
             try await ifThere(alteration.ifExists) { try await perform(alteration) }
@@ -42,8 +46,15 @@ struct TableChangeRun: Sendable {
     }
 
     private func apply(_ change: CatalogChange) async throws {
-        try await sql.commitImplicitly(transaction, context)
+        try await commitTransaction(before: change)
         try await host.apply(change, context)
+    }
+
+    /// Commits the client's transaction, unless it is already known that the change will be refused.
+    private func commitTransaction(before change: CatalogChange) async throws {
+        guard transaction != nil else { return }
+        try withStatus { () throws(DatabaseError) in try change.check(in: host.database) }
+        try await sql.commitImplicitly(transaction, context)
     }
 
     // MARK: CREATE TABLE
@@ -52,13 +63,7 @@ struct TableChangeRun: Sendable {
         let old = try? sql.table(creation.table)
         if creation.ifNotExists, old != nil { return 0 }
         if let old, !creation.isReplacing {
-            throw FlightError(
-                .alreadyExists,
-                "table \"\(old.name)\" exists already"
-                    + (old.name == creation.table
-                        ? "; drop it first, or choose another name"
-                        : ", and SQL finds names in any case"),
-                reason: .tableExists)
+            throw SQLService.tableExists(old.name, wanted: creation.table)
         }
         let publication = TablePublication(
             host: host, name: old?.name ?? creation.table, isReplacing: creation.isReplacing,
@@ -95,19 +100,18 @@ struct TableChangeRun: Sendable {
         let columns = FlightSQLColumn.removed(
             from: try await find("SELECT * FROM \(SQLChange.target)").schema)
         let definition = try SQLTableDefinition(try await find(SQLTableDefinition.query))
-        func create(_ name: String) async throws {
-            try await host.apply(
-                .create(
-                    table: name, schema: definition.schema(columns),
-                    primaryKey: definition.primaryKey(in: columns)), context)
+        func change(_ name: String) -> CatalogChange {
+            .create(
+                table: name, schema: definition.schema(columns),
+                primaryKey: definition.primaryKey(in: columns))
         }
-        try await sql.commitImplicitly(transaction, context)
+        try await commitTransaction(before: change(creation.table))
         guard replaces else {
-            try await create(creation.table)
+            try await host.apply(change(creation.table), context)
             return 0
         }
         return try await publication.run { stagingTable, _ in
-            try await create(stagingTable)
+            try await host.apply(change(stagingTable), context)
             return 0
         }
     }
@@ -116,6 +120,11 @@ struct TableChangeRun: Sendable {
     private func createFromQuery(
         _ creation: SQLCreation, _ publication: TablePublication
     ) async throws -> Int64 {
+        if transaction != nil, let query = creation.reads {
+            // A query that can't be bound leaves the transaction as it is.
+            let ticket = SQLTicket(sql: query)
+            _ = try await sql.describe(sql.statement(query), ticket)
+        }
         try await sql.commitImplicitly(transaction, context)
         let search = search(creation, result: "SELECT * FROM \(SQLChange.target)")
         return try await publication.run { stagingTable, scope in
@@ -143,11 +152,10 @@ struct TableChangeRun: Sendable {
     /// DuckDB alters a table with the same columns and one row of nulls: what has changed, the table's columns follow.
     private func perform(_ alteration: SQLAlteration) async throws {
         // The commit stays outside of the retries: a conflict there is the transaction's, and ends it.
-        if let transaction {
-            guard try await change(of: sql.table(alteration.table), by: alteration) != nil else {
-                return
-            }
-            try await sql.commitImplicitly(transaction, context)
+        if transaction != nil {
+            guard let change = try await change(of: sql.table(alteration.table), by: alteration)
+            else { return }
+            try await commitTransaction(before: change)
         }
         _ = try await Autocommit(host: host, context: context).run { scope in
             if let change = try await change(of: scope.table(alteration.table), by: alteration) {

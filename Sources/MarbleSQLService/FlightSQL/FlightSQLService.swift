@@ -39,7 +39,7 @@ package struct FlightSQLService: Sendable {
             }
             guard let ticket = try query(command, caller) else {
                 throw FlightError(
-                    .invalidArgument, "this message of Flight SQL isn't for get_flight_info")
+                    .invalidArgument, "this Flight SQL message isn't valid for get_flight_info")
             }
             // A query is run when it is read. A statement that changes rows is run now, as some drivers send each one as a
             // query, and don't read its result.
@@ -49,6 +49,21 @@ package struct FlightSQLService: Sendable {
                 return FlightInfo(
                     schema: ByteBuffer(encapsulating: ArrowSchema([])), descriptor: descriptor,
                     endpoints: [], totalRecords: result)
+            }
+            if statement.change != .query, runsChanges {
+                let result = try await sql.resources.running.track(ticket.sql, context) {
+                    try await write(statement.change, ticket, context)
+                }
+                let rows: ArrowRecordBatch =
+                    if let rows = result.rows { rows } else {
+                        .empty(try await sql.describe(statement, ticket).schema)
+                    }
+                let handle = try sql.resources.returnedRows.add(rows)
+                var info = Self.info(
+                    schema: ByteBuffer(encapsulating: rows.schema), descriptor,
+                    FlightSQLCommand.ticket(handle: handle))
+                info.totalRecords = Int64(rows.rowCount)
+                return info
             }
             // The ticket has all of the statement, so that any node can read it.
             let request = try SQLRequest(
@@ -99,9 +114,12 @@ package struct FlightSQLService: Sendable {
                 FlightData(schema: batch.schema), FlightData(batch: batch),
             ])
         case .statementTicket(let handle):
+            if let rows = try sql.resources.returnedRows.find(handle) {
+                return try await writer.write(result: rows)
+            }
             let request = try handle.decoded(SQLRequest.self)
             guard request.change == nil else {
-                throw FlightError(.invalidArgument, "the ticket isn't one of get_flight_info's")
+                throw FlightError(.invalidArgument, "the ticket wasn't returned by get_flight_info")
             }
             try await sql.run(
                 SQLTicket(
@@ -110,7 +128,7 @@ package struct FlightSQLService: Sendable {
         default:
             let caller = Caller(context)
             guard let ticket = try query(command, caller) else {
-                throw FlightError(.invalidArgument, "this message of Flight SQL is no ticket")
+                throw FlightError(.invalidArgument, "this Flight SQL message isn't a ticket")
             }
             guard try await sql.statement(ticket.sql).change.controlsTransaction else {
                 return try await sql.run(ticket, to: writer, context: context)
@@ -140,7 +158,8 @@ package struct FlightSQLService: Sendable {
         if let name = ticket.transaction {
             ticket.transaction = try sessions.transaction(ofStatementPreparedIn: name, by: caller)
         } else {
-            ticket.transaction = sessions.transaction(of: caller)
+            ticket.transaction =
+                sessions.transaction(of: caller) ?? sessions.driverTransaction(of: caller)?.name
         }
         return ticket
     }
@@ -179,7 +198,7 @@ package struct FlightSQLService: Sendable {
             return []
         case .beginTransaction:
             let name = try sql.resources.transactions.begin(
-                SQLTransactionMode(), owners: caller.owners)
+                SQLTransactionMode(), by: caller.identity, owners: caller.owners)
             return [FlightSQLResult.transaction(name)]
         case .endTransaction(let transaction, let commits):
             _ = try await sql.end(transaction, commits: commits, context)
@@ -204,6 +223,14 @@ package struct FlightSQLService: Sendable {
         }
     }
 
+    /// Runs a change once for each row of parameters.
+    private func write(
+        _ change: SQLChange, _ ticket: SQLTicket, _ context: FlightCallContext
+    ) async throws -> SQLChangeResult {
+        guard ticket.parameters?.rowCount != 0 else { return SQLChangeResult() }
+        return try await sql.write(change, ticket, context)
+    }
+
     private func performUpdate(
         _ ticket: SQLTicket, _ caller: Caller, _ context: FlightCallContext
     ) async throws -> Int64 {
@@ -215,23 +242,31 @@ package struct FlightSQLService: Sendable {
             )
         }
         guard change.controlsTransaction else {
-            return try await sql.write(change, ticket, context).rowCount ?? 0
+            return try await write(change, ticket, context).rowCount ?? 0
         }
         let session = sessions.transaction(of: caller)
         guard ticket.transaction == session else {
             throw FlightError(
                 .failedPrecondition,
-                "the driver has begun a transaction by itself; commit or roll back by its methods")
+                "the driver has begun a transaction by itself; end it with the driver's commit or rollback method"
+            )
         }
         guard change != .begin else {
             try sessions.begin(SQLTransactionMode(begin: ticket.sql), by: caller)
             return 0
         }
         guard let session else {
+            // A COMMIT that has failed has ended the transaction, and programs then roll back.
+            if change == .rollback, sessions.takeFailedCommit(of: caller) { return 0 }
             throw FlightError(.failedPrecondition, "the connection has no transaction")
         }
         sessions.forget(session, of: caller)
-        return try await sql.end(session, commits: change == .commit, context)
+        do {
+            return try await sql.end(session, commits: change == .commit, context)
+        } catch {
+            sessions.noteFailedCommit(of: caller)
+            throw error
+        }
     }
 
     /// Takes a `do_put`, and returns what it is answered with.
@@ -248,31 +283,41 @@ package struct FlightSQLService: Sendable {
                     rowCount: try await update(ticket(text, transaction, caller), caller, context))
             case .preparedStatementUpdate(let handle):
                 var ticket = try statement(handle, caller)
-                ticket.parameters = try await parameters(messages) ?? ticket.parameters
+                let byteCountMax = sql.host.statementByteCountMax
+                ticket.parameters =
+                    try await parameters(messages, byteCountMax: byteCountMax) ?? ticket.parameters
                 return FlightSQLResult.updated(rowCount: try await update(ticket, caller, context))
             case .preparedStatementQuery(let handle):
-                try prepared.bind(try await parameters(messages), to: handle)
+                let byteCountMax = min(
+                    sql.host.statementByteCountMax, PreparedStatements.parameterByteCountMax)
+                try prepared.bind(
+                    try await parameters(messages, byteCountMax: byteCountMax), to: handle)
                 return FlightSQLResult.bound(handle: handle)
             case .statementIngest(var ingest):
                 ingest.transaction = ingest.transaction ?? sessions.transaction(of: caller)
-                let run = IngestRun(sql: sql, ingest: ingest, context: context)
+                let run = IngestRun(
+                    sql: sql, ingest: ingest,
+                    unnamedTransaction: sessions.driverTransaction(of: caller), context: context)
                 return FlightSQLResult.updated(rowCount: try await run.perform(messages))
             default:
-                throw FlightError(.invalidArgument, "this message of Flight SQL isn't for do_put")
+                throw FlightError(
+                    .invalidArgument, "this Flight SQL message isn't valid for do_put")
             }
         }
     }
 
-    /// The rows of a stream, as one batch; nil for a stream without any.
+    /// The rows of a stream as one batch, which may be empty; nil for a stream without columns.
     private func parameters(
-        _ messages: some AsyncSequence<FlightData, any Error>
+        _ messages: some AsyncSequence<FlightData, any Error>, byteCountMax: Int
     ) async throws -> ArrowRecordBatch? {
-        var decoder = FlightBatchDecoder()
-        var batches: [ArrowRecordBatch] = []
-        for try await data in messages {
-            if let batch = try decoder.decode(data), batch.rowCount > 0 { batches.append(batch) }
+        var stream = BufferedRows(byteCountMax: byteCountMax)
+        for try await data in messages where try !stream.append(data) {
+            throw FlightError(
+                .resourceExhausted,
+                "the statement's parameters exceed the limit of \(byteCountMax) bytes; send fewer rows at a time, or use bulk ingestion"
+            )
         }
-        guard batches.first?.columns.isEmpty == false else { return nil }
-        return try ArrowRecordBatch.concatenate(batches)
+        guard let schema = stream.schema, !schema.fields.isEmpty else { return nil }
+        return stream.batches.isEmpty ? .empty(schema) : try .concatenate(stream.batches)
     }
 }

@@ -7,18 +7,24 @@ internal import MarbleSQL
 struct IngestRun: Sendable {
     let sql: SQLService
     let ingest: FlightSQLIngest
+    /// The transaction that ADBC's driver has open, and doesn't name in an ingestion.
+    let unnamedTransaction: SQLTransaction?
     let context: FlightCallContext
 
     /// - Returns: how many rows were written.
     func perform(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64 {
         try context.require(.writer, for: "writing rows")
         guard !ingest.isTemporary else {
-            throw FlightError(.unimplemented, "there are no temporary tables")
+            throw FlightError(.unimplemented, "temporary tables aren't supported")
         }
+        try sql.resources.transactions.checkUser(of: ingest.transaction, context)
         let transaction = try ingest.transaction.map { try sql.resources.transactions.find($0) }
         try transaction?.checkWritable()
         try await sql.host.linearize()
         let isThere = (try? sql.host.database.table(named: ingest.table)) != nil
+        if !isThere, let other = try? sql.table(ingest.table) {
+            throw SQLService.tableExists(other.name, wanted: ingest.table)
+        }
         switch (isThere, ingest.ifThere, ingest.ifMissing) {
         case (true, .fail, _), (true, .unspecified, .create):
             throw FlightError(
@@ -47,8 +53,15 @@ struct IngestRun: Sendable {
                 return try await load(messages, into: stagingTable)
             }
         case (true, _, _):
-            guard let transaction else { return try await load(messages, into: ingest.table) }
-            return try await append(messages, in: transaction)
+            if let transaction {
+                return try await append(messages, in: transaction, mayCommitAlone: false)
+            }
+            // A client with pending changes has to commit anyway. Any other may rely on the rows being committed at once.
+            guard let unnamed = unnamedTransaction, unnamed.hasChanges else {
+                return try await load(messages, into: ingest.table)
+            }
+            return try await append(
+                messages, in: unnamed, mayCommitAlone: !unnamed.depends(on: ingest.table))
         case (false, _, _):
             // Creating the table is DDL.
             try await sql.commitImplicitly(transaction, context)
@@ -65,25 +78,31 @@ struct IngestRun: Sendable {
     }
 
     /// Adds all rows of a stream to a transaction, or none.
+    ///
+    /// - Parameter mayCommitAlone: whether a stream that exceeds the transaction's limit is written outside of it.
     private func append(
-        _ messages: some AsyncSequence<FlightData, any Error>, in transaction: SQLTransaction
+        _ messages: some AsyncSequence<FlightData, any Error>, in transaction: SQLTransaction,
+        mayCommitAlone: Bool
     ) async throws -> Int64 {
-        let byteCountMax = DatabaseTransaction.byteCountMax
-        var decoder = FlightBatchDecoder()
-        var batches: [ArrowRecordBatch] = []
-        var byteCount = 0
-        for try await data in messages {
-            guard let rows = try decoder.decode(data), rows.rowCount > 0 else { continue }
-            let plain = try rows.decodingDictionaries(byteCountMax: byteCountMax)
-            byteCount += plain.byteCount
-            guard byteCount <= byteCountMax else {
+        let byteCountMax = DatabaseTransaction.byteCountMax - transaction.byteCount
+        var iterator = messages.makeAsyncIterator()
+        var stream = BufferedRows(byteCountMax: byteCountMax)
+        while let data = try await iterator.next(isolation: #isolation) {
+            if try stream.append(data) { continue }
+            guard mayCommitAlone else {
                 throw FlightError(
                     .resourceExhausted,
-                    "the transaction would change more than \(byteCountMax) bytes of rows, which is the limit; ingest the rows outside a transaction"
+                    "the transaction would change more than \(DatabaseTransaction.byteCountMax) bytes of rows, which is the limit; ingest the rows outside a transaction, or use the mode replace"
                 )
             }
-            batches.append(plain)
+            return try await sql.host.load(into: ingest.table) { send in
+                for data in stream.messages { try await send(data) }
+                while let data = try await iterator.next(isolation: #isolation) {
+                    try await send(data)
+                }
+            }
         }
+        let batches = stream.batches
         return try await sql.write(in: transaction.name, context) { scope in
             let table = try scope.table(ingest.table)
             var rowCount = 0

@@ -13,16 +13,23 @@ final class PreparedStatements: Sendable {
         /// nil once it is closed.
         var ticket: SQLTicket?
         var lastUse: UInt64
+
+        var byteCount: Int { (ticket?.sql.utf8.count ?? 0) + (ticket?.parameters?.byteCount ?? 0) }
     }
 
     private struct State {
         /// By the IDs that their handles begin with.
         var statements: [Substring: Statement] = [:]
         var useCount: UInt64 = 0
+        /// The sum of the statements' sizes.
+        var byteCount = 0
     }
 
-    /// Past it, those that have been unused for longest are forgotten.
+    /// The size of the parameters that can be bound to a statement until it runs.
+    static let parameterByteCountMax = 64 << 20
+    /// Past either limit, the least recently used statements are evicted.
     private static let countMax = 10_000
+    private static let byteCountMax = 256 << 20
     /// Clients send the handle with each call.
     private static let textByteCountMax = 16 << 10
 
@@ -40,10 +47,20 @@ final class PreparedStatements: Sendable {
     private func keep(_ ticket: SQLTicket?, as id: Substring) {
         state.withLockedValue { state in
             state.useCount += 1
-            state.statements[id] = Statement(ticket: ticket, lastUse: state.useCount)
-            guard state.statements.count > Self.countMax else { return }
-            let limit = state.useCount - UInt64(Self.countMax) * 7 / 8
-            state.statements = state.statements.filter { $0.value.lastUse >= limit }
+            let statement = Statement(ticket: ticket, lastUse: state.useCount)
+            let replaced = state.statements.updateValue(statement, forKey: id)
+            state.byteCount += statement.byteCount - (replaced?.byteCount ?? 0)
+            guard state.statements.count > Self.countMax || state.byteCount > Self.byteCountMax
+            else { return }
+            // Evicting an eighth at once amortizes the sort.
+            let oldestFirst = state.statements.sorted { $0.value.lastUse < $1.value.lastUse }
+            for (id, evicted) in oldestFirst.dropLast()
+            where state.statements.count > Self.countMax / 8 * 7
+                || state.byteCount > Self.byteCountMax / 8 * 7
+            {
+                state.statements[id] = nil
+                state.byteCount -= evicted.byteCount
+            }
         }
     }
 
@@ -74,7 +91,7 @@ final class PreparedStatements: Sendable {
         if let ticket = statement?.ticket { return ticket }
         guard statement == nil, parts.count == 2 else {
             throw FlightError(
-                .notFound, "the prepared statement isn't known here any more; prepare it again",
+                .notFound, "the prepared statement is unknown on this node; prepare it again",
                 reason: .preparedStatementNotFound)
         }
         let ticket = SQLTicket(sql: String(parts[1]))

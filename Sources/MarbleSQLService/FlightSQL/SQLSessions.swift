@@ -20,15 +20,19 @@ final class SQLSessions: Sendable {
         let cookieTransaction: String?
         /// Nil unless the connection is this client's alone.
         let connection: FlightServerConnection?
+        /// Whether it is ADBC's driver, whose connection has one transaction at a time. The driver doesn't name that transaction
+        /// in an ingestion, nor in a statement that it prepared before autocommit was disabled.
+        let isADBC: Bool
+        let identity: FlightIdentity?
 
         init(_ context: FlightCallContext) {
             let parts = Self.cookie(in: context.metadata) ?? []
+            identity = context.identity
             hasCookie = !parts.isEmpty
+            isADBC = context.metadata.first("user-agent")?.utf8.starts(with: "ADBC ".utf8) ?? false
             id = parts.first ?? UUID().uuidString
             cookieTransaction = parts.dropFirst().first
-            let isProxied = ["forwarded", "x-forwarded-for", "via"].contains {
-                context.metadata.first($0) != nil
-            }
+            let isProxied = SQLSessions.proxyHeaders.contains { context.metadata.first($0) != nil }
             connection = isProxied ? nil : context.connection
         }
 
@@ -63,10 +67,15 @@ final class SQLSessions: Sendable {
         /// Transactions that their clients have ended recently. A client may have missed the response that updates its cookie.
         var ended: Set<String> = []
         var endedInOrder = CircularBuffer<String>()
+        /// The clients whose last `COMMIT` has failed, the oldest first.
+        var failedCommits: [SQLClient] = []
     }
 
     private static let cookieName = "arrow_flight_session_id"
+    /// By default, Envoy adds only `x-forwarded-proto`.
+    private static let proxyHeaders = ["forwarded", "x-forwarded-for", "x-forwarded-proto", "via"]
     private static let endedCountMax = 10_000
+    private static let failedCommitCountMax = 256
     private static let cookieRemedy =
         "enable cookies in the driver (ADBC: adbc.flight.sql.rpc.with_cookie_middleware=true)"
 
@@ -89,6 +98,12 @@ final class SQLSessions: Sendable {
         return caller.cookieTransaction.flatMap { name in
             state.withLockedValue { $0.ended.contains(name) } ? nil : name
         }
+    }
+
+    /// The open transaction of an ADBC connection. Other clients may have several, and work outside of them meanwhile.
+    func driverTransaction(of caller: Caller) -> SQLTransaction? {
+        guard caller.isADBC, let client = caller.client else { return nil }
+        return transactions.newest(.named, of: client).flatMap { try? transactions.find($0) }
     }
 
     /// Sets the cookie if the caller's isn't current.
@@ -115,7 +130,8 @@ final class SQLSessions: Sendable {
             }
             forget(current, of: caller)
         }
-        let name = try transactions.begin(mode, owners: caller.owners, .session)
+        let name = try transactions.begin(
+            mode, by: caller.identity, owners: caller.owners, .session)
         guard !caller.hasCookie, let connection = caller.connection else { return }
         let isKnown = state.withLockedValue {
             $0.connections.updateValue(name, forKey: connection) != nil
@@ -136,6 +152,26 @@ final class SQLSessions: Sendable {
             if state.endedInOrder.count > Self.endedCountMax {
                 state.ended.remove(state.endedInOrder.removeFirst())
             }
+        }
+    }
+
+    func noteFailedCommit(of caller: Caller) {
+        guard let client = caller.client else { return }
+        state.withLockedValue { state in
+            state.failedCommits.removeAll { $0 == client }
+            state.failedCommits =
+                state.failedCommits.suffix(Self.failedCommitCountMax - 1) + [client]
+        }
+    }
+
+    /// Whether a `COMMIT` of the caller has failed since the last call.
+    func takeFailedCommit(of caller: Caller) -> Bool {
+        state.withLockedValue { state in
+            guard let client = caller.client,
+                let position = state.failedCommits.firstIndex(of: client)
+            else { return false }
+            state.failedCommits.remove(at: position)
+            return true
         }
     }
 

@@ -45,7 +45,7 @@ package struct SQLTicket: Sendable {
                 guard let number = UInt64(digits) else {
                     throw FlightError(
                         .invalidArgument,
-                        "parameter \(position + 1) in \"params\" has more than 64 bits; give such a number as a text"
+                        "parameter \(position + 1) in \"params\" has more than 64 bits; pass such a number as a string"
                     )
                 }
                 columns.append((.uint64, .uint(number)))
@@ -54,7 +54,7 @@ package struct SQLTicket: Sendable {
             case .array, .object:
                 throw FlightError(
                     .invalidArgument,
-                    "parameter \(position + 1) in \"params\" is \(value.kind); there are null, booleans, numbers and texts"
+                    "parameter \(position + 1) in \"params\" is \(value.kind); a parameter must be null, a boolean, a number or a string"
                 )
             }
         }

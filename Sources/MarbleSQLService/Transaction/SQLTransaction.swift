@@ -21,6 +21,8 @@ final class SQLTransaction: Sendable {
         var version = 0
         /// What statements have read. Only `SERIALIZABLE` records it.
         var reads: ReadSet?
+        /// Whether statements are refused. A statement may have found the transaction just before it ended.
+        var isClosed = false
     }
 
     let name: String
@@ -38,6 +40,16 @@ final class SQLTransaction: Sendable {
     var validatesReads: Bool { mode.isolation == .serializable && !mode.isReadOnly }
 
     var hasSnapshot: Bool { state.withLockedValue { $0.transaction != nil } }
+
+    var hasChanges: Bool { state.withLockedValue { $0.transaction?.isEmpty == false } }
+
+    /// The size of the rows that it has changed.
+    var byteCount: Int { state.withLockedValue { $0.transaction?.byteCount ?? 0 } }
+
+    /// Whether it has updated or deleted rows of a table, so that another write to the table can conflict with it.
+    func depends(on table: String) -> Bool {
+        state.withLockedValue { $0.transaction?.reads.tablesWithRows.contains(table) ?? false }
+    }
 
     /// Whether the snapshot may have other tables or columns than the catalog has now.
     var hasOlderCatalog: Bool {
@@ -58,6 +70,7 @@ final class SQLTransaction: Sendable {
     /// A copy for a statement. Takes the snapshot if there is none yet.
     func copy() throws -> Copy {
         try state.withLockedValue { state in
+            guard !state.isClosed else { throw SQLTransactions.notOpen }
             if let transaction = state.transaction {
                 return Copy(transaction: transaction, version: state.version)
             }
@@ -72,12 +85,15 @@ final class SQLTransaction: Sendable {
     /// was made; the statement must then run again.
     func install(_ copy: Copy) -> Bool {
         state.withLockedValue { state in
-            guard state.version == copy.version else { return false }
+            guard state.version == copy.version, !state.isClosed else { return false }
             state.transaction = copy.transaction
             state.version += 1
             return true
         }
     }
+
+    /// Refuses all statements that haven't installed their changes yet.
+    func close() { state.withLockedValue { $0.isClosed = true } }
 
     func record(_ reads: ReadSet) {
         state.withLockedValue { state in

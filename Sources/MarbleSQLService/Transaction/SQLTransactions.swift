@@ -22,12 +22,16 @@ final class SQLTransactions: Sendable {
 
     private struct Entry {
         let transaction: SQLTransaction
+        /// Nil where the node doesn't authenticate clients.
+        let user: String?
+        let isOfReader: Bool
         let owners: [SQLClient]
         let ownership: Ownership
         let begin: ContinuousClock.Instant
         var lastUse: ContinuousClock.Instant
     }
 
+    /// It applies separately to readers, so that they can't keep writers from beginning transactions.
     private static let countMax = 1000
     /// One that has been unused for so long is rolled back, as it keeps what others have overwritten.
     private static let idleTimeMax = Duration.seconds(3600)
@@ -41,22 +45,27 @@ final class SQLTransactions: Sendable {
 
     /// Begins a transaction, and returns the name that it is known by.
     func begin(
-        _ mode: SQLTransactionMode, owners: [SQLClient] = [], _ ownership: Ownership = .named
+        _ mode: SQLTransactionMode, by identity: FlightIdentity?, owners: [SQLClient] = [],
+        _ ownership: Ownership = .named
     ) throws(FlightError) -> String {
         let now = ContinuousClock.now
         let name = UUID().uuidString
+        let isOfReader = identity?.role == .reader
         let (ended, isBegun) = entries.withLockedValue { entries in
-            let limit = entries.count < Self.countMax ? Self.idleTimeMax : Self.idleTimeMin
-            let ended = entries.filter { now - $0.value.lastUse > limit }
+            let count = entries.values.count { $0.isOfReader == isOfReader }
+            let limit = count < Self.countMax ? Self.idleTimeMax : Self.idleTimeMin
+            let ended = entries.filter {
+                $0.value.isOfReader == isOfReader && now - $0.value.lastUse > limit
+            }
             for name in ended.keys { entries[name] = nil }
-            guard entries.count < Self.countMax else { return (ended, false) }
+            guard count - ended.count < Self.countMax else { return (ended, false) }
             entries[name] = Entry(
-                transaction: SQLTransaction(name: name, mode: mode, database), owners: owners,
-                ownership: ownership, begin: now, lastUse: now)
+                transaction: SQLTransaction(name: name, mode: mode, database), user: identity?.name,
+                isOfReader: isOfReader, owners: owners, ownership: ownership, begin: now,
+                lastUse: now)
             return (ended, true)
         }
-        // What they held is freed outside of the lock.
-        _ = consume ended
+        for entry in ended.values { entry.transaction.close() }
         guard isBegun else {
             throw FlightError(
                 .resourceExhausted,
@@ -85,6 +94,14 @@ final class SQLTransactions: Sendable {
         return found
     }
 
+    /// Throws if a transaction is open and belongs to another user than the caller.
+    func checkUser(of name: String?, _ context: FlightCallContext) throws(FlightError) {
+        guard let name, let identity = context.identity,
+            let user = entries.withLockedValue({ $0[name]?.user }), user != identity.name
+        else { return }
+        throw FlightError(.permissionDenied, "the transaction was begun by another user")
+    }
+
     static let notOpen = FlightError(
         .notFound,
         "the transaction isn't open: it has ended, was unused for an hour, or was begun on another node or before this node restarted. Roll back, and begin another one",
@@ -97,12 +114,14 @@ final class SQLTransactions: Sendable {
             for name in ended.keys { entries[name] = nil }
             return ended
         }
-        _ = consume ended
+        for entry in ended.values { entry.transaction.close() }
     }
 
     /// Removes a transaction, and returns it; nil if it isn't open.
     @discardableResult
     func end(_ name: String) -> SQLTransaction? {
-        entries.withLockedValue { $0.removeValue(forKey: name) }?.transaction
+        let transaction = entries.withLockedValue { $0.removeValue(forKey: name) }?.transaction
+        transaction?.close()
+        return transaction
     }
 }

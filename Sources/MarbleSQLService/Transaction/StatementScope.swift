@@ -97,6 +97,14 @@ final class StatementScope: Sendable {
         return try database.rows(withKeys: keys, of: table.name, in: snapshot)
     }
 
+    /// Scans the key columns of the snapshot. It isn't recorded as a read.
+    func keys(of table: DatabaseState.TableOutline) throws -> TableScan {
+        var request = ScanRequest(table: table.name)
+        request.columns = table.primaryKey
+        request.isUnordered = true
+        return try database.scan(request, of: snapshot(of: [table.name]))
+    }
+
     /// Records a scan of the snapshot, before it begins.
     func recordScan(
         of table: DatabaseState.TableOutline, condition: String?, parameters: [ScanParameter] = []
@@ -141,7 +149,13 @@ final class StatementScope: Sendable {
             return nil
         }
         _ = try snapshot(of: [table.name])
-        return try state.withLockedValue { try $0.transaction?.write(write) }
+        do {
+            return try state.withLockedValue { try $0.transaction?.write(write) }
+        } catch let error as DatabaseError where error.reason == .duplicateKey {
+            // The client has learned that one of these keys exists.
+            if let keys = try? table.keys(of: rows) { record { $0.add(keys: keys, of: table) } }
+            throw error
+        }
     }
 
     /// Removes all rows of a table without a primary key, in a transaction, and returns how many there were.
