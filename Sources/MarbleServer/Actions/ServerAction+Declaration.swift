@@ -215,7 +215,7 @@ extension ServerAction {
                 }),
             ManualTable(
                 name: "actions of Flight and SQL", columns: ["action", "description"],
-                rows: (DatabaseFlightService.standardActions + FlightSQLAction.types).map {
+                rows: (FlightPins.standardActions + FlightSQLAction.types).map {
                     ["`\($0.type)`", String($0.description.dropLast())]
                 }),
         ]

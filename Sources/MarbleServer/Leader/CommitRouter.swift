@@ -10,7 +10,10 @@ internal import NIOCore
 /// Takes commits and reservations to the leader: by a function call if this node leads, else by an action between peers
 /// (`docs/formats/commits.md`).
 struct CommitRouter: Sendable {
-    let service: DatabaseFlightService
+    let writes: WriteService
+    let admin: AdminService
+
+    private var router: LeaderRouter { writes.router }
 
     /// The actions. Each has a number and, except for `release`, a commit; each is answered with a number.
     private enum Action: String {
@@ -51,15 +54,15 @@ struct CommitRouter: Sendable {
     /// Nil if the leader doesn't know the action.
     private func call(_ action: Action, _ number: UInt64, _ commit: Commit?) async throws -> UInt64?
     {
-        let deadline = service.leaderDeadline
+        let deadline = router.leaderDeadline
         while true {
-            switch try await service.findLeader(until: deadline, isForwarded: false) {
+            switch try await router.findLeader(until: deadline, isForwarded: false) {
             case .here(let raft):
                 if let answer = try await perform(action, number, commit, raft) { return answer }
             case .there(let client, let endpoint):
                 let request = FlightAction(type: action.rawValue, body: try body(number, commit))
                 do throws(FlightError) {
-                    if var answer = try await service.forward(
+                    if var answer = try await router.forward(
                         .writeTables, request, to: client, endpoint)?.first?.body
                     {
                         return try Self.number(&answer)
@@ -69,7 +72,7 @@ struct CommitRouter: Sendable {
                     return nil
                 }
             }
-            try await service.pauseForLeader(until: deadline)
+            try await router.pauseForLeader(until: deadline)
         }
     }
 
@@ -77,7 +80,7 @@ struct CommitRouter: Sendable {
         var body = ByteBuffer(integer: number, endianness: .little)
         guard var commit else { return body }
         var bytes = try commit.encoded()
-        if bytes.readableBytes + 1024 > service.configuration.messageByteCountMax {
+        if bytes.readableBytes + 1024 > router.configuration.messageByteCountMax {
             // Without their keys, the reads take no room.
             commit.reads = commit.reads.widened
             bytes = try commit.encoded()
@@ -118,7 +121,7 @@ struct CommitRouter: Sendable {
                 writeCondition(&writer)
             }
             do throws(FlightError) {
-                answer = try await service.leaderClient()
+                answer = try await router.leaderClient()
                     .put(write.rows, to: .path([write.table]), appMetadata: options).first?
                     .appMetadata
             } catch {
@@ -144,7 +147,7 @@ struct CommitRouter: Sendable {
                 writeCondition(&writer)
             }
             let action = FlightAction(type: ServerAction.writeTables.rawValue, body: body)
-            answer = try await service.performOnLeader(.writeTables, action, context).first?.body
+            answer = try await admin.performOnLeader(.writeTables, action, context).first?.body
         }
         return try answer?.writtenRowCount() ?? 0
     }
@@ -159,11 +162,11 @@ struct CommitRouter: Sendable {
         var body = request.body
         let number = try Self.number(&body)
         let commit = action == .release ? nil : try Commit(decoding: body)
-        let raft = try service.raft()
+        let raft = try router.raft()
         guard !raft.isWitness, let answer = try await perform(action, number, commit, raft) else {
             context.addResponseTrailer(Forwarding.refusedTrailer, "1")
             throw FlightError(
-                .unavailable, "node \(service.nodeID) isn't the leader; try again",
+                .unavailable, "node \(router.nodeID) isn't the leader; try again",
                 reason: .noLeader)
         }
         return FlightResult(body: ByteBuffer(integer: answer, endianness: .little))
@@ -174,18 +177,19 @@ struct CommitRouter: Sendable {
         _ action: Action, _ number: UInt64, _ commit: Commit?, _ raft: RaftServer
     ) async throws -> UInt64? {
         guard let commit else {
-            service.gate.release(number)
+            writes.gate.release(number)
             return 0
         }
-        let writes = service.writes(raft)
+        let leaderWrites = writes.leaderWrites(raft)
         do {
             guard let term = raft.leadingTerm else { return nil }
-            try await service.catchUp(raft, in: term)
+            try await writes.barrier.catchUp(raft, in: term)
             guard action == .commit else {
                 let milliseconds = min(number, Self.reservationMillisecondsMax)
-                return try await writes.reserve(commit.reads, for: .milliseconds(milliseconds))
+                return try await leaderWrites.reserve(
+                    commit.reads, for: .milliseconds(milliseconds))
             }
-            let receipt = try await writes.commit(
+            let receipt = try await leaderWrites.commit(
                 commit, reservation: number == 0 ? nil : number, term: term)
             return UInt64(receipt.rowCount)
         } catch let error as RaftError

@@ -4,18 +4,24 @@ internal import MarbleEnvironment
 internal import MarbleMetrics
 internal import MarbleRaft
 internal import MarbleSQL
-internal import MarbleSQLService
 internal import MarbleStore
-internal import NIOConcurrencyHelpers
 internal import NIOPosix
 
-extension DatabaseFlightService {
+/// Measures the metrics that are computed only when they are requested.
+struct NodeObservations: Sendable {
+    let database: Database
+    let router: LeaderRouter
+    let metrics: MetricsRegistry
+    let backups: BackupMonitor
+    let tableReads: TableReads
+    let statements: RunningStatements
+
     /// Only so many tables, the largest, have series of their own: users decide how many tables there are.
     private static let observedTableCountMax = 100
 
     /// All metrics of the node, including those that are only measured when somebody asks for them.
     func metricFamilies() async -> [MetricFamily] {
-        let directory = configuration.dataDirectory
+        let directory = router.configuration.dataDirectory
         let ofSystem = try? await NIOThreadPool.singleton.runIfActive { [backups] in
             Self.observeSystem(dataDirectory: directory) + backups.observations()
         }
@@ -68,7 +74,7 @@ extension DatabaseFlightService {
             MetricObservation(label, value, dimensions: dimensions, isCounter: true)
         }
         let load = database.storageLoad
-        let reads = readRows.withLockedValue { $0 }
+        let reads = tableReads.rowCounts
         var observations = [
             MetricObservation("table_sealed_bytes", Double(load.sealedByteCount)),
             MetricObservation("table_merging_bytes", Double(load.mergedByteCount)),
@@ -78,7 +84,7 @@ extension DatabaseFlightService {
             counter("read_rows_scanned", Double(reads.scannedCount)),
             counter("read_rows_returned", Double(reads.returnedCount)),
             MetricObservation("change_subscriptions", Double(database.subscriptionCount)),
-            MetricObservation("sql_statements_running", Double(sql.running.count)),
+            MetricObservation("sql_statements_running", Double(statements.count)),
         ]
         let keys = load.counters
         for (result, count) in [
@@ -102,13 +108,13 @@ extension DatabaseFlightService {
     }
 
     private func observeGroup() async -> [MetricObservation] {
-        guard let group = try? await raft().status else { return [] }
+        guard let group = try? await router.raft().status else { return [] }
         let isVoter = group.members.contains { $0.nodeID == group.nodeID && $0.kind == .voter }
         var observations = [
             MetricObservation(
                 "raft_voter", isVoter ? 1 : 0, dimensions: [("group", String(group.groupID))]),
             MetricObservation(
-                "raft_witness", isWitness ? 1 : 0,
+                "raft_witness", router.isWitness ? 1 : 0,
                 dimensions: [("group", String(group.groupID))]),
         ]
         // Only the leader knows how far the others are.

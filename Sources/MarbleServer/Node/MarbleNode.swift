@@ -23,7 +23,7 @@ public final class MarbleNode: Service {
     private let listens: Bool
     private let server: FlightServer
     private let raft: RaftServer
-    private let service: DatabaseFlightService
+    private let services: NodeServices
     private let credentials: NodeCredentials
 
     /// Creates a node. No data is opened and no port is bound until `start()`.
@@ -61,7 +61,7 @@ public final class MarbleNode: Service {
             configuration: limits,
             directory: FilePaths.join(configuration.dataDirectory, "tables"))
         let group = MultiThreadedEventLoopGroup.singleton
-        service = DatabaseFlightService(
+        services = NodeServices(
             configuration: configuration, database: database,
             peerConfiguration: credentials.peerConfiguration, metrics: metrics,
             logging: logging, eventLoopGroup: group)
@@ -74,7 +74,7 @@ public final class MarbleNode: Service {
         let peerConnectionCount = 8 * max(configuration.nodeCount - 1, Self.peerCountExpected)
         serverConfiguration.connectionsReserved += peerConnectionCount
         serverConfiguration.filesReserved += peerConnectionCount
-        serverConfiguration.resources = service.resources
+        serverConfiguration.resources = services.resources.pages
         serverConfiguration.metricsFactory = metrics
         credentials.apply(to: &serverConfiguration)
         // A certificate or a token already keeps foreign web pages out.
@@ -86,7 +86,7 @@ public final class MarbleNode: Service {
                 + [configuration.endpoint, configuration.advertisedEndpoint].compactMap { $0?.host }
         }
         MetricCatalog.describe(in: metrics)
-        serverConfiguration.health = service.flightHealth
+        serverConfiguration.health = services.resources.flightHealth
         let transport = ArrowFlightTransport(
             localEndpoint: configuration.endpoint.description,
             advertisedEndpoint: configuration.advertisedEndpoint?.description,
@@ -96,7 +96,8 @@ public final class MarbleNode: Service {
             clientLogger: logging.logger(.flightClient))
         server = FlightServer(
             configuration: serverConfiguration,
-            service: NodePortService(transport: transport, clients: service),
+            service: NodePortService(
+                transport: transport, clients: DatabaseFlightService(services: services)),
             eventLoopGroup: group, logger: logging.logger(.flightServer))
         raft = RaftServer(
             config: configuration.clusterConfig, transport: transport, stateMachine: database,
@@ -104,8 +105,7 @@ public final class MarbleNode: Service {
             joining: configuration.joinedEndpoint?.description,
             isWitness: configuration.isWitness, logger: logging.logger(.raft),
             logLogger: logging.logger(.log))
-        service.attach(raft)
-        service.localClient.withLockedValue { $0 = makeLocalClient() }
+        services.router.attach(raft, localClient: makeLocalClient())
         database.setMemberFeatures { [weak raft] in raft?.memberFeatures ?? RaftFeatures() }
         let logger = logging.logger(.node)
         database.onFilesFailure { failure in
@@ -147,7 +147,7 @@ public final class MarbleNode: Service {
         do {
             try await raft.start()
             credentials.start(on: MultiThreadedEventLoopGroup.singleton.next())
-            Task { [service] in await service.becomeReady() }
+            Task { [services] in await services.readiness.becomeReady() }
         } catch let error as RaftError {
             throw ServerError(Self.code(of: error), error.message, cause: error)
         } catch {
@@ -163,7 +163,7 @@ public final class MarbleNode: Service {
     ///
     /// - Returns: `false` if the node stops first.
     public func waitUntilReady() async -> Bool {
-        await service.waitUntilReady()
+        await services.readiness.waitUntilReady()
     }
 
     /// Reads the settings as a start would, and takes those that can change while the node runs. The log says what came
@@ -171,14 +171,14 @@ public final class MarbleNode: Service {
     ///
     /// - Parameter signal: the name of the signal by which this was asked for.
     package func reloadSettings(signal: String) async {
-        await service.reloadSettings(signal: signal)
+        await services.settings.reload(signal: signal)
     }
 
     /// Transfers leadership, finishes the open calls, and closes the data directory.
     public func stop() async {
-        service.prepareToStop()
+        services.prepareToStop()
         await raft.stop()
-        await service.stop()
+        await services.stop()
         credentials.stop()
     }
 
@@ -191,7 +191,7 @@ public final class MarbleNode: Service {
         } onCancelOrGracefulShutdown: {
             Task { await self.stop() }
         }
-        guard let failure else { return await service.stop() }
+        guard let failure else { return await services.stop() }
         await stop()
         throw ServerError(Self.code(of: failure), failure.message, cause: failure)
     }

@@ -6,37 +6,43 @@ internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQL
 internal import MarbleSQLService
-internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// A node, as its SQL service uses it.
-struct NodeSQLHost: SQLHost {
-    let service: DatabaseFlightService
+final class NodeSQLHost: SQLHost {
+    let database: Database
+    private let router: CommitRouter
+    private let settings: LiveSettings
+    private let sqlProcess: SQLProcess
+    private let callLog: CallLog
 
-    var database: Database { service.database }
+    init(router: CommitRouter, settings: LiveSettings, sqlProcess: SQLProcess, callLog: CallLog) {
+        database = router.writes.database
+        self.router = router
+        self.settings = settings
+        self.sqlProcess = sqlProcess
+        self.callLog = callLog
+    }
+
     var version: String { MarbleVersion.current }
 
     /// A statement's rows are in memory several times on their way to the log, so they get a quarter of the budget for rows.
     var statementByteCountMax: Int {
         var limits = DatabaseConfiguration()
-        limits.memoryByteCountMax = service.runningConfiguration.withLockedValue {
-            $0.memoryByteCountMax
-        }
-        return min(service.configuration.messageByteCountMax, limits.memoryByteCount / 4)
+        limits.memoryByteCountMax = settings.read { $0.memoryByteCountMax }
+        return min(settings.read { $0.messageByteCountMax }, limits.memoryByteCount / 4)
     }
 
-    private var router: CommitRouter { CommitRouter(service: service) }
-
-    func linearize() async throws(FlightError) { try await service.linearize() }
+    func linearize() async throws(FlightError) { try await router.writes.barrier.linearize() }
 
     func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
-        try await RunningStatements.interruptibly { try await service.sqlProcess.call(body) }
+        try await RunningStatements.interruptibly { try await sqlProcess.call(body) }
     }
 
     func commit(
         _ commit: Commit, reservation: WriteGate.ReservationID?, _ context: FlightCallContext
     ) async throws -> Int64 {
-        try await service.answering {
+        try await answering {
             guard let publication = commit.publication else {
                 return try await router.commit(commit, reservation: reservation, context)
             }
@@ -48,7 +54,7 @@ struct NodeSQLHost: SQLHost {
                 writer.member("table", publication.name)
                 writer.member("replace", publication.isReplacing)
             }
-            return try await service.callLog.auditing(.createTable, request, context) {
+            return try await callLog.auditing(.createTable, request, context) {
                 try await router.commit(commit, reservation: reservation, context)
             }
         }
@@ -84,10 +90,10 @@ struct NodeSQLHost: SQLHost {
 
     @discardableResult
     func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64 {
-        try await service.answering {
+        try await answering {
             let (kind, body) = try Self.action(for: change)
             let action = FlightAction(type: kind.rawValue, body: body)
-            return try await service.performOnLeader(kind, action, context).first?.body
+            return try await router.admin.performOnLeader(kind, action, context).first?.body
                 .writtenRowCount() ?? 0
         }
     }
@@ -132,7 +138,7 @@ struct NodeSQLHost: SQLHost {
         into table: String,
         _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
     ) async throws -> Int64 {
-        let call = try service.leaderClient().doPut()
+        let call = try router.writes.router.leaderClient().doPut()
         async let answers = call.remainingResponses()
         var isFirst = true
         do {

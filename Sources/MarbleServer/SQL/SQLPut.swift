@@ -42,7 +42,7 @@ final class SQLPut: @unchecked Sendable {
 
     init(
         _ command: FlightSQLCommand, stream: FlightStream, context: FlightCallContext,
-        service: DatabaseFlightService
+        flightSQL: FlightSQLService
     ) {
         self.stream = stream
         let (messages, input) = AsyncThrowingStream.makeStream(of: FlightData.self)
@@ -51,7 +51,7 @@ final class SQLPut: @unchecked Sendable {
             let result: Result<FlightPutResult, FlightError>
             do {
                 result = .success(
-                    try await service.flightSQL.take(
+                    try await flightSQL.take(
                         command, FlightPutMessages(messages: messages, put: self), context))
             } catch {
                 result = .failure(FlightError(answering: error))

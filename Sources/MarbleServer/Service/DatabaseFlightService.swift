@@ -1,121 +1,97 @@
-internal import Logging
-package import MarbleCluster
-package import MarbleDB
-package import MarbleFlight
-package import MarbleMetrics
+internal import MarbleFlight
 internal import MarbleSQL
 internal import MarbleSQLService
-internal import NIOConcurrencyHelpers
-package import NIOCore
 
-/// A node's flights and actions: what `FlightServer` calls for everything that isn't between peers.
-package final class DatabaseFlightService: FlightService {
-    /// As at the start; `settingsInEffect` has what was changed since.
-    let configuration: NodeConfiguration
-    let runningConfiguration: NIOLockedValueBox<NodeConfiguration>
-    let database: Database
-    let metrics: MetricsRegistry
-    let clients: LeaderClients
-    let logging: NodeLogging
-    let logger: Logger
-    let callLog: CallLog
-    let backups: BackupMonitor
-    /// The term in which this node, as its leader, is known to have applied all earlier entries.
-    let barrierTerm = NIOLockedValueBox<UInt64>(0)
-    /// When the newest linearizable read of this node began.
-    let lastBarrier = NIOLockedValueBox<ContinuousClock.Instant?>(nil)
-    /// How many rows reads have looked at and returned.
-    let readRows = NIOLockedValueBox((scannedCount: 0, returnedCount: 0))
-    let writeBudget = WriteBudget()
-    let largePutTurns = TurnQueue()
-    let gate: WriteGate
-    let puts = OpenPuts()
-    let stage = NIOLockedValueBox(NodeStage.starting)
-    let sql: SQLResources
-    let sqlProcess: SQLProcess
-    private let stagingSweep = NIOLockedValueBox<Task<Void, Never>?>(nil)
-    /// Calls this node itself, without credentials; nil again once it has stopped, as the client holds the service.
-    let localClient = NIOLockedValueBox<FlightClient?>(nil)
-    private let server = NIOLockedValueBox<RaftServer?>(nil)
-
-    package init(
-        configuration: NodeConfiguration, database: Database,
-        peerConfiguration: FlightClientConfiguration, metrics: MetricsRegistry,
-        logging: NodeLogging, eventLoopGroup: any EventLoopGroup
-    ) {
-        self.configuration = configuration
-        runningConfiguration = NIOLockedValueBox(configuration)
-        self.database = database
-        self.metrics = metrics
-        self.logging = logging
-        logger = logging.logger(.node)
-        callLog = CallLog(logging)
-        backups = BackupMonitor(dataDirectory: configuration.dataDirectory)
-        gate = WriteGate(database)
-        let sqlMetrics = SQLMetrics(factory: metrics)
-        sql = SQLResources(
-            database,
-            running: RunningStatements(timeout: configuration.sql.timeout) {
-                sqlMetrics.record($0, $1)
-            })
-        sqlProcess = SQLProcess(
-            configuration.sql, dataDirectory: configuration.dataDirectory, tables: sql.tables,
-            logger: logger)
-        clients = LeaderClients(
-            peerConfiguration, group: eventLoopGroup,
-            messageByteCountMax: configuration.messageByteCountMax,
-            electionTimeout: configuration.electionTimeout, metrics: metrics,
-            logger: logging.logger(.flightClient))
-    }
-
-    /// Gives the service its group. Calls that come before are refused.
-    package func attach(_ raft: RaftServer) {
-        server.withLockedValue { $0 = raft }
-        let sweep = Task { [weak self] in
-            var tables = AbandonedStagingTables()
-            while (try? await Task.sleep(for: AbandonedStagingTables.idleTimeMax / 12)) != nil {
-                guard await self?.drop(&tables) != nil else { return }
-            }
-        }
-        stagingSweep.withLockedValue { $0 = sweep }
-    }
-
-    /// Closes the connections to other nodes.
-    package func stop() async {
-        stagingSweep.withLockedValue { $0.take() }?.cancel()
-        await sqlProcess.stop()
-        await clients.close()
-        await localClient.withLockedValue { $0.take() }?.close()
-    }
-
-    var flightSQL: FlightSQLService {
-        FlightSQLService(sql: SQLService(host: NodeSQLHost(service: self), resources: sql))
-    }
-
-    var nodeID: UInt64 { (try? raft())?.nodeID ?? configuration.nodeID }
-
-    func raft() throws(FlightError) -> RaftServer {
-        guard let raft = server.withLockedValue({ $0 }) else {
-            throw FlightError(.unavailable, "node \(nodeID) is starting; try again")
-        }
-        return raft
-    }
+/// The Flight service for a node's clients. It only passes each call to the read, write, admin or SQL service.
+struct DatabaseFlightService: FlightService {
+    let services: NodeServices
 
     /// Calls that one node passes on to another need the role of a peer, whoever made them first. What else a `do_put`
     /// needs, its first message says: the parameters of a query come by one, too.
-    package func requiredRole(for method: FlightMethod, metadata: FlightMetadata) -> FlightRole {
+    func requiredRole(for method: FlightMethod, metadata: FlightMetadata) -> FlightRole {
         guard metadata.first(Forwarding.header) == nil else { return .peer }
         return method == .doPut ? .reader : method.requiredRole
     }
 
-    package func streamDelegate(for call: FlightCall) -> (any FlightStreamDelegate)? {
+    func streamDelegate(for call: FlightCall) -> (any FlightStreamDelegate)? {
         guard call.method == .doPut else { return nil }
-        let put = PutStream(call, service: self)
-        puts.add(put)
+        let put = PutStream(call, writes: services.writes, flightSQL: services.flightSQL)
+        services.writes.puts.add(put)
         return put
     }
 
-    package func handshake(
+    func doGet(
+        _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
+    ) async throws {
+        try await answering { try await services.reads.read(ticket, to: writer, context) }
+    }
+
+    func getFlightInfo(
+        _ descriptor: FlightDescriptor, context: FlightCallContext
+    ) async throws -> FlightInfo {
+        try await answering {
+            try await services.reads.info(descriptor, isForSchema: false, context)
+        }
+    }
+
+    /// Every query is complete at once.
+    func pollFlightInfo(
+        _ descriptor: FlightDescriptor, context: FlightCallContext
+    ) async throws -> FlightPollInfo {
+        FlightPollInfo(info: try await getFlightInfo(descriptor, context: context), progress: 1)
+    }
+
+    func getSchema(
+        _ descriptor: FlightDescriptor, context: FlightCallContext
+    ) async throws -> FlightSchemaResult {
+        let info = try await answering {
+            try await services.reads.info(descriptor, isForSchema: true, context)
+        }
+        return FlightSchemaResult(schema: info.schema)
+    }
+
+    func listFlights(
+        _ criteria: FlightCriteria, flights: FlightWriter<FlightInfo>, context: FlightCallContext
+    ) async throws {
+        try await answering { try await services.reads.list(criteria, to: flights, context) }
+    }
+
+    func listActions(context: FlightCallContext) async throws -> [FlightActionType] {
+        ServerAction.allCases.map {
+            FlightActionType(type: $0.rawValue, description: $0.declaration.summary)
+        } + FlightPins.standardActions + FlightSQLAction.types
+    }
+
+    func doAction(
+        _ action: FlightAction, writer: FlightWriter<FlightResult>, context: FlightCallContext
+    ) async throws {
+        let results = try await answering {
+            try await services.callLog.timing(action.body, action: action.type, context) {
+                try await perform(action, context)
+            }
+        }
+        try await writer.write(contentsOf: results)
+    }
+
+    private func perform(
+        _ action: FlightAction, _ context: FlightCallContext
+    ) async throws -> [FlightResult] {
+        if services.router.isWitness,
+            action.type == "sql"
+                || FlightSQLAction.types.contains(where: { $0.type == action.type })
+        {
+            throw await WitnessProxy(router: services.router).needsTables("SQL")
+        }
+        if let result = try await services.commits.answer(action, context) { return [result] }
+        if let result = try await services.pins.performStandard(action, context) { return [result] }
+        if let results = try await services.flightSQL.perform(action, context) { return results }
+        if action.type == "sql" {
+            return [try await services.flightSQL.sql.runAction(action.body, context: context)]
+        }
+        return try await services.admin.perform(action, context)
+    }
+
+    func handshake(
         requests: FlightReader<FlightHandshakeRequest>,
         responses: FlightWriter<FlightHandshakeResponse>, context: FlightCallContext
     ) async throws {
@@ -125,14 +101,14 @@ package final class DatabaseFlightService: FlightService {
     }
 
     /// `streamDelegate(for:)` takes these calls, but for those that came while the node was starting.
-    package func doPut(
+    func doPut(
         reader: FlightReader<FlightData>, writer: FlightWriter<FlightPutResult>,
         context: FlightCallContext
     ) async throws {
         throw FlightError(.unavailable, "this node was still starting; try again")
     }
 
-    package func doExchange(
+    func doExchange(
         reader: FlightReader<FlightData>, writer: FlightWriter<FlightData>,
         context: FlightCallContext
     ) async throws {
@@ -141,14 +117,4 @@ package final class DatabaseFlightService: FlightService {
             "do_exchange is reserved for cluster nodes; write with do_put, read with do_get")
     }
 
-    /// Runs a call's body, and turns its error into a status.
-    func answering<Result: Sendable>(
-        _ body: () async throws -> Result
-    ) async throws(FlightError) -> Result {
-        do {
-            return try await body()
-        } catch {
-            throw FlightError(answering: error)
-        }
-    }
 }

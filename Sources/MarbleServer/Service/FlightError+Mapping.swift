@@ -88,3 +88,14 @@ extension FlightError {
             reason: reason, details: details, cause: cause)
     }
 }
+
+/// Runs a call's body, and turns its error into a status.
+func answering<Result: Sendable>(
+    _ body: () async throws -> Result
+) async throws(FlightError) -> Result {
+    do {
+        return try await body()
+    } catch {
+        throw FlightError(answering: error)
+    }
+}

@@ -142,3 +142,18 @@ struct SystemRequest {
         return positions
     }
 }
+
+extension SystemRequest {
+    /// The request as a ticket's text.
+    var json: ByteBuffer {
+        JSONWriter.object { writer in
+            writer.member("system", flight.rawValue)
+            if let columns {
+                writer.key("columns")
+                writer.array(columns) { $0.value($1) }
+            }
+            if let limit { writer.member("limit", limit) }
+            if let from { writer.member("from", from) }
+        }
+    }
+}

@@ -10,17 +10,26 @@ internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOCore
 
+/// The components that system flights describe.
+struct SystemFlightSources: Sendable {
+    let database: Database
+    let router: LeaderRouter
+    let barrier: ReadBarrier
+    let observations: NodeObservations
+    let statements: RunningStatements
+}
+
 /// Makes the rows of the system flights, batch after batch.
 struct SystemFlightRows {
     /// The log is read in pieces of about so many bytes.
     private static let logByteCountMax = 2 << 20
 
-    let service: DatabaseFlightService
+    let sources: SystemFlightSources
     let request: SystemRequest
     let positions: [Int]?
 
-    init(service: DatabaseFlightService, request: SystemRequest) throws(FlightError) {
-        self.service = service
+    init(sources: SystemFlightSources, request: SystemRequest) throws(FlightError) {
+        self.sources = sources
         self.request = request
         positions = try request.positions()
     }
@@ -50,9 +59,9 @@ struct SystemFlightRows {
         case .statements: try await emit(statements())
         case .compactions: try await emit(compactions())
         case .log:
-            let status = try await service.raft().status
+            let status = try await sources.router.raft().status
             let start = max(request.from ?? 0, status.firstIndex)
-            var names = LogTableNames(database: service.database)
+            var names = LogTableNames(database: sources.database)
             // Looking back reads the whole log, which an archiver would pay for with every request.
             var hasLookedBack = start == status.firstIndex || schema.index(of: "table") == nil
             var next = start
@@ -72,7 +81,7 @@ struct SystemFlightRows {
     }
 
     private func entries(from index: UInt64) async throws -> [RaftEntry] {
-        try await service.raft().entries(from: index, byteCountMax: Self.logByteCountMax)
+        try await sources.router.raft().entries(from: index, byteCountMax: Self.logByteCountMax)
     }
 
     /// Reads the entries before those that were asked for, to find the names of tables that have been
@@ -91,7 +100,7 @@ struct SystemFlightRows {
 
     private func statements() throws -> ArrowRecordBatch {
         var rows = ArrowRecordBatchBuilder(schema: request.flight.schema)
-        for statement in service.sql.running.summaries {
+        for statement in sources.statements.summaries {
             let values: [ArrowValue] = [
                 .uint(statement.id), .text(statement.sql),
                 statement.user.map { .text($0) } ?? .null,
@@ -106,7 +115,7 @@ struct SystemFlightRows {
     }
 
     private func members() async throws -> ArrowRecordBatch {
-        let status = try await service.raft().status
+        let status = try await sources.router.raft().status
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.members.schema)
         let columns = builder.columns
         for member in status.members {
@@ -124,7 +133,7 @@ struct SystemFlightRows {
     private func metrics() async -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.metrics.schema)
         let columns = builder.columns
-        for family in await service.metricFamilies() {
+        for family in await sources.observations.metricFamilies() {
             for sample in family.samples {
                 var labels = JSONWriter()
                 sample.writeLabels(to: &labels)
@@ -147,10 +156,10 @@ struct SystemFlightRows {
     }
 
     private func tables() async throws -> ArrowRecordBatch {
-        try await service.linearize()
+        try await sources.barrier.linearize()
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.tables.schema)
         let columns = builder.columns
-        for table in service.database.tables {
+        for table in sources.database.tables {
             columns[0].append(table.name)
             columns[1].append(
                 optional: table.primaryKey.isEmpty
@@ -164,7 +173,7 @@ struct SystemFlightRows {
     private func pins() -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.pins.schema)
         let columns = builder.columns
-        for pin in service.database.pinDescriptions {
+        for pin in sources.database.pinDescriptions {
             columns[0].append(pin.index)
             columns[1].append("\(pin.purpose)")
             columns[2].append(pin.remainingTime / .seconds(1))
@@ -175,7 +184,7 @@ struct SystemFlightRows {
     private func files() -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.sstables.schema)
         let columns = builder.columns
-        for (table, file) in service.database.tableFiles {
+        for (table, file) in sources.database.tableFiles {
             columns[0].append(table)
             columns[1].append(file.name)
             columns[2].append(file.runID)
@@ -190,7 +199,7 @@ struct SystemFlightRows {
     private func compactions() -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.compactions.schema)
         let columns = builder.columns
-        for compaction in service.database.compactions {
+        for compaction in sources.database.compactions {
             columns[0].append(compaction.table)
             columns[1].append(compaction.runID)
             columns[2].append(

@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import MarbleSQLService
 internal import NIOCore
 internal import NIOPosix
 
@@ -26,7 +27,8 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
 
     private let call: FlightCall
     private let stream: FlightStream
-    private let service: DatabaseFlightService
+    private let writes: WriteService
+    private let flightSQL: FlightSQLService
     private let isForwarded: Bool
     private var state = State.waiting
     /// What came before the stream had a handler.
@@ -39,10 +41,11 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     /// Until when a leader is looked for; set by the first look.
     private var deadline: ContinuousClock.Instant?
 
-    init(_ call: FlightCall, service: DatabaseFlightService) {
+    init(_ call: FlightCall, writes: WriteService, flightSQL: FlightSQLService) {
         self.call = call
         stream = call.stream
-        self.service = service
+        self.writes = writes
+        self.flightSQL = flightSQL
         isForwarded = stream.metadata.first(Forwarding.header) != nil
     }
 
@@ -112,7 +115,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         }
         state = .ended
         held.removeAll()
-        service.puts.remove(self)
+        writes.puts.remove(self)
     }
 
     private func end(_ error: FlightError?) {
@@ -159,10 +162,12 @@ extension PutStream {
 
     private func beginSQL(_ command: ByteBuffer) {
         do throws(FlightError) {
-            guard !service.isWitness else { throw service.needsTables("SQL", nodes: []) }
+            guard !writes.router.isWitness else {
+                throw WitnessProxy(router: writes.router).needsTables("SQL", nodes: [])
+            }
             let put = SQLPut(
                 try FlightSQLCommand(decoding: command), stream: stream,
-                context: FlightCallContext(call), service: service)
+                context: FlightCallContext(call), flightSQL: flightSQL)
             state = .sql(put)
             var messages: [FlightData] = []
             swap(&messages, &held)
@@ -176,12 +181,12 @@ extension PutStream {
     private func find(
         table: String, schema: ByteBuffer, isValid: Bool = false, isRetry: Bool = false
     ) {
-        let deadline = deadline ?? service.leaderDeadline
+        let deadline = deadline ?? writes.router.leaderDeadline
         self.deadline = deadline
         let task = Task { [self] in
             do {
-                if isRetry { try await service.pauseForLeader(until: deadline) }
-                let route = try await service.route(
+                if isRetry { try await writes.router.pauseForLeader(until: deadline) }
+                let route = try await writes.route(
                     table: table, schema: schema, isValid: isValid, until: deadline,
                     isForwarded: isForwarded)
                 stream.eventLoop.execute { self.opened(route, table: table) }
@@ -211,9 +216,9 @@ extension PutStream {
         switch route {
         case .here(let writer, let raft):
             let put = LeaderPut(
-                stream: stream, writer: writer, raft: raft, gate: service.gate,
-                budget: service.writeBudget,
-                largePutTurns: service.largePutTurns)
+                stream: stream, writer: writer, raft: raft, gate: writes.gate,
+                budget: writes.budget,
+                largePutTurns: writes.largePutTurns)
             state = .leading(put)
             // The schema was read already, and with it what came before it.
             let schema = messages.firstIndex { $0.dataHeader.readableBytes > 0 }
@@ -222,7 +227,7 @@ extension PutStream {
             if hasInputEnded { put.inputEnded() }
         case .leader(let client, let leader):
             let put = ForwardedPut(
-                client: stream, table: table, leader: leader, origin: service.nodeID
+                client: stream, table: table, leader: leader, origin: writes.router.nodeID
             ) { [unowned self] unsent, error in
                 returned(unsent, error, table: table)
             }
@@ -253,7 +258,7 @@ extension PutStream {
         guard !messages.isEmpty else {
             return hasInputEnded ? endWithoutBatch(writer) : stream.resumeReading()
         }
-        let byteCountMax = 2 * service.configuration.messageByteCountMax
+        let byteCountMax = 2 * writes.router.configuration.messageByteCountMax
         heldByteCount += messages.reduce(0) { $0 + $1.byteCount + MemoryLayout<FlightData>.size }
         guard heldByteCount <= byteCountMax else {
             return end(

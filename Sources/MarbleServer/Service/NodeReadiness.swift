@@ -13,15 +13,31 @@ enum NodeStage {
     case stopping
 }
 
-extension DatabaseFlightService {
-    /// How long streams of writes may go on after the node was told to stop.
-    private static let lastWritesLimit = Duration.seconds(2)
+/// Tracks a node's stage, and judges its health.
+final class NodeReadiness: Sendable {
     private static let pollInterval = Duration.milliseconds(20)
+
+    private let database: Database
+    private let router: LeaderRouter
+    private let logger: Logger
+    private let stage = NIOLockedValueBox(NodeStage.starting)
+
+    init(_ database: Database, router: LeaderRouter, logger: Logger) {
+        self.database = database
+        self.router = router
+        self.logger = logger
+    }
+
+    /// The health of the node now.
+    var nodeHealth: NodeHealth {
+        stage.withLockedValue { $0 == .stopping }
+            ? .stopping : NodeHealth(try? router.raft(), filesFailure: database.filesFailure)
+    }
 
     /// Tries linearizable reads until one works: from then on the node is ready.
     func becomeReady() async {
         while stage.withLockedValue({ $0 == .starting }), !Task.isCancelled {
-            if let raft = try? raft(), (try? await raft.readIndex()) != nil {
+            if let raft = try? router.raft(), (try? await raft.readIndex()) != nil {
                 stage.withLockedValue { if $0 == .starting { $0 = .serving } }
             } else {
                 try? await Task.sleep(for: Self.pollInterval)
@@ -35,10 +51,10 @@ extension DatabaseFlightService {
     /// - Returns: false if the node stops before.
     func waitUntilReady() async -> Bool {
         let start = ContinuousClock.now
-        let deadline = leaderDeadline
+        let deadline = router.leaderDeadline
         while stage.withLockedValue({ $0 == .starting }), !Task.isCancelled {
             let now = ContinuousClock.now
-            let isPatient = now < start + configuration.electionTimeout
+            let isPatient = now < start + router.configuration.electionTimeout
             guard now < deadline, isPatient || isConnectedToMajority else {
                 logger.notice(
                     "listening, but not ready: no linearizable read has succeeded yet",
@@ -52,7 +68,7 @@ extension DatabaseFlightService {
 
     /// Whether the nodes that this one is connected to are enough for a leader.
     private var isConnectedToMajority: Bool {
-        guard let health = try? raft().health else { return false }
+        guard let health = try? router.raft().health else { return false }
         let peers = health.filter { if case .peer = $0.key { true } else { false } }
         return peers.values.count(where: \.isHealthy) + 1 > (peers.count + 1) / 2
     }
@@ -64,17 +80,6 @@ extension DatabaseFlightService {
         }.joined(separator: "; ")
     }
 
-    /// The node stops: it isn't ready any more, and streams of writes end soon.
-    func prepareToStop() {
-        stage.withLockedValue { $0 = .stopping }
-        gate.releaseAll()
-        database.endSubscriptions("node \(nodeID) is stopping")
-        let error = FlightError(
-            .unavailable,
-            "node \(nodeID) is stopping and accepts no more writes; write to another node")
-        Task { [puts] in
-            try? await Task.sleep(for: Self.lastWritesLimit)
-            puts.end(error)
-        }
-    }
+    /// The node isn't ready from now on.
+    func prepareToStop() { stage.withLockedValue { $0 = .stopping } }
 }

@@ -7,11 +7,16 @@ internal import MarbleFlight
 internal import MarbleJSON
 internal import NIOCore
 
-extension DatabaseFlightService {
+/// The actions that list, define and write tables.
+struct TableActions: Sendable {
+    let database: Database
+    let barrier: ReadBarrier
+    let writes: WriteService
+
     /// `tables`: `{}` → `{"tables": [{"name", "rows", "bytes", "primary_key", "columns": [{"name", "type", "nullable"}]}]}`.
     func listTables(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
-        try await linearize()
+        try await barrier.linearize()
         let tables = database.tables
         return JSONWriter.object { writer in
             writer.key("tables")
@@ -47,7 +52,7 @@ extension DatabaseFlightService {
         guard let schemaText = givenSchema else { throw reader.missing("schema") }
         let command = try database.createTableCommand(
             name: name, schemaMessage: try Self.schemaMessage(schemaText), primaryKey: primaryKey)
-        return Self.answer(table: name, index: try await commit(command).index)
+        return Self.answer(table: name, index: try await writes.commit(command).index)
     }
 
     /// `drop_table`: `{"table"}` → `{"table", "index"}`.
@@ -57,7 +62,7 @@ extension DatabaseFlightService {
         try reader.finish()
         guard let name = givenName else { throw reader.missing("table") }
         let command = try database.dropTableCommand(name: name)
-        return Self.answer(table: name, index: try await commit(command).index)
+        return Self.answer(table: name, index: try await writes.commit(command).index)
     }
 
     /// `truncate_table`: `{"table"}` → `{"table", "index", "rows"}`.
@@ -66,7 +71,7 @@ extension DatabaseFlightService {
         let givenName = try reader.string("table")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("table") }
-        let receipt = try await commit(try database.truncateTableCommand(name: name))
+        let receipt = try await writes.commit(try database.truncateTableCommand(name: name))
         return JSONWriter.object { writer in
             writer.member("table", name)
             writer.member("index", receipt.index)
@@ -91,7 +96,7 @@ extension DatabaseFlightService {
                     "\"rename_to\" can't be combined with column changes; use a separate call")
             }
             let command = try database.renameTableCommand(name: name, to: other)
-            return Self.answer(table: other, index: try await commit(command).index)
+            return Self.answer(table: other, index: try await writes.commit(command).index)
         }
         guard let schemaText else { throw reader.missing("schema") }
         var formerNames: [String: String] = [:]
@@ -108,7 +113,7 @@ extension DatabaseFlightService {
         let message = try Self.schemaMessage(schemaText)
         let command = try database.redefineTableCommand(
             name: name, schemaMessage: message, renamed: formerNames, defaults: defaults)
-        return Self.answer(table: name, index: try await commit(command).index)
+        return Self.answer(table: name, index: try await writes.commit(command).index)
     }
 
     /// `write_tables`: `{"writes": [{"table", "operation", "rows"}], "unchanged_since", "unchanged_tables"}` → `{"index", "rows"}`.
@@ -119,7 +124,7 @@ extension DatabaseFlightService {
         let tables = try reader.strings("unchanged_tables")
         try reader.finish()
         guard let items = given?.arrayValue else { throw reader.missing("writes") }
-        var writes: [TableWrite] = []
+        var parts: [TableWrite] = []
         for item in items {
             var member = try JSONObjectReader(item, subject: "an element of \"writes\"")
             let table = try member.requiredString("table")
@@ -131,15 +136,15 @@ extension DatabaseFlightService {
                     .invalidArgument,
                     "\"operation\" must be upsert, insert or delete, not \"\(name)\"")
             }
-            writes.append(TableWrite(table: table, operation: operation, rows: rows))
+            parts.append(TableWrite(table: table, operation: operation, rows: rows))
         }
         guard tables == nil || index != nil else {
             throw FlightError(.invalidArgument, "\"unchanged_tables\" needs \"unchanged_since\"")
         }
         let command = try database.transactionCommand(
-            writes, unchangedSince: index.map { UInt64($0) },
-            tables: tables ?? Set(writes.map(\.table)).sorted())
-        let receipt = try await commit(command)
+            parts, unchangedSince: index.map { UInt64($0) },
+            tables: tables ?? Set(parts.map(\.table)).sorted())
+        let receipt = try await writes.commit(command)
         return JSONWriter.object { writer in
             writer.member("index", receipt.index)
             writer.member("rows", receipt.rowCount)
@@ -161,6 +166,19 @@ extension DatabaseFlightService {
         }
     }
 
+    /// `compact`: `{"table"}` → `{"table", "index"}`. The files are merged beside other work.
+    func compact(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+        var reader = reader
+        let givenName = try reader.string("table")
+        try reader.finish()
+        guard let name = givenName else { throw reader.missing("table") }
+        let result = try await writes.commit(try database.compactTableCommand(name: name))
+        return JSONWriter.object { writer in
+            writer.member("table", name)
+            writer.member("index", result.index)
+        }
+    }
+
     /// `session`: `{"session"}` → `{"session", "last_sequence", "index"}`, both null for a session that has written
     /// nothing.
     func session(_ reader: JSONObjectReader) async throws -> ByteBuffer {
@@ -168,7 +186,7 @@ extension DatabaseFlightService {
         let givenName = try reader.string("session")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("session") }
-        try await linearize()
+        try await barrier.linearize()
         let last = database.lastWrite(ofSession: name)
         return JSONWriter.object { writer in
             writer.member("session", name)

@@ -6,11 +6,16 @@ internal import MarbleStore
 internal import NIOCore
 internal import NIOPosix
 
-extension DatabaseFlightService {
+/// Serves a pinned snapshot to `marble backup`.
+struct BackupStream: Sendable {
+    let database: Database
+    let router: LeaderRouter
+    let barrier: ReadBarrier
+
     /// Sends a pinned state: first what it is of, as JSON in the metadata, then the bytes of a snapshot's file in the bodies.
     /// The files that this names are read as a peer reads them.
     func write(stateAt index: UInt64, to writer: FlightWriter<FlightData>) async throws {
-        try await waitUntilApplied(index)
+        try await barrier.waitUntilApplied(index)
         let snapshot = try database.pinnedSnapshot(at: index)
         let summary = JSONWriter.object { writer in
             writer.member("index", snapshot.index)
@@ -38,7 +43,7 @@ extension DatabaseFlightService {
         } catch let error as StoreError {
             throw FlightError(
                 error.code == .noSpace ? .resourceExhausted : .unavailable,
-                "node \(nodeID) can't flush the newest rows to table files for the backup: \(error.message)",
+                "node \(router.nodeID) can't flush the newest rows to table files for the backup: \(error.message)",
                 cause: error)
         }
     }

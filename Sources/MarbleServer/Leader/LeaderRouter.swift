@@ -1,6 +1,7 @@
 internal import MarbleCluster
 internal import MarbleFlight
 internal import NIOConcurrencyHelpers
+internal import NIOCore
 
 /// Where the group's leader is, seen from this node.
 enum LeaderPlace {
@@ -8,10 +9,47 @@ enum LeaderPlace {
     case there(FlightClient, endpoint: String)
 }
 
-extension DatabaseFlightService {
+/// Finds the node that executes a request, and holds the connections to the other nodes.
+final class LeaderRouter: Sendable {
     /// How often a node that knows no leader looks again.
     private static let leaderPollInterval = Duration.milliseconds(20)
     private static let leaderWaitMin = Duration.seconds(2)
+
+    /// The settings that the node was started with.
+    let configuration: NodeConfiguration
+    private let clients: LeaderClients
+    /// Calls this node itself, without credentials. It is released when the node stops, because it holds the services.
+    private let localClient = NIOLockedValueBox<FlightClient?>(nil)
+    private let server = NIOLockedValueBox<RaftServer?>(nil)
+
+    init(configuration: NodeConfiguration, clients: LeaderClients) {
+        self.configuration = configuration
+        self.clients = clients
+    }
+
+    /// Calls that arrive before this are refused.
+    func attach(_ raft: RaftServer, localClient: FlightClient) {
+        server.withLockedValue { $0 = raft }
+        self.localClient.withLockedValue { $0 = localClient }
+    }
+
+    /// Closes the connections to other nodes.
+    func stop() async {
+        await clients.close()
+        await localClient.withLockedValue { $0.take() }?.close()
+    }
+
+    var nodeID: UInt64 { server.withLockedValue { $0 }?.nodeID ?? configuration.nodeID }
+
+    /// Whether this node votes and keeps no tables.
+    var isWitness: Bool { server.withLockedValue { $0 }?.isWitness ?? false }
+
+    func raft() throws(FlightError) -> RaftServer {
+        guard let raft = server.withLockedValue({ $0 }) else {
+            throw FlightError(.unavailable, "node \(nodeID) is starting; try again")
+        }
+        return raft
+    }
 
     /// Waits, where an election is going on, until there is a leader.
     ///
@@ -72,6 +110,30 @@ extension DatabaseFlightService {
             try await Task.sleep(for: Self.leaderPollInterval)
         } catch {
             throw FlightError(.cancelled, "the call was cancelled", cause: error)
+        }
+    }
+
+    /// Returns nil when the action certainly had no effect, since the leader wasn't reached or doesn't lead.
+    func forward(
+        _ kind: ServerAction, _ action: FlightAction, to client: FlightClient, _ leader: String
+    ) async throws(FlightError) -> [FlightResult]? {
+        let response = FlightResponseMetadata()
+        var options = FlightCallOptions(responseMetadata: response)
+        options.metadata.add(Forwarding.header, String(nodeID))
+        do {
+            return try await client.doAction(action, options: options)
+        } catch {
+            let isRefused = response.trailers.first(Forwarding.refusedTrailer) != nil
+            if isRefused || error.isUnprocessed { return nil }
+            // A status that the leader itself has sent says what became of the action.
+            guard error.code == .unavailable, response.trailers.first("grpc-status") == nil else {
+                throw error.ofLeader
+            }
+            throw FlightError(
+                .unavailable,
+                "the connection to the leader \(leader) broke (\(error.message)): whether"
+                    + " \(kind == .writeTables ? "the change" : kind.rawValue) took effect is unknown; \(kind.remedyForUnknownOutcome)",
+                reason: .outcomeUnknown, cause: error)
         }
     }
 }

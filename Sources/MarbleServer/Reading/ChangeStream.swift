@@ -44,7 +44,12 @@ struct ChangesRequest {
     }
 }
 
-extension DatabaseFlightService {
+/// Serves a table's change feed.
+struct ChangeStream: Sendable {
+    let database: Database
+    let router: LeaderRouter
+    let barrier: ReadBarrier
+
     /// So often a subscriber hears how far it is while nothing changes.
     private static let progressInterval = Duration.seconds(5)
     /// Whoever had to show credentials shows them again after this time.
@@ -55,7 +60,7 @@ extension DatabaseFlightService {
     func write(
         _ request: ChangesRequest, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
     ) async throws {
-        try await linearize()
+        try await barrier.linearize()
         let subscription = try database.subscribe(
             to: request.table, columns: request.columns, after: request.index)
         var index = subscription.startIndex
@@ -76,10 +81,10 @@ extension DatabaseFlightService {
             if let end, ContinuousClock.now > end {
                 throw FlightError(
                     ChangeFeedError.interrupted("the subscription must authenticate again"),
-                    table: request.table, index: index, nodeID: nodeID)
+                    table: request.table, index: index, nodeID: router.nodeID)
             }
             // Nothing is new only if the other nodes say so, too.
-            try await linearize()
+            try await barrier.linearize()
             if try await send(subscription, request.table, from: &index, to: writer) { continue }
             try await writer.write(progress(index, subscription))
         }
@@ -120,7 +125,7 @@ extension DatabaseFlightService {
                 let end = Self.progress(index, columnsChanged: changed)
                 try await writer.write(FlightData(summary: end, schema: subscription.schema))
             }
-            throw FlightError(error, table: table, index: index, nodeID: nodeID)
+            throw FlightError(error, table: table, index: index, nodeID: router.nodeID)
         }
     }
 

@@ -1,22 +1,58 @@
 internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
-internal import NIOConcurrencyHelpers
 internal import NIOCore
 
-extension DatabaseFlightService {
-    func writes(_ raft: RaftServer) -> LeaderWrites {
+/// Takes a node's writes to the leader's log: commands, and the batches of `do_put` streams.
+final class WriteService: Sendable {
+    let database: Database
+    let router: LeaderRouter
+    let barrier: ReadBarrier
+    let gate: WriteGate
+    let budget = WriteBudget()
+    let largePutTurns = TurnQueue()
+    let puts = OpenPuts()
+
+    /// How long streams may continue after the node was told to stop.
+    private static let lastWritesLimit = Duration.seconds(2)
+
+    init(_ database: Database, router: LeaderRouter, barrier: ReadBarrier) {
+        self.database = database
+        self.router = router
+        self.barrier = barrier
+        gate = WriteGate(database)
+        Task { [weak self] in
+            var tables = AbandonedStagingTables()
+            while (try? await Task.sleep(for: AbandonedStagingTables.idleTimeMax / 12)) != nil {
+                guard await self?.drop(&tables) != nil else { return }
+            }
+        }
+    }
+
+    /// Releases the writes that are held back, and ends all streams soon.
+    func prepareToStop() {
+        gate.releaseAll()
+        let error = FlightError(
+            .unavailable,
+            "node \(router.nodeID) is stopping and accepts no more writes; write to another node")
+        Task { [puts] in
+            try? await Task.sleep(for: Self.lastWritesLimit)
+            puts.end(error)
+        }
+    }
+
+    func leaderWrites(_ raft: RaftServer) -> LeaderWrites {
         LeaderWrites(database: database, gate: gate, largePutTurns: largePutTurns, raft: raft)
     }
 
     /// Proposes a command, and throws the error that its outcome holds, if it failed.
     @discardableResult
     func commit(_ command: ByteBuffer) async throws -> WriteReceipt {
-        try await writes(raft()).propose(command)
+        try await leaderWrites(router.raft()).propose(command)
     }
 
     /// Drops abandoned staging tables, if this node leads.
-    func drop(_ abandoned: inout AbandonedStagingTables) async {
+    private func drop(_ abandoned: inout AbandonedStagingTables) async {
         let staged = database.tablesIncludingStaged.filter { StagingTable.isName($0.name) }
         for name in abandoned.update(staged.map { ($0.name, $0.changedIndex) }, now: .now) {
             _ = try? await commit(database.dropTableCommand(name: name))
@@ -38,30 +74,23 @@ extension DatabaseFlightService {
         until deadline: ContinuousClock.Instant, isForwarded: Bool
     ) async throws(FlightError) -> PutRoute {
         while true {
-            switch try await findLeader(until: deadline, isForwarded: isForwarded) {
+            switch try await router.findLeader(until: deadline, isForwarded: isForwarded) {
             case .there(let client, let endpoint): return .leader(client, endpoint)
             case .here(let raft):
                 do {
-                    try await catchUp(raft, in: raft.status.term)
+                    guard let term = raft.leadingTerm else { continue }
+                    try await barrier.catchUp(raft, in: term)
                     return .here(
                         try await writer(raft, table: table, schema: schema, isValid: isValid),
                         raft)
                 } catch let error as RaftError where error.code == .notLeader {
                     // Creating a table that is there already does no harm, so asking again is safe.
-                    try await pauseForLeader(until: deadline)
+                    try await router.pauseForLeader(until: deadline)
                 } catch {
                     throw FlightError(answering: error)
                 }
             }
         }
-    }
-
-    /// A leader that has just been elected may not have applied its predecessors' entries yet: waits
-    /// for that once a term, so that the catalog is the one that clients have seen.
-    func catchUp(_ raft: RaftServer, in term: UInt64) async throws {
-        guard barrierTerm.withLockedValue({ $0 }) != term else { return }
-        _ = try await raft.readIndex()
-        barrierTerm.withLockedValue { $0 = max($0, term) }
     }
 
     private func writer(

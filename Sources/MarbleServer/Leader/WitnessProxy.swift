@@ -3,9 +3,8 @@ internal import MarbleFlight
 internal import MarbleRaft
 
 /// What a witness, which has no tables, does with calls that need some: it has the leader answer them, or says who can.
-extension DatabaseFlightService {
-    /// Whether this node votes and keeps no tables.
-    var isWitness: Bool { (try? raft())?.isWitness ?? false }
+struct WitnessProxy: Sendable {
+    let router: LeaderRouter
 
     /// Whether the leader answers a request that comes to this witness; else it is about this node itself. Throws for what only
     /// the nodes with tables take from clients.
@@ -21,7 +20,7 @@ extension DatabaseFlightService {
 
     /// Says which nodes can do what this one can't.
     func needsTables(_ what: String) async -> FlightError {
-        let members = (try? await raft().status.members) ?? []
+        let members = (try? await router.raft().status.members) ?? []
         return needsTables(
             what,
             nodes: members.filter { !$0.isWitness }.map { "node \($0.nodeID) (\($0.endpoint))" })
@@ -31,18 +30,18 @@ extension DatabaseFlightService {
         let others = nodes.isEmpty ? "another node" : nodes.joined(separator: " or ")
         return FlightError(
             .unavailable,
-            "node \(nodeID) is a witness, which has no tables: \(what) must use \(others)")
+            "node \(router.nodeID) is a witness, which has no tables: \(what) must use \(others)")
     }
 
     /// Has the leader do something that can be done again, and waits for another one where it can't be reached.
     func atLeader<Answer>(
         _ body: (FlightClient, FlightCallOptions) async throws -> Answer
     ) async throws -> Answer {
-        let deadline = leaderDeadline
+        let deadline = router.leaderDeadline
         var options = FlightCallOptions()
-        options.metadata.add(Forwarding.header, String(nodeID))
+        options.metadata.add(Forwarding.header, String(router.nodeID))
         while true {
-            if case .there(let client, _) = try await findLeader(
+            if case .there(let client, _) = try await router.findLeader(
                 until: deadline, isForwarded: false)
             {
                 do {
@@ -53,7 +52,7 @@ extension DatabaseFlightService {
                     }
                 }
             }
-            try await pauseForLeader(until: deadline)
+            try await router.pauseForLeader(until: deadline)
         }
     }
 

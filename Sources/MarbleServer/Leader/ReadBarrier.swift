@@ -2,13 +2,22 @@ internal import MarbleCluster
 internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 
-extension DatabaseFlightService {
+/// Waits until this node's replica is recent enough for a request.
+final class ReadBarrier: Sendable {
     private static let pinnedIndexPollInterval = Duration.milliseconds(5)
+
+    private let router: LeaderRouter
+    /// When the newest linearizable read of this node began.
+    private let lastBarrier = NIOLockedValueBox<ContinuousClock.Instant?>(nil)
+    /// The term in which this node, as its leader, is known to have applied all earlier entries.
+    private let barrierTerm = NIOLockedValueBox<UInt64>(0)
+
+    init(_ router: LeaderRouter) { self.router = router }
 
     /// Waits until this node's state is as new as a linearizable read needs it.
     func linearize() async throws(FlightError) {
-        let raft = try raft()
-        let deadline = leaderDeadline
+        let raft = try router.raft()
+        let deadline = router.leaderDeadline
         while true {
             let start = ContinuousClock.now
             do {
@@ -20,7 +29,7 @@ extension DatabaseFlightService {
                 guard error.code == .notLeader || error.code == .unavailable,
                     ContinuousClock.now < deadline
                 else { throw FlightError(error) }
-                try await pauseForLeader(until: deadline)
+                try await router.pauseForLeader(until: deadline)
             } catch {
                 throw FlightError(answering: error)
             }
@@ -37,13 +46,13 @@ extension DatabaseFlightService {
 
     /// Waits until this node has applied the entry that a ticket is pinned to.
     func waitUntilApplied(_ index: UInt64) async throws(FlightError) {
-        let raft = try raft()
-        let deadline = leaderDeadline
+        let raft = try router.raft()
+        let deadline = router.leaderDeadline
         while raft.appliedIndex < index {
             guard ContinuousClock.now < deadline else {
                 throw FlightError(
                     .unavailable,
-                    "node \(nodeID) has applied index \(raft.appliedIndex), but the ticket requires"
+                    "node \(router.nodeID) has applied index \(raft.appliedIndex), but the ticket requires"
                         + " index \(index); use another node, or request a new ticket")
             }
             do {
@@ -52,5 +61,13 @@ extension DatabaseFlightService {
                 throw FlightError(.cancelled, "the call was cancelled", cause: error)
             }
         }
+    }
+
+    /// A leader that has just been elected may not have applied its predecessors' entries yet: waits
+    /// for that once a term, so that the catalog is the one that clients have seen.
+    func catchUp(_ raft: RaftServer, in term: UInt64) async throws {
+        guard barrierTerm.withLockedValue({ $0 }) != term else { return }
+        _ = try await raft.readIndex()
+        barrierTerm.withLockedValue { $0 = max($0, term) }
     }
 }

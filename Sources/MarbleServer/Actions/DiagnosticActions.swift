@@ -6,18 +6,27 @@ internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleMetrics
 internal import MarbleRaft
+internal import MarbleSQL
 internal import NIOCore
 
-extension DatabaseFlightService {
+/// The actions that inspect the node that receives them, and its statements.
+struct DiagnosticActions: Sendable {
+    let router: LeaderRouter
+    let readiness: NodeReadiness
+    let observations: NodeObservations
+    let settings: LiveSettings
+    let logging: NodeLogging
+    let statements: RunningStatements
+
     /// `status`: what the node knows of its group.
     func status(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
-        let group = try await raft().status
-        let settings = settingsInEffect
+        let group = try await router.raft().status
+        let settings = self.settings.current
         return JSONWriter.object { writer in
-            writer.member("cluster_id", configuration.clusterID)
-            writer.member("node_id", nodeID)
-            writer.member("endpoint", configuration.endpoint.description)
+            writer.member("cluster_id", router.configuration.clusterID)
+            writer.member("node_id", router.nodeID)
+            writer.member("endpoint", router.configuration.endpoint.description)
             writer.member("version", MarbleVersion.current)
             writer.member("unix_time_ms", Int64(Date().timeIntervalSince1970 * 1000))
             writer.key("settings")
@@ -70,11 +79,11 @@ extension DatabaseFlightService {
     /// `health`: `{"healthy", "ready", "components": {name: {"healthy", "reason"}}}`.
     func health(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
-        let health = nodeHealth
+        let health = readiness.nodeHealth
         return JSONWriter.object { writer in
             writer.member("healthy", health.isHealthy)
             writer.member("ready", health.isReady)
-            if isWitness { writer.member("witness", true) }
+            if router.isWitness { writer.member("witness", true) }
             health.write(to: &writer)
         }
     }
@@ -82,8 +91,8 @@ extension DatabaseFlightService {
     /// `metrics`: `{"counters": {name: count}, "metrics": [{"name", "kind", "labels", "value"}]}`.
     func metrics(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
-        let counters = try raft().metrics.counters
-        let families = await metricFamilies()
+        let counters = try router.raft().metrics.counters
+        let families = await observations.metricFamilies()
         return JSONWriter.object { writer in
             writer.key("counters")
             writer.object { writer in
@@ -115,33 +124,19 @@ extension DatabaseFlightService {
         }
     }
 
-    /// `transfer_leadership`: `{"node_id"}` → `{"leader": {"node_id"}}`.
-    func transferLeadership(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+    /// `cancel_statement`: `{"id"}` → `{"id"}`.
+    func cancelStatement(_ reader: JSONObjectReader) throws -> ByteBuffer {
         var reader = reader
-        let chosen = try reader.count("node_id").map(UInt64.init)
+        let given = try reader.count("id")
         try reader.finish()
-        let raft = try raft()
-        let members = try await raft.status.members
-        if let chosen, !members.contains(where: { $0.nodeID == chosen }) {
-            let known = members.map { String($0.nodeID) }.joined(separator: ", ")
+        guard let id = given.map({ UInt64($0) }) else { throw reader.missing("id") }
+        guard statements.cancel(id) else {
             throw FlightError(
-                .notFound, "there is no node \(chosen); the members are \(known)")
+                .notFound,
+                "statement \(id) isn't running on node \(router.nodeID); the system flight statements lists each node's own"
+            )
         }
-        if let chosen {
-            if chosen != nodeID { try await raft.transferLeadership(to: chosen) }
-        } else {
-            guard try await !raft.successors.isEmpty || !raft.isLeader else {
-                throw FlightError(
-                    .failedPrecondition,
-                    "no other node is healthy enough to become leader; see marble status")
-            }
-            try await raft.transferLeadership()
-        }
-        let leader = chosen ?? raft.leader?.nodeID ?? nodeID
-        return JSONWriter.object { writer in
-            writer.key("leader")
-            writer.object { $0.member("node_id", leader) }
-        }
+        return JSONWriter.object { $0.member("id", id) }
     }
 }
 

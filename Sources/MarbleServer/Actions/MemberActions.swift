@@ -4,12 +4,14 @@ internal import MarbleJSON
 internal import MarbleRaft
 internal import NIOCore
 
-/// Who belongs to the cluster. All answer with the members as they are then.
-extension DatabaseFlightService {
+/// The actions that list and change the members, and the leader.
+struct MemberActions: Sendable {
+    let router: LeaderRouter
+
     /// `members`: `{}` → `{"members": [{"node_id", "endpoint", "kind", "witness"}], "voters", "majority", "copies"}`.
     func members(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
-        return shown(try await raft().members)
+        return shown(try await router.raft().members)
     }
 
     /// `add_member`: `{"endpoint", "witness"}`; the answer has its `node_id`, too.
@@ -22,7 +24,7 @@ extension DatabaseFlightService {
         let nodeID = try await change {
             try await $0.addMember(at: endpoint, isWitness: isWitness)
         }
-        return shown(try await raft().members, nodeID: nodeID)
+        return shown(try await router.raft().members, nodeID: nodeID)
     }
 
     /// `promote_member`: `{"node_id", "dry_run"}`.
@@ -51,6 +53,35 @@ extension DatabaseFlightService {
         }
     }
 
+    /// `transfer_leadership`: `{"node_id"}` → `{"leader": {"node_id"}}`.
+    func transferLeadership(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+        var reader = reader
+        let chosen = try reader.count("node_id").map(UInt64.init)
+        try reader.finish()
+        let raft = try router.raft()
+        let members = try await raft.status.members
+        if let chosen, !members.contains(where: { $0.nodeID == chosen }) {
+            let known = members.map { String($0.nodeID) }.joined(separator: ", ")
+            throw FlightError(
+                .notFound, "there is no node \(chosen); the members are \(known)")
+        }
+        if let chosen {
+            if chosen != router.nodeID { try await raft.transferLeadership(to: chosen) }
+        } else {
+            guard try await !raft.successors.isEmpty || !raft.isLeader else {
+                throw FlightError(
+                    .failedPrecondition,
+                    "no other node is healthy enough to become leader; see marble status")
+            }
+            try await raft.transferLeadership()
+        }
+        let leader = chosen ?? raft.leader?.nodeID ?? router.nodeID
+        return JSONWriter.object { writer in
+            writer.key("leader")
+            writer.object { $0.member("node_id", leader) }
+        }
+    }
+
     /// Makes a change, or only says what it would lead to if the rest of the action's body asks for that.
     private func changeVoters(
         _ planned: RaftServer.VoterChange, _ reader: JSONObjectReader,
@@ -61,7 +92,7 @@ extension DatabaseFlightService {
         try reader.finish()
         if isDryRun { return shown(try await change { try await $0.members(after: planned) }) }
         try await change(make)
-        return shown(try await raft().members)
+        return shown(try await router.raft().members)
     }
 
     /// A change that is refused wouldn't succeed if it were just tried again, as what is unavailable may.
@@ -69,7 +100,7 @@ extension DatabaseFlightService {
         _ body: (RaftServer) async throws -> Result
     ) async throws -> Result {
         do {
-            return try await body(raft())
+            return try await body(router.raft())
         } catch let error as RaftError where error.code == .unavailable {
             throw FlightError(.failedPrecondition, error.message, cause: error)
         }

@@ -1,0 +1,150 @@
+internal import MarbleArrow
+internal import MarbleCluster
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleJSON
+internal import MarbleSQLService
+internal import NIOCore
+
+/// Answers `do_get`, `get_flight_info` and `list_flights`, by passing each kind of request to its component.
+final class ReadService: Sendable {
+    private let database: Database
+    private let router: LeaderRouter
+    private let barrier: ReadBarrier
+    private let tables: TableReads
+    private let pins: FlightPins
+    private let system: SystemFlightSources
+    private let flightSQL: FlightSQLService
+    private let callLog: CallLog
+    private let planner: FlightPlanner
+    private let witness: WitnessProxy
+
+    init(
+        tables: TableReads, pins: FlightPins, system: SystemFlightSources,
+        flightSQL: FlightSQLService, callLog: CallLog
+    ) {
+        (database, router, barrier) = (system.database, system.router, system.barrier)
+        self.tables = tables
+        self.pins = pins
+        self.system = system
+        self.flightSQL = flightSQL
+        self.callLog = callLog
+        planner = FlightPlanner(database: database, router: router, pins: pins)
+        witness = WitnessProxy(router: router)
+    }
+
+    // MARK: Rows
+
+    func read(
+        _ ticket: FlightTicket, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
+    ) async throws {
+        let request = try FlightRequest(json: ticket.bytes, subject: "the ticket")
+        if router.isWitness, try await witness.isAnsweredElsewhere(request) {
+            return try await witness.readAtLeader(ticket, writer)
+        }
+        // A subscription lasts as long as its client wants, so it is never a slow call.
+        if case .changes = request { return try await read(request, to: writer, context) }
+        try await callLog.timing(ticket.bytes, context) {
+            try await read(request, to: writer, context)
+        }
+    }
+
+    private func read(
+        _ request: FlightRequest, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
+    ) async throws {
+        switch request {
+        case .system(let request): try await write(request, to: writer)
+        case .scan(let request):
+            try await tables.write(request, to: writer)
+            pins.reportRead(request, context)
+        case .sql(let ticket): try await flightSQL.sql.run(ticket, to: writer, context: context)
+        case .flightSQL(let command):
+            try await flightSQL.read(command, to: writer, context: context)
+        case .changes(let request):
+            try await ChangeStream(database: database, router: router, barrier: barrier)
+                .write(request, to: writer, context)
+        case .backup(let index):
+            try context.require(.admin, for: "a backup")
+            try await BackupStream(database: database, router: router, barrier: barrier)
+                .write(stateAt: index, to: writer)
+        }
+    }
+
+    private func write(_ request: SystemRequest, to writer: FlightWriter<FlightData>) async throws {
+        let rows = try SystemFlightRows(sources: system, request: request)
+        try await writer.write(FlightData(schema: rows.schema))
+        let rowCount = try await rows.write { try await writer.write(FlightData(batch: $0)) }
+        let index = try router.raft().appliedIndex
+        let summary = JSONWriter.object { writer in
+            writer.member("index", index)
+            writer.member("rows", rowCount)
+            writer.member("rows_scanned", rowCount)
+        }
+        try await writer.write(FlightData(summary: summary, schema: rows.schema))
+    }
+
+    // MARK: Flights
+
+    /// - Parameter isForSchema: whether only the schema is wanted. Then no statement is run, and no snapshot is pinned.
+    func info(
+        _ descriptor: FlightDescriptor, isForSchema: Bool, _ context: FlightCallContext
+    ) async throws -> FlightInfo {
+        let request = try FlightRequest(descriptor)
+        if router.isWitness, try await witness.isAnsweredElsewhere(request) {
+            return try await witness.atLeader {
+                try await $0.getFlightInfo(descriptor, options: $1)
+            }
+        }
+        switch request {
+        case .system(let request): return try info(request, descriptor)
+        case .sql(let ticket): return try await flightSQL.info(ticket, descriptor)
+        case .flightSQL(let command):
+            return try await flightSQL.info(command, descriptor, runsChanges: !isForSchema, context)
+        case .changes(let request):
+            try await barrier.linearize()
+            return try planner.info(request, descriptor, at: planner.locations(for: context))
+        case .backup:
+            throw FlightError(.invalidArgument, "a backup is not a flight; read it with do_get")
+        case .scan(let request):
+            try await barrier.linearize()
+            let locations = planner.locations(for: context)
+            let divided =
+                isForSchema
+                ? nil : try await planner.dividedInfo(request, descriptor, at: locations, context)
+            return try divided ?? planner.info(request, descriptor, at: locations)
+        }
+    }
+
+    func list(
+        _ criteria: FlightCriteria, to flights: FlightWriter<FlightInfo>,
+        _ context: FlightCallContext
+    ) async throws {
+        guard !router.isWitness else {
+            let reader = try await witness.atLeader {
+                try await $0.listFlights(criteria, options: $1)
+            }
+            for try await info in reader { try await flights.write(info) }
+            return
+        }
+        try await barrier.linearize()
+        let prefix = criteria.expression.readableBytesView
+        let locations = planner.locations(for: context)
+        var infos = try database.tables.filter { $0.name.utf8.starts(with: prefix) }.map {
+            try planner.info(ScanRequest(table: $0.name), .path([$0.name]), at: locations)
+        }
+        if prefix.isEmpty {
+            infos += try SystemFlight.allCases.map { try info(SystemRequest($0), $0.descriptor) }
+        }
+        try await flights.write(contentsOf: infos)
+    }
+
+    /// A system flight is this node's view, so its ticket is for this node.
+    private func info(
+        _ request: SystemRequest, _ descriptor: FlightDescriptor
+    ) throws -> FlightInfo {
+        let rows = try SystemFlightRows(sources: system, request: request)
+        return FlightInfo(
+            schema: ByteBuffer(encapsulating: rows.schema), descriptor: descriptor,
+            endpoints: [FlightEndpoint(ticket: FlightTicket(request.json))], isOrdered: true)
+    }
+}
