@@ -74,7 +74,7 @@ final class AdminService: Sendable {
             case .here:
                 do {
                     return [try await perform(kind, action.body)]
-                } catch let error as RaftError where error.code == .notLeader {
+                } catch let error as RaftError where error.isLeaderChange {
                     // Nothing happened: whoever leads now can be asked.
                     try await router.pauseForLeader(until: deadline)
                 }

@@ -80,6 +80,11 @@ final class LeaderRouter: Sendable {
         if let leader = try raft().leader, leader.nodeID != nodeID {
             return try clients.client(for: leader.endpoint)
         }
+        return try ownClient()
+    }
+
+    /// A client that calls this node within the process.
+    func ownClient() throws(FlightError) -> FlightClient {
         guard let localClient = localClient.withLockedValue({ $0 }) else {
             throw FlightError(.unavailable, "this node is stopping")
         }

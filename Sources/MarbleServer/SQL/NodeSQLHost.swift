@@ -133,12 +133,13 @@ final class NodeSQLHost: SQLHost {
         }
     }
 
-    /// A bulk load is an ordinary `do_put` stream, with its pipelining, backpressure and type conversions.
+    /// A bulk load is an ordinary `do_put` stream, with its pipelining, backpressure, type conversions and
+    /// continuation across changes of leader.
     func load(
         into table: String,
         _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
     ) async throws -> Int64 {
-        let call = try router.writes.router.leaderClient().doPut()
+        let call = try router.writes.router.ownClient().doPut()
         async let answers = call.remainingResponses()
         var isFirst = true
         do {

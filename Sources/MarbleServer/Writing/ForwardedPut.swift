@@ -11,47 +11,42 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
     /// Reading from the leader pauses when more than this waits for the client.
     private static let waitingByteCountMax = 1 << 20
 
-    /// Messages are kept for another leader up to about so many bytes.
-    private static let keptByteCountMax = 8 << 20
-
-    /// Gets the stream's messages back when the leader has taken none of them, so that another one can be
-    /// tried.
-    private let returning: ([FlightData], FlightError) -> Void
+    /// Takes over the stream when the leader has refused it, or wasn't reached. No batch after the last answered one has had an
+    /// effect. The table's write ID is known if the leader had accepted the stream.
+    private let handOver: (FlightError, _ tableID: UInt64?) -> Void
+    private let replay: PutReplay
     private let client: FlightStream
     private let table: String
     private let leader: String
     private let origin: UInt64
     private var upstream: FlightStream?
-    private var isClientPaused = false
+    private(set) var isClientPaused = false
     private var isLeaderPaused = false
     private var isClientClosed = false
     private var hasInputEnded = false
     /// Why this node takes no more of the stream.
     private var ending: FlightError?
-    private var resultCount: UInt64 = 0
-
-    /// Everything sent so far, for another leader; nil once this one has answered, or when it is too much.
-    private var kept: [FlightData]? = []
-    private var keptByteCount = 0
-    /// The unsent bytes after the last send. When there are fewer, some have left since.
-    private var waitingByteCount = 0
     /// The memory that large messages take on this node until they have been sent.
     private var memoryByteCount = 0
 
     init(
-        client: FlightStream, table: String, leader: String, origin: UInt64,
-        returning: @escaping ([FlightData], FlightError) -> Void
+        client: FlightStream, table: String, leader: String, origin: UInt64, replay: PutReplay,
+        handOver: @escaping (FlightError, _ tableID: UInt64?) -> Void
     ) {
         self.client = client
-        self.returning = returning
         self.table = table
         self.leader = leader
         self.origin = origin
+        self.replay = replay
+        self.handOver = handOver
     }
 
+    private var resultCount: UInt64 { replay.answeredCount }
+
     /// Opens the stream to the leader.
-    func open(_ leaderClient: FlightClient) {
+    func open(_ leaderClient: FlightClient, resuming resumption: PutResumption?) {
         var options = FlightCallOptions()
+        if let resumption { options.metadata.add(Forwarding.resumptionHeader, resumption.header) }
         for entry in client.metadata.entries where !Self.isHopByHop(entry.name) {
             options.metadata.add(entry.name, entry.value)
         }
@@ -68,26 +63,21 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
     private static func isHopByHop(_ name: String) -> Bool {
         switch name {
         case "user-agent", "host", "connection", "authorization", "auth-token-bin": true
+        case Forwarding.resumptionHeader: true
         default: false
         }
     }
 
     func received(_ messages: inout [FlightData]) {
         guard let upstream, ending == nil else { return }
-        let hasLeft = upstream.pendingByteCount < waitingByteCount
-        if hasLeft, keptByteCount > Self.keptByteCountMax { kept = nil }
         upstream.send(contentsOf: messages)
-        waitingByteCount = upstream.pendingByteCount
+        let waitingByteCount = upstream.pendingByteCount
         if waitingByteCount > LargePut.byteCountMin, memoryByteCount == 0 {
             guard client.keepMemory(waitingByteCount) else {
                 clientClosed()
                 return client.finish(LargePut.noMemory)
             }
             memoryByteCount = waitingByteCount
-        }
-        if kept != nil {
-            for message in messages { keptByteCount += message.dataBody.readableBytes }
-            kept?.append(contentsOf: messages)
         }
         guard !upstream.isWritable, !isClientPaused else { return }
         isClientPaused = true
@@ -120,8 +110,7 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
 
     func flightStream(_ stream: FlightStream, received messages: inout [FlightData]) {
         guard !isClientClosed else { return }
-        resultCount += UInt64(messages.count)
-        kept = nil
+        replay.answered(messages.count)
         client.send(contentsOf: messages)
         guard client.pendingByteCount > Self.waitingByteCountMax, !isLeaderPaused else { return }
         isLeaderPaused = true
@@ -138,7 +127,6 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
     func flightStreamWritabilityChanged(_ stream: FlightStream) {
         guard stream.isWritable else { return }
         giveMemoryBack()
-        if keptByteCount > Self.keptByteCountMax { kept = nil }
         guard isClientPaused else { return }
         isClientPaused = false
         client.resumeReading()
@@ -152,10 +140,13 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
         // After any other error, the leader may have taken something already: sent again, its rows would be
         // there twice.
         let isRefused = stream.trailingMetadata.first(Forwarding.refusedTrailer) != nil
-        if isRefused || error.isUnprocessed, let kept {
-            if let ending { return client.finish(ending.inBatch(0)) }
-            if isClientPaused { client.resumeReading() }
-            return returning(kept, error)
+        if isRefused || error.isUnprocessed {
+            if let ending { return client.finish(ending.inBatch(resultCount)) }
+            let tableID = stream.trailingMetadata.first(Forwarding.tableTrailer).flatMap {
+                UInt64($0)
+            }
+            return handOver(
+                isRefused || resultCount == 0 ? error : error.inBatch(resultCount), tableID)
         }
         // A status that the leader gave names the batch itself.
         guard stream.trailingMetadata.first("grpc-status") == nil else {

@@ -145,6 +145,7 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
 
     func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
         gate.settle(tokens, of: self)
+        let error = error.ofProposal
         stream.eventLoop.execute {
             for token in tokens { self.answered(token) }
             self.fail(self.lastPart == nil ? Self.unwritten(error) : FlightError(error))

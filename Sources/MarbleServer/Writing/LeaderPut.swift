@@ -25,6 +25,9 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     private let gate: WriteGate
     private let budget: WriteBudget
     private let largePutTurns: TurnQueue
+    private let replay: PutReplay?
+    /// Takes over the stream when the leadership has changed. No batch after the last answered one has had an effect.
+    private let handOver: (FlightError) -> Void
 
     /// Names the stream to the state machine, which refuses what follows a refused batch of the same
     /// stream.
@@ -36,30 +39,32 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     private var isHolding = false
     private var isWritingLarge = false
     /// The number of the next batch of the stream; also the token of its proposal.
-    private var nextBatch: UInt64 = 0
+    private var nextBatch: UInt64
     /// The batch whose PutResult comes next.
-    private var nextResult: UInt64 = 0
+    private var nextResult: UInt64
     /// Byte counts of the proposals from `firstInFlight` on; 0 once answered.
     private var inFlight = CircularBuffer<Int>(initialCapacity: 64)
-    private var firstInFlight: UInt64 = 0
+    private var firstInFlight: UInt64
     private var inFlightCount = 0
     private var inFlightByteCount = 0
     private var failure: (batch: UInt64, error: FlightError)?
     private var hasInputEnded = false
     private var isClosed = false
-    private var isPaused = false
+    /// Whether it has paused reading from the client.
+    private(set) var isPaused = false
 
+    /// - Parameter firstBatch: the client's number of the first batch.
     init(
-        stream: FlightStream, writer: TableWriter, raft: RaftServer, gate: WriteGate,
-        budget: WriteBudget,
-        largePutTurns: TurnQueue
+        stream: FlightStream, writer: TableWriter, raft: RaftServer, writes: WriteService,
+        firstBatch: UInt64, replay: PutReplay?, handOver: @escaping (FlightError) -> Void
     ) {
-        self.budget = budget
-        self.largePutTurns = largePutTurns
         self.stream = stream
         self.writer = writer
         self.raft = raft
-        self.gate = gate
+        (gate, budget, largePutTurns) = (writes.gate, writes.budget, writes.largePutTurns)
+        (nextBatch, nextResult, firstInFlight) = (firstBatch, firstBatch, firstBatch)
+        self.replay = replay
+        self.handOver = handOver
     }
 
     func received(_ messages: inout [FlightData]) {
@@ -153,7 +158,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
 
     func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
         gate.settle(tokens, of: self)
-        stream.eventLoop.execute { self.failed(tokens, FlightError(error)) }
+        stream.eventLoop.execute { self.failed(tokens, FlightError(error.ofProposal)) }
     }
 
     private func applied(_ results: [RaftProposalResult]) {
@@ -177,6 +182,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
                 fail(result.token, FlightError(error))
             }
         }
+        replay?.answered(ends.count)
         send(text, ends: ends)
         if inFlightCount == 0, !isWritingLarge { writeHeld() }
         proceed()
@@ -231,7 +237,9 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
         guard !isClosed else { return }
         if inFlightCount == 0, let failure {
             isClosed = true
-            return stream.finish(failure.error.inBatch(failure.batch))
+            let error = failure.error.inBatch(failure.batch)
+            let isResumable = error.reason == .noLeader && failure.batch == nextResult
+            return isResumable ? handOver(error) : stream.finish(error)
         }
         if inFlightCount == 0, hasInputEnded, !isHolding {
             isClosed = true

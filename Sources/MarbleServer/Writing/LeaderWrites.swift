@@ -172,7 +172,7 @@ private final class GatedProposal: RaftProposalOwner {
 
     func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
         gate.settle(tokens, of: self)
-        outcomes.continuation.yield(.failure(error))
+        outcomes.continuation.yield(.failure(error.ofProposal))
     }
 }
 
@@ -195,4 +195,17 @@ extension WriteGate {
         guard let first = tokens.first, let last = tokens.last else { return }
         settle(min(first, last)...max(first, last), of: ObjectIdentifier(owner))
     }
+}
+
+extension RaftError {
+    /// The failure of a proposal. One that Raft refuses during a leadership transfer is `superseded`: it had no effect, and the
+    /// next leader will accept it.
+    var ofProposal: RaftError {
+        var error = self
+        if code == .unavailable { error.code = .superseded }
+        return error
+    }
+
+    /// Whether the request had no effect because the leadership is changing, so that it can be sent to the next leader.
+    var isLeaderChange: Bool { code == .notLeader || code == .superseded }
 }

@@ -14,6 +14,31 @@ enum PutRoute: Sendable {
 enum Forwarding {
     /// The header's value is the ID of the node that passed the call on.
     static let header = "marble-forwarded"
-    /// The trailer of a node that took nothing of what was passed on to it, because it doesn't lead.
+    /// The trailer of a node that doesn't lead. The call had no effect, apart from the batches of a stream that were answered.
     static let refusedTrailer = "marble-refused"
+    /// Accompanies `refusedTrailer` if the node had accepted the stream: the write ID of its table.
+    static let tableTrailer = "marble-table-id"
+    /// The header of a stream that continues another leader's (`PutResumption`).
+    static let resumptionHeader = "marble-resume"
+}
+
+/// Where a `do_put` stream continues after a change of leader (`docs/formats/forwarding.md`).
+struct PutResumption: Sendable {
+    /// The client's number of the stream's first batch.
+    var firstBatch: UInt64
+    /// The write ID that the table had. If it has another one now, the stream fails, as it would have on the former leader.
+    var tableID: UInt64
+}
+
+extension PutResumption {
+    /// Nil if the text is malformed.
+    init?(header: String) {
+        let numbers = header.split(separator: " ").map { UInt64($0) }
+        guard numbers.count == 2, let firstBatch = numbers[0], firstBatch <= Int64.max,
+            let tableID = numbers[1]
+        else { return nil }
+        self.init(firstBatch: firstBatch, tableID: tableID)
+    }
+
+    var header: String { "\(firstBatch) \(tableID)" }
 }

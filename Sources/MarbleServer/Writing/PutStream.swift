@@ -8,6 +8,9 @@ internal import NIOPosix
 /// A client's `do_put` call: finds out from the first messages which table it is about and who leads,
 /// then hands the stream to `LeaderPut` on the leader, to `ForwardedPut` elsewhere.
 ///
+/// If the leadership changes, the node that the client has called routes the stream again, and sends the next leader the batches
+/// that had no effect.
+///
 /// Everything happens on the stream's event loop, except for the opening, which is a task.
 final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     // Sendable because the opening task carries it; the state is only touched on the event loop.
@@ -40,6 +43,13 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     private var hasInputEnded = false
     /// Until when a leader is looked for; set by the first look.
     private var deadline: ContinuousClock.Instant?
+    /// Whether the current leader got the stream without batches that an earlier one had refused. If it hands the stream over,
+    /// that is a new change of leader, which gets its own deadline.
+    private var hasFreshLeader = false
+    /// Nil until the stream is first routed, and on the leader of a forwarded stream.
+    private var replay: PutReplay?
+    /// Nil unless a leader has handed the stream over.
+    private var resumption: PutResumption?
 
     init(_ call: FlightCall, writes: WriteService, flightSQL: FlightSQLService) {
         self.call = call
@@ -54,20 +64,24 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     /// thread.
     func stop(_ error: FlightError) {
         stream.eventLoop.execute {
+            // The node that has forwarded the stream continues it with the next leader.
+            var error = error
+            if self.isForwarded { error.reason = .noLeader }
             switch self.state {
             case .leading(let put): put.end(error)
             case .forwarding(let put): put.end(error)
             case .opening(let task) where !self.hasInputEnded:
                 task.cancel()
-                self.end(error)
-            case .waiting: self.end(error)
-            case .checking where !self.hasInputEnded: self.end(error)
+                self.refuse(error)
+            case .waiting: self.refuse(error)
+            case .checking where !self.hasInputEnded: self.refuse(error)
             case .sql, .opening, .checking, .ended: break
             }
         }
     }
 
     func flightStream(_ stream: FlightStream, received messages: inout [FlightData]) {
+        replay?.append(messages)
         switch state {
         case .leading(let put): put.received(&messages)
         case .forwarding(let put): put.received(&messages)
@@ -115,13 +129,23 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         }
         state = .ended
         held.removeAll()
+        replay = nil
         writes.puts.remove(self)
     }
 
     private func end(_ error: FlightError?) {
         state = .ended
         held.removeAll()
+        replay = nil
         stream.finish(error)
+    }
+
+    /// Ends a stream that has no leader at the moment, so that none of its unanswered batches has had an effect.
+    private func refuse(_ error: FlightError) {
+        if isForwarded, error.code == .unavailable {
+            stream.responseTrailers.add(Forwarding.refusedTrailer, "1")
+        }
+        end(resumption.map { error.inBatch($0.firstBatch) } ?? error)
     }
 }
 
@@ -156,6 +180,14 @@ extension PutStream {
             }
             return
         }
+        if isForwarded, let header = stream.metadata.first(Forwarding.resumptionHeader) {
+            resumption = PutResumption(header: header)
+            guard resumption != nil else {
+                return end(
+                    FlightError(
+                        .invalidArgument, "the header \(Forwarding.resumptionHeader) is malformed"))
+            }
+        }
         stream.pauseReading()
         find(table: table, schema: schema.dataHeader)
     }
@@ -183,11 +215,13 @@ extension PutStream {
     ) {
         let deadline = deadline ?? writes.router.leaderDeadline
         self.deadline = deadline
+        let tableID = resumption?.tableID
         let task = Task { [self] in
             do {
                 if isRetry { try await writes.router.pauseForLeader(until: deadline) }
                 let route = try await writes.route(
-                    table: table, schema: schema, isValid: isValid, until: deadline,
+                    table: table, schema: schema, isValid: isValid, tableID: tableID,
+                    until: deadline,
                     isForwarded: isForwarded)
                 stream.eventLoop.execute { self.opened(route, table: table) }
             } catch {
@@ -199,11 +233,7 @@ extension PutStream {
     }
 
     private func openingFailed(_ error: FlightError) {
-        guard case .opening = state else { return }
-        if isForwarded, error.code == .unavailable {
-            stream.responseTrailers.add(Forwarding.refusedTrailer, "1")
-        }
-        end(error)
+        if case .opening = state { refuse(error) }
     }
 
     private func opened(_ route: PutRoute, table: String) {
@@ -213,30 +243,45 @@ extension PutStream {
         }
         var messages: [FlightData] = []
         swap(&messages, &held)
+        let preambleCount = (messages.firstIndex { $0.dataHeader.readableBytes > 0 } ?? -1) + 1
+        if replay == nil, !isForwarded {
+            replay = PutReplay(preamble: Array(messages[..<preambleCount]))
+            replay?.append(messages[preambleCount...])
+        }
+        hasFreshLeader = resumption == nil || replay?.isCaughtUp == true
         switch route {
         case .here(let writer, let raft):
             let put = LeaderPut(
-                stream: stream, writer: writer, raft: raft, gate: writes.gate,
-                budget: writes.budget,
-                largePutTurns: writes.largePutTurns)
+                stream: stream, writer: writer, raft: raft, writes: writes,
+                firstBatch: resumption?.firstBatch ?? 0, replay: replay
+            ) { [unowned self] error in
+                handOver(error, table: table, tableID: writer.writeID)
+            }
             state = .leading(put)
             // The schema was read already, and with it what came before it.
-            let schema = messages.firstIndex { $0.dataHeader.readableBytes > 0 }
-            messages.removeFirst((schema ?? -1) + 1)
+            messages.removeFirst(preambleCount)
             if !messages.isEmpty { put.received(&messages) }
             if hasInputEnded { put.inputEnded() }
         case .leader(let client, let leader):
+            guard let replay else {
+                preconditionFailure("a forwarded stream is never forwarded again")
+            }
             let put = ForwardedPut(
-                client: stream, table: table, leader: leader, origin: writes.router.nodeID
-            ) { [unowned self] unsent, error in
-                returned(unsent, error, table: table)
+                client: stream, table: table, leader: leader, origin: writes.router.nodeID,
+                replay: replay
+            ) { [unowned self] error, tableID in
+                handOver(error, table: table, tableID: tableID)
             }
             state = .forwarding(put)
-            put.open(client)
+            put.open(client, resuming: resumption)
             put.received(&messages)
             if hasInputEnded { put.inputEnded() }
         }
-        stream.resumeReading()
+        switch state {
+        case .leading(let put) where !put.isPaused: stream.resumeReading()
+        case .forwarding(let put) where !put.isClientPaused: stream.resumeReading()
+        default: break
+        }
     }
 
     /// Waits for the first batch before the table is created or altered, so that nothing changes for a
@@ -304,10 +349,28 @@ extension PutStream {
         find(table: writer.table.name, schema: schema.dataHeader, isValid: true)
     }
 
-    /// The leader could not be reached, or doesn't lead any more: another one is waited for.
-    private func returned(_ messages: [FlightData], _ error: FlightError, table: String) {
-        guard case .forwarding = state else { return }
-        guard let deadline, ContinuousClock.now < deadline,
+    /// The leader wasn't reached, or no longer leads. The stream continues with the next one, if that is possible.
+    ///
+    /// - Parameters:
+    ///   - error: what the client receives otherwise.
+    ///   - tableID: the write ID of the table, if the leader had accepted the stream.
+    private func handOver(_ error: FlightError, table: String, tableID: UInt64?) {
+        if case .ended = state { return }
+        guard let replay else {
+            stream.responseTrailers.add(Forwarding.refusedTrailer, "1")
+            if let tableID { stream.responseTrailers.add(Forwarding.tableTrailer, "\(tableID)") }
+            return end(error)
+        }
+        if let tableID {
+            if hasFreshLeader || replay.answeredCount > resumption?.firstBatch ?? 0 {
+                deadline = nil
+            }
+            resumption = PutResumption(firstBatch: replay.answeredCount, tableID: tableID)
+        }
+        // A leader of an earlier release would number the batches from 0 in its errors.
+        guard replay.answeredCount == 0 || writes.database.membersHave(.resumedStreams),
+            replay.answeredCount == resumption?.firstBatch ?? 0,
+            deadline.map({ .now < $0 }) ?? true, let messages = replay.messages,
             let schema = messages.first(where: { $0.dataHeader.readableBytes > 0 })
         else { return end(error) }
         held = messages

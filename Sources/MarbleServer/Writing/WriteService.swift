@@ -67,10 +67,11 @@ final class WriteService: Sendable {
     ///   - isValid: whether the stream was checked up to its first batch, and is valid. Then its table is
     ///     created or altered where the stream needs that; else the writer's `preparation` says what is
     ///     needed.
+    ///   - tableID: the write ID that the table must have; nil for any.
     ///   - deadline: how long a leader is waited for.
     ///   - isForwarded: another node passed the stream on to this one as the leader.
     func route(
-        table: String, schema: ByteBuffer, isValid: Bool,
+        table: String, schema: ByteBuffer, isValid: Bool, tableID: UInt64?,
         until deadline: ContinuousClock.Instant, isForwarded: Bool
     ) async throws(FlightError) -> PutRoute {
         while true {
@@ -80,10 +81,16 @@ final class WriteService: Sendable {
                 do {
                     guard let term = raft.leadingTerm else { continue }
                     try await barrier.catchUp(raft, in: term)
-                    return .here(
-                        try await writer(raft, table: table, schema: schema, isValid: isValid),
-                        raft)
-                } catch let error as RaftError where error.code == .notLeader {
+                    let writer = try await writer(
+                        raft, table: table, schema: schema, isValid: isValid)
+                    guard tableID ?? writer.writeID == writer.writeID else {
+                        throw FlightError(
+                            .notFound,
+                            "table \"\(table)\" was dropped or altered while the stream was open; check its columns, then write again",
+                            reason: .tableAltered)
+                    }
+                    return .here(writer, raft)
+                } catch let error as RaftError where error.isLeaderChange {
                     // Creating a table that is there already does no harm, so asking again is safe.
                     try await router.pauseForLeader(until: deadline)
                 } catch {
