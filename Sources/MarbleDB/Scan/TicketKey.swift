@@ -29,14 +29,14 @@ package enum TicketKey: String, CaseIterable, Sendable {
         case .order:
             #"`"key"` (ascending), `"-key"` (descending) or `"none"` (any order, fastest). The default is key order, or log order for a table without a primary key, which cannot be sorted"#
         case .limit: "The maximum number of rows to return"
-        case .offset: "The number of rows to skip (see [pagination](#one-moment))"
+        case .offset: "The number of rows to skip (see [pagination](#pinned-snapshots))"
         case .consistency:
             #"`"linearizable"` (default) includes every write acknowledged before the read began. `"lease"` is equivalent; [`lease_reads`](../reference/configuration.md#times-limits-and-logs) speeds up both. `"stale"` reads the node's local state"#
         case .stalenessMax:
             #"The maximum staleness of a `"stale"` read. If the node's state is older, the read becomes linearizable and can fail like one"#
         case .isExplained: "If `true`, report what the read would scan instead of returning rows"
         case .pinnedIndex:
-            "The index of a [pinned snapshot](#one-moment) to read instead of the current state"
+            "The index of a [pinned snapshot](#pinned-snapshots) to read instead of the current state"
         case .endpoints:
             "For `get_flight_info`: the maximum number of partitions (see [flights](#flights))"
         case .index:

@@ -58,7 +58,7 @@ extension ServerAction {
                 body:
                     #"{"writes": [{"table", "operation", "rows": base64 of an IPC stream}, …], "unchanged_since", "unchanged_tables"}"#,
                 details:
-                    "`unchanged_since` and `unchanged_tables` work as in the [batch options](../usage/writing.md#options-of-a-batch)",
+                    "`unchanged_since` and `unchanged_tables` work as in the [batch options](../usage/writing.md#batch-options)",
                 result: #"`{"index", "rows"}`"#)
         case .status:
             Declaration(
@@ -109,7 +109,7 @@ extension ServerAction {
                 details:
                     "`seconds` defaults to 300 and is at most 86,400. Specify `index` to extend an existing pin; a pin is never shortened",
                 result:
-                    #"`{"index", "until"}`: every node retains [the snapshot](../usage/reading.md#one-moment) at this index"#
+                    #"`{"index", "until"}`: every node retains [the snapshot](../usage/reading.md#pinned-snapshots) at this index"#
             )
         case .unpin:
             Declaration(

@@ -147,7 +147,7 @@ extension NodeSetting {
                 standard: "\(DatabaseConfiguration().changesByteCountMax)",
                 text: "The memory budget for recent changes that subscribers can resume from.",
                 details:
-                    "At least \(1 << 20). Up to four times this amount is used while connected subscribers lag. See [change retention](../usage/changes.md#how-far-back)",
+                    "At least \(1 << 20). Up to four times this amount is used while connected subscribers lag. See [change retention](../usage/changes.md#retention)",
                 canChange: true)
         case .archiveLogByteCountMax:
             Declaration(
@@ -173,7 +173,7 @@ extension NodeSetting {
             Declaration(
                 placeholder: "FILE", standard: "next to `marble`, then the system library path",
                 text: "The DuckDB shared library, required for SQL.",
-                details: "See [SQL setup](../usage/sql.md#set-it-up)")
+                details: "See [SQL setup](../usage/sql.md#installing-duckdb)")
         case .sqlMemoryByteCountMax:
             Declaration(
                 kind: .number(128 << 20...Int.max), placeholder: "BYTES",

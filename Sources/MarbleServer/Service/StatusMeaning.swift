@@ -67,14 +67,14 @@ extension FlightStatusCode {
         case .aborted:
             StatusMeaning(
                 when:
-                    "Write conflict: a table changed after the index that [the write](../usage/writing.md#options-of-a-batch) depends on",
+                    "Write conflict: a table changed after the index that [the write](../usage/writing.md#batch-options) depends on",
                 remedy:
                     "Read again and retry the write. In pyarrow, only the word \"aborted\" in the message distinguishes this status from `INTERNAL`",
                 exception: "pyarrow.flight.FlightInternalError")
         case .outOfRange:
             StatusMeaning(
                 when:
-                    "The node no longer retains the requested [changes](../usage/changes.md#how-far-back)",
+                    "The node no longer retains the requested [changes](../usage/changes.md#retention)",
                 remedy: "Read the whole table, then resume after the index of that read",
                 exception: "pyarrow.ArrowInvalid")
         case .unimplemented:
