@@ -23,8 +23,7 @@ package struct ArchiveJob: Sendable {
         var outage = Outage(notice: notice)
         var status = try await outage.wait(isStopping: isStopping) { try await source.status() }
         var nextStatus = status
-        let (archive, newest, lastIndex, lastEntry) = try await outage.wait(isStopping: isStopping)
-        {
+        let (archive, newest, lastIndex, anchor) = try await outage.wait(isStopping: isStopping) {
             let directory: BackupDirectory
             do {
                 directory = try location.open(forLogOf: status.clusterID)
@@ -35,14 +34,19 @@ package struct ArchiveJob: Sendable {
                 throw error
             }
             let archive = LogArchive(directory)
-            let newest = try directory.backups().last.flatMap { try? $0.content.get().index }
-            return (archive, newest, try archive.lastIndex(), try archive.lastEntry())
+            let newest = try directory.backups().compactMap(\.manifest).last
+            let lastIndex = try archive.lastIndex()
+            let anchor = try lastIndex == nil ? newest.map { LogAnchor($0) } : archive.anchor()
+            return (archive, newest?.index, lastIndex, anchor)
         }
-        if newest == nil { notice("there is no backup yet: run marble backup now") }
+        if newest == nil {
+            notice(
+                "there is no complete backup yet; run marble backup, or the log cannot be restored")
+        }
         let next = (lastIndex ?? newest ?? status.commitIndex) + 1
         try began(status.clusterID, next)
         let follower = LogFollower(
-            archive, source, status, from: next, after: lastEntry, notice: notice)
+            archive, source, status, from: next, after: anchor, notice: notice)
         return try await follower.run(writeInterval: writeInterval, isStopping: isStopping)
     }
 }

@@ -13,6 +13,8 @@ package struct BackupError: Error, Sendable, CustomStringConvertible {
         case unimplemented
         /// Stored bytes are corrupt, or log entries are missing.
         case dataLoss
+        /// A file cannot be read or removed. The cause is the `FileSystemError`.
+        case storage
         /// A call to a node failed. The cause is the `FlightError`.
         case unreachable
         /// A bug in this module.
@@ -31,4 +33,10 @@ package struct BackupError: Error, Sendable, CustomStringConvertible {
     }
 
     package var description: String { message }
+
+    /// Data in a format that this release does not know.
+    static func laterRelease(_ subject: String) -> BackupError {
+        BackupError(
+            .unimplemented, "\(subject) was written by a later release of marble; use that release")
+    }
 }

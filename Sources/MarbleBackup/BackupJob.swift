@@ -42,14 +42,35 @@ package struct BackupJob: Sendable {
             progress: progress
         ).run()
         await record(at: status.endpoints, notice)
-        // Names sort by this machine's clock, which may be behind that of an earlier backup.
-        let others = try keptCount.map { count in
-            Array(try directory.backups().filter { $0.name != name }.dropLast(count - 1))
+        do {
+            let expired = try Self.expired(
+                among: directory.backups(), created: name, keeping: keptCount)
+            try directory.remove(expired)
+            try directory.removeUnused()
+            return Result(
+                name: name, manifest: manifest, newByteCount: newByteCount,
+                removed: expired.map(\.name))
+        } catch let error as FileSystemError {
+            throw BackupError(
+                .storage,
+                "the backup \(name) is complete, but old backups or files were not removed: \(error.message)",
+                cause: error)
         }
-        try directory.remove(others ?? [])
-        return Result(
-            name: name, manifest: manifest, newByteCount: newByteCount,
-            removed: (others ?? []).map(\.name))
+    }
+
+    /// The backups that are older than the newest `count`. An unreadable backup does not count, so it never displaces a good one.
+    ///
+    /// - Parameter created: is always kept. Names sort by this machine's clock, which may have been set back.
+    static func expired(
+        among backups: [StoredBackup], created: String, keeping count: Int?
+    ) -> [StoredBackup] {
+        guard let count else { return [] }
+        var others = backups.filter { $0.name != created }
+        var keptCount = 1
+        while keptCount < count, let newest = others.popLast() {
+            if newest.manifest != nil { keptCount += 1 }
+        }
+        return others
     }
 
     /// Updates the nodes' metric of the last backup.

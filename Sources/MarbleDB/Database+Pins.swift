@@ -59,6 +59,9 @@ struct DatabasePin: Sendable {
     /// What had changed in each table since it was last sealed.
     var changes: [UInt64: UnsealedChanges]
     var sessions: SessionTable
+    /// The unfinished writes, which the log after a backup continues.
+    var refusedStreams: RefusedStreams
+    var stagedBatch: StagedBatch?
     var end: ContinuousClock.Instant
     var purpose: PinPurpose
     /// `nil` unless the pin is released once its flight has been read.
@@ -188,7 +191,8 @@ extension Database {
                 captures: Dictionary(
                     uniqueKeysWithValues: tables.map { ($0.id, $0.store.capture()) }),
                 changes: Dictionary(uniqueKeysWithValues: tables.map { ($0.id, $0.store.changes) }),
-                sessions: sessions.withLock { $0 }, end: end, purpose: command.purpose,
+                sessions: sessions.withLock { $0 }, refusedStreams: refusedStreams.withLock { $0 },
+                stagedBatch: stagedBatch.withLock { $0 }, end: end, purpose: command.purpose,
                 progress: command.purpose == .flight ? FlightProgress() : nil)
             pins.withLock { $0[entry.index] = pin }
         }

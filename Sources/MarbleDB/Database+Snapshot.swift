@@ -5,7 +5,9 @@ import Synchronization
 
 extension Database {
     /// Captures the state as of the last applied entry, sharing memory.
-    public func snapshot() throws -> any RaftSnapshotCapture {
+    public func snapshot() throws -> any RaftSnapshotCapture { try capture() }
+
+    func capture() throws -> DatabaseCapture {
         if let failure = storageFailure.withLock({ $0 }) { throw failure }
         placeFiles()
         let tables = catalog.withLock { $0.sortedByID }

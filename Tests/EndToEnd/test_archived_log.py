@@ -63,7 +63,7 @@ def test_a_state_between_backups_is_restored_from_the_archived_log(make_cluster,
             [*wrong, "--at", time], check=False, capture_output=True, text=True, timeout=30
         )
         assert refused.returncode != 0, time
-        assert "2026-12-23T16:03:00Z" in refused.stderr or "no backup of then" in refused.stderr
+        assert "2026-12-23T16:03:00Z" in refused.stderr or "no backup from before" in refused.stderr
 
     restored = make_cluster(start=False, size=1, cluster_id="restored")
     data = restored.nodes[0].data_directory
@@ -96,14 +96,14 @@ def test_the_log_of_a_cluster_that_went_back_is_kept_apart(make_cluster, tmp_pat
     shutil.move(tmp_path / "copy", node.data_directory)
     node.start()
     assert process.wait(60) != 0
-    assert "into a new directory" in process.output()
+    assert "into a new location" in process.output()
     for first in range(100, 200, 10):
         write(node, "events", events(first, 10))
     assert act(node, "status")["groups"][0]["commit_index"] > end
     for command in (archive, [binary("marble"), "backup", directory, *at_node]):
         refused = subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
         assert refused.returncode != 0
-        assert f"entry {end} isn't the same" in refused.stderr
+        assert f"at or before entry {end}," in refused.stderr
     marble("backup", tmp_path / "new", *at_node)
 
 
@@ -118,16 +118,16 @@ def test_an_archive_waits_for_its_node(make_cluster, tmp_path):
     backup = [binary("marble"), "backup", directory, "--endpoint", node.endpoint]
     late = Process(backup, tmp_path / "backup.log")
     for waiting in (process, late):
-        waiting.wait_for_line("trying again")
+        waiting.wait_for_line("retrying")
     node.start()
     write(node, "events", events(0, 10))
     assert late.wait(60) == 0, late.output()
     wait_until(lambda: list(directory.glob("log/*")), 30, "entries are archived")
-    assert process.output().count("trying again") == 1
+    assert process.output().count("retrying") == 1
     node.terminate()
-    wait_until(lambda: process.output().count("trying again") == 2, 30, "it waits again")
+    wait_until(lambda: process.output().count("retrying") == 2, 30, "it waits again")
     node.start()
-    process.wait_for_line("going on")
+    process.wait_for_line("resuming")
     process.signal(signal.SIGTERM)
     assert process.wait(30) == 0, process.output()
 
@@ -139,7 +139,7 @@ def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_
     at_node = ["--endpoint", node.endpoint]
     archive = [binary("marble"), "archive", directory, *at_node, "--every", "1"]
     process = Process(archive, tmp_path / "archive.log")
-    process.wait_for_line("no backups are there")
+    process.wait_for_line("the location has no backups")
     assert not directory.exists()
     marble("backup", directory, *at_node)
     process.wait_for_line("archiving the log")
@@ -164,7 +164,7 @@ def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_
         replace()
         write(node, "events", events(number * 30 + 10, 10))
         wait_until(
-            lambda number=number: process.output().count("that was there is away") > number,
+            lambda number=number: process.output().count("directory is unavailable") > number,
             30,
             "it says that the directory is away",
         )
@@ -175,21 +175,21 @@ def test_an_archive_waits_for_its_directory_and_leaves_no_gap(make_cluster, tmp_
             directory.rename(tmp_path / f"replaced {number}")
         away.rename(directory)
         wait_until(is_archived, 30, "what came meanwhile is archived")
-    assert process.output().count("trying again") == 4
+    assert process.output().count("retrying") == 4
 
     # One that was killed while the directory was away, and started again before it was back.
     directory.rename(away)
     write(node, "events", events(90, 10))
     process.kill()
     process = Process(archive, tmp_path / "second archive.log")
-    process.wait_for_line("no backups are there")
+    process.wait_for_line("the location has no backups")
     away.rename(directory)
     wait_until(is_archived, 30, "the rest is archived")
     process.signal(signal.SIGTERM)
     assert process.wait(30) == 0, process.output()
     listed = marble("backup", directory, "--list")
     assert "can be restored: entries" in listed
-    assert "of no use" not in listed
+    assert "cannot be replayed" not in listed
 
 
 def test_the_time_before_an_archive_began_is_told(make_cluster, tmp_path):
@@ -206,7 +206,7 @@ def test_the_time_before_an_archive_began_is_told(make_cluster, tmp_path):
     process.signal(signal.SIGTERM)
     assert process.wait(30) == 0, process.output()
     listed = marble("backup", directory, "--list")
-    told, end = re.search(r"(nobody followed the log from \S+ to (\S+)):", listed).groups()
+    told, end = re.search(r"(the log was not being archived from \S+ to (\S+)):", listed).groups()
     before = datetime.fromisoformat(end) - timedelta(seconds=1)
     refused = subprocess.run(
         [binary("marble"), "restore", directory, "--data-dir", tmp_path / "data"]
@@ -224,6 +224,6 @@ def test_an_archive_that_waits_can_be_stopped(tmp_path):
     endpoint = f"127.0.0.1:{free_ports(1)[0]}"
     archive = [binary("marble"), "archive", tmp_path / "backups", "--endpoint", endpoint]
     process = Process(archive, tmp_path / "archive.log")
-    process.wait_for_line("trying again")
+    process.wait_for_line("retrying")
     process.signal(signal.SIGTERM)
     assert process.wait(30) == 0, process.output()

@@ -215,7 +215,7 @@ def test_a_killed_backup_goes_on_and_the_next_one_copies_what_is_new(filled, tmp
     assert [line.split()[0] for line in listed] == ["BACKUP", first, second]
     third, said = back_up(filled, directory, "--keep", "1")
     assert said.splitlines()[-2:] == [f"removed {first}", f"removed {second}"]
-    assert "are as they were written" in marble("verify", directory).stdout
+    assert "are intact" in marble("verify", directory).stdout
     assert "no backup" in marble("backup", directory, "--remove", first, check=False).stderr
     marble("backup", directory, "--remove", third)
     assert not files(directory)
@@ -228,13 +228,13 @@ def test_a_backup_fails_when_its_directory_goes_away(filled, tmp_path):
     wait_until(lambda: files(directory), 60, "a file is copied")
     directory.rename(away)
     assert process.wait(60) == 1, process.output()
-    assert f"{directory}: the directory that was there is away" in process.output()
+    assert f"{directory}: the backup directory is unavailable" in process.output()
     assert not directory.exists()
     away.rename(directory)
     copied = files(directory)
     back_up(filled, directory)
     assert copied.items() <= files(directory).items()
-    assert "are as they were written" in marble("verify", directory).stdout
+    assert "are intact" in marble("verify", directory).stdout
 
 
 def test_damage_is_found_refused_and_mended_by_the_next_backup(filled, backups, tmp_path):
@@ -248,7 +248,7 @@ def test_damage_is_found_refused_and_mended_by_the_next_backup(filled, backups, 
     verified = marble("verify", backups, check=False)
     assert verified.returncode == 1
     assert (
-        f"tables/{flipped.name} isn't as it was written; tables: rows; backups: {name}"
+        f"tables/{flipped.name} is corrupt; tables: rows; backups: {name}"
         in verified.stdout
     )
     assert f"tables/{missing.name} is missing; tables: rows; backups: {name}" in verified.stdout
@@ -264,17 +264,17 @@ def test_damage_is_found_refused_and_mended_by_the_next_backup(filled, backups, 
     started = marble(*serve, "--cluster-id", "restored", check=False)
     assert "run marble restore again" in started.stderr
     back_up(filled, backups)
-    assert "are as they were written" in marble("verify", backups).stdout
+    assert "are intact" in marble("verify", backups).stdout
     marble("restore", backups, "--data-dir", data, "--cluster-id", "restored")
     again = marble("restore", backups, "--data-dir", data, "--cluster-id", "restored", check=False)
-    assert "isn't empty" in again.stderr
+    assert "is not empty" in again.stderr
 
 
 def test_an_encrypted_backup_tells_nothing_and_is_restored_with_its_key(filled, kept, tmp_path):
     directory, key, data = tmp_path / "backups", tmp_path / "key", tmp_path / "data"
     at_node = ["--endpoint", filled.nodes[0].endpoint]
     missing = marble("backup", directory, "--key-file", key, *at_node, check=False)
-    command = re.search(r"make one: (.*)$", missing.stderr, re.MULTILINE)[1]
+    command = re.search(r"generate a key with: (.*)$", missing.stderr, re.MULTILINE)[1]
     subprocess.run(["sh", "-c", command], check=True)
     back_up(filled, directory, "--key-file", key)
     _, said = back_up(filled, directory, "--key-file", key)
@@ -282,10 +282,10 @@ def test_an_encrypted_backup_tells_nothing_and_is_restored_with_its_key(filled, 
     for path in directory.rglob("*"):
         assert ".arrow" not in path.name
         assert path.is_dir() or b"row 1 of 1" not in path.read_bytes()
-    assert "are as they were written" in marble("verify", directory, "--key-file", key).stdout
-    assert "give the file of its key" in marble("verify", directory, check=False).stderr
+    assert "are intact" in marble("verify", directory, "--key-file", key).stdout
+    assert "specify its key with --key-file" in marble("verify", directory, check=False).stderr
     plain = marble("backup", kept, "--list", "--key-file", key, check=False)
-    assert "isn't encrypted" in plain.stderr
+    assert "is not encrypted" in plain.stderr
     restore = ["restore", directory, "--data-dir", data, "--cluster-id", "restored"]
     marble(*restore, "--key-file", key)
     # Files of the same name have the same rows.
@@ -298,7 +298,7 @@ def test_a_restored_node_does_not_mix_with_the_old_cluster(filled, kept, tmp_pat
     same = marble(
         "restore", kept, "--data-dir", data, "--cluster-id", filled.cluster_id, check=False
     )
-    assert "needs another --cluster-id" in same.stderr
+    assert "--cluster-id must differ" in same.stderr
     marble("restore", kept, "--data-dir", data, "--cluster-id", "restored")
     endpoint = f"127.0.0.1:{free_ports(1)[0]}"
     serve = ["serve", "--endpoint", endpoint, "--data-dir", data]
@@ -339,5 +339,5 @@ def test_a_backup_survives_the_node_that_it_is_copied_from(filled, tmp_path):
     filled.nodes[2].process.wait()
     assert process.wait(60) == 0, process.output()
     filled.nodes[2].start()
-    assert "are as they were written" in marble("verify", directory).stdout
+    assert "are intact" in marble("verify", directory).stdout
     assert act(filled.nodes[0], "status")

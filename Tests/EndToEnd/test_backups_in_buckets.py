@@ -84,7 +84,7 @@ def test_a_cluster_is_backed_up_into_a_bucket_and_restored(make_cluster, store, 
     said = marble(*backup, "--keep", "1", store=store)
     assert "removed 2" in said
     assert len(marble("backup", *place, "--list", store=store).splitlines()) == 2
-    assert "are as they were written" in marble("verify", *place, store=store)
+    assert "are intact" in marble("verify", *place, store=store)
 
     restored = make_cluster(start=False, size=1, cluster_id="restored")
     data = restored.nodes[0].data_directory
@@ -93,7 +93,7 @@ def test_a_cluster_is_backed_up_into_a_bucket_and_restored(make_cluster, store, 
     assert read(restored.nodes[0], "rows").equals(read(node, "rows"))
 
     put(f"{store}/backups/daily/LOCK", b"another one")
-    assert "another marble backup works there" in marble(*backup, store=store, check=False)
+    assert "another marble backup holds the lock" in marble(*backup, store=store, check=False)
 
 
 def test_an_archive_waits_for_its_store(make_cluster, store, tmp_path):
@@ -111,13 +111,13 @@ def test_an_archive_waits_for_its_store(make_cluster, store, tmp_path):
         outage.set()
         write(node, "rows", pa.table([[1], [b"one"]], schema=SCHEMA))
         # It tries for a while before it says so.
-        archive.wait_for_line("trying again until that is over", 90)
+        archive.wait_for_line("retrying", 90)
     finally:
         outage.clear()
-    archive.wait_for_line("going on", 60)
+    archive.wait_for_line("resuming", 60)
     archive.signal(signal.SIGTERM)
     assert archive.wait(60) == 0, archive.output()
-    assert archive.output().count("trying again") == 1
+    assert archive.output().count("retrying") == 1
     listed = marble("backup", place[0], "--list", store=store)
     assert "can be restored: entries" in listed
 
@@ -125,8 +125,8 @@ def test_an_archive_waits_for_its_store(make_cluster, store, tmp_path):
 def test_what_a_store_refuses_is_told_in_its_words(store, tmp_path):
     missing = marble("verify", "s3://none/daily", store=store, check=False)
     assert "NoSuchBucket" in missing
-    assert "make the bucket first" in missing
+    assert "create the bucket" in missing
     silent = f"http://127.0.0.1:{free_ports(1)[0]}"
-    assert "can't be reached" in marble("verify", PLACE, store=silent, check=False)
+    assert "is unreachable" in marble("verify", PLACE, store=silent, check=False)
     nobody = {"AWS_ACCESS_KEY_ID": "", "HOME": str(tmp_path)}
     assert "set AWS_ACCESS_KEY_ID" in marble("verify", PLACE, store=store, check=False, **nobody)

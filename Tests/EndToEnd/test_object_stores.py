@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import threading
 import time
@@ -114,7 +115,7 @@ def test_backups_exclude_each_other_without_conditional_writes(node, store, refu
         resume.set()
     results = sorted(map(finish, backups))
     assert [code for code, _ in results] == [0, 1, 1], results
-    assert all("another marble backup works there" in output for _, output in results[1:])
+    assert all("another marble backup holds the lock" in output for _, output in results[1:])
     succeed(store, "verify")
 
 
@@ -167,7 +168,7 @@ def test_transient_errors_are_retried_also_with_status_200(node, store):
 @pytest.mark.parametrize(
     "page, message",
     [
-        ("<html><body>Welcome</body></html>", "is another kind of document"),
+        ("<html><body>Welcome</body></html>", "is not an S3 listing"),
         ("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>", "is truncated"),
         (
             "<ListBucketResult><NextContinuationToken>x</NextContinuationToken></ListBucketResult>",
@@ -199,4 +200,63 @@ def test_verify_opens_a_remote_backup_and_counts_its_rows(node, store):
     rest = text[text.index(b"\n") :].replace(b'"rows" : 90', b'"rows" : 91')
     store.objects[key] = (b'{"checksum": %d,' % crc32c(rest) + rest, written)
     code, output = finish(start(store, "verify"))
-    assert (code, "has other tables or rows than its manifest says" in output) == (1, True), output
+    assert (code, "does not match the tables and row counts" in output) == (1, True), output
+
+
+def test_a_backup_whose_file_vanished_commits_nothing(node, store):
+    def hook(request):
+        if "tables/" in request.key:
+            for key in [key for key in store.objects if "snapshot-" in key]:
+                del store.objects[key]
+
+    store.hook = hook
+    code, output = finish(start(store, "backup", "--endpoint", node.endpoint))
+    assert (code, "was removed or truncated during the backup" in output) == (1, True), output
+    assert manifests(store) == []
+
+
+def test_a_backup_in_cold_storage_blocks_no_other_one(node, store, tmp_path):
+    succeed(store, "backup", "--endpoint", node.endpoint)
+    (cold,) = manifests(store)
+    store.hook = lambda request: error(403, "InvalidObjectState") if request.key == cold else None
+    succeed(store, "backup", "--endpoint", node.endpoint)
+    succeed(store, "restore", "--data-dir", tmp_path / "data", "--cluster-id", "new")
+    code, output = finish(start(store, "verify"))
+    assert (code, "InvalidObjectState" in output) == (1, True), output
+
+
+def test_missing_permissions_are_reported_with_their_effect(node, store):
+    def deny(method):
+        def hook(request):
+            is_denied = request.method == method and "LOCK" not in request.key
+            return error(403, "AccessDenied") if is_denied else None
+
+        store.hook = hook
+
+    succeed(store, "backup", "--endpoint", node.endpoint)
+    deny("DELETE")
+    code, output = finish(start(store, "backup", "--endpoint", node.endpoint, "--keep", 1))
+    assert (code, "is complete, but old backups" in output) == (1, True), output
+    assert len(manifests(store)) == 2
+
+    deny("PUT")
+    (key,) = (key for key in store.objects if "tables/" in key)
+    content, written = store.objects[key]
+    store.objects[key] = (bytes(len(content)), written)
+    code, output = finish(start(store, "verify"))
+    assert (code, "could not be marked as corrupt" in output) == (1, True), output
+
+
+def test_an_impossible_object_size_is_an_error(node, store, tmp_path):
+    (tmp_path / "key").write_text("A" * 43 + "=")
+    key = ["--key-file", tmp_path / "key"]
+    succeed(store, "backup", "--endpoint", node.endpoint, *key)
+
+    def hook(request):
+        if "list-type" not in request.query:
+            return None
+        return 200, re.sub(r"<Size>\d+", f"<Size>{2**64 - 1}", store.listing(request.query))
+
+    store.hook = hook
+    code, output = finish(start(store, "verify", *key))
+    assert (code, "without a matching key or a size" in output) == (1, True), output

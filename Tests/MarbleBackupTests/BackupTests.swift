@@ -254,7 +254,7 @@ import Testing
             #expect(try Self.rows(Self.restored(on: disk)) == expected)
         }
         let error = #expect(throws: BackupError.self) { try Self.restored(on: done) }
-        #expect(error?.message.contains("isn't empty") == true)
+        #expect(error?.message.contains("is not empty") == true)
     }
 
     @Test func `a directory has the backups of one cluster, and nothing else`() throws {

@@ -131,7 +131,8 @@ import Testing
         let plain = VirtualFileSystem()
         try Self.store(on: plain, key: nil).write([1], to: "backups.json")
         #expect(
-            refusal { _ = try Self.store(on: plain, key: key) }?.contains("isn't encrypted") == true
+            refusal { _ = try Self.store(on: plain, key: key) }?.contains("is not encrypted")
+                == true
         )
 
         #expect(

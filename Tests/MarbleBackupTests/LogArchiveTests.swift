@@ -4,6 +4,7 @@ import MarbleEnvironment
 import MarbleRaft
 import MarbleReplication
 import MarbleStore
+import NIOCore
 import Testing
 
 @testable import MarbleBackup
@@ -76,6 +77,84 @@ import Testing
                 restored.lastWrite(ofSession: "s")?.index
                     == expected.lastWrite(ofSession: "s")?.index)
         }
+    }
+
+    /// The commands of a batch that needs several log entries.
+    private static func parts(
+        of ids: Range<Int64>, _ log: LoggedDatabase, streamID: UInt64
+    ) throws -> [ByteBuffer] {
+        let text = String(repeating: "x", count: 10_000)
+        let batch = DatabaseFixtures.batch(ids.map { Row(region: text, id: $0) })
+        let message = DatabaseFixtures.message(batch)
+        let writer = try log.database.writer(
+            table: "t", schemaMessage: DatabaseFixtures.schemaMessage(batch.schema))
+        var parts = try #require(
+            try writer.parts(
+                dataHeader: message.header, dataBody: message.body, appMetadata: ByteBuffer(),
+                streamID: streamID))
+        var commands: [ByteBuffer] = []
+        while !parts.isComplete { commands.append(try parts.next()) }
+        try #require(commands.count > 2)
+        return commands
+    }
+
+    /// Backs up between two lists of commands, and expects the replayed log to produce the database's rows.
+    private static func expectReplay(
+        _ log: LoggedDatabase, before: some Sequence<ByteBuffer>, after: some Sequence<ByteBuffer>
+    ) throws {
+        for command in before { try log.apply(command) }
+        let (disk, start) = (VirtualFileSystem(), try BackupTests.pin(log))
+        let rowsAtStart = try BackupTests.rows(log.database)
+        try BackupTests.backUp(log, at: start, on: disk)
+        for command in after { try log.apply(command) }
+        let directory = try BackupTests.backups("backups", on: disk)
+        try archive(log.entries.drop { $0.index < start }, in: directory)
+        let verification = try directory.verify(directory.backups()) { _ in }
+        #expect(verification.flaws.isEmpty && verification.diverged.isEmpty)
+        let point = try RestorePoint(.index(log.database.lastApplied), in: LogArchive(directory))
+        let replayed = try BackupTests.restored(on: disk, to: "replayed", upTo: point)
+        #expect(try BackupTests.rows(replayed) == BackupTests.rows(log.database))
+        #expect(try BackupTests.rows(BackupTests.restored(on: disk)) == rowsAtStart)
+    }
+
+    @Test func `a batch that was being written during a backup is replayed`() throws {
+        let log = try BackupTests.filled(seed: 3)
+        let commands = try Self.parts(of: 0..<450, log, streamID: 7)
+        try Self.expectReplay(log, before: commands.prefix(2), after: commands.dropFirst(2))
+        #expect(try log.rows().count { $0.region.count == 10_000 } == 450)
+    }
+
+    @Test func `a stream that was rejected before a backup writes nothing in the replay`() throws {
+        let log = try BackupTests.filled(seed: 3)
+        let commands = try Self.parts(of: 0..<450, log, streamID: 7)
+        try Self.expectReplay(log, before: [commands[1]], after: commands)
+        #expect(try log.rows().count { $0.region.count == 10_000 } == 0)
+    }
+
+    @Test func `a replay fails if the backup lacks the start of a batch`() throws {
+        let log = try BackupTests.filled(seed: 3)
+        let (disk, start) = (VirtualFileSystem(), try BackupTests.pin(log))
+        try BackupTests.backUp(log, at: start, on: disk)
+        for command in try Self.parts(of: 0..<450, log, streamID: 7).dropFirst() {
+            try log.apply(command)
+        }
+        let directory = try BackupTests.backups("backups", on: disk)
+        try Self.archive(log.entries.drop { $0.index <= start }, in: directory)
+        let point = try RestorePoint(.index(log.database.lastApplied), in: LogArchive(directory))
+        let error = #expect(throws: BackupError.self) {
+            try BackupTests.restored(on: disk, upTo: point)
+        }
+        #expect(error?.message.contains("select an earlier one with --backup") == true)
+    }
+
+    @Test func `numbers that would overflow are rejected`() throws {
+        #expect(LogSegment(name: "1-\(UInt64.max)-0-0.arrow") == nil)
+        let table = BackupManifest.Table(name: "t", rowCount: .max, files: [])
+        let manifest = BackupManifest(
+            clusterID: "old", index: 1, term: 1, time: Self.time(of: 1),
+            snapshot: .init(name: "snapshot-1-1", byteCount: 1, checksum: 0),
+            tables: [table, table])
+        #expect(throws: BackupError.self) { try BackupManifest(text: manifest.text(), path: "") }
     }
 
     @Test func `a time when nobody followed the log is refused with what is known`() throws {

@@ -93,8 +93,15 @@ import Testing
         for address in ["s3://", "s3:///prefix"] {
             #expect(throws: BackupError.self) { try configuration(address, keys) }
         }
-        #expect(throws: BackupError.self) {
-            try configuration("s3://backups", keys, endpoint: "store:9000")
+        for endpoint in ["store:9000", "http://store:90000", "http://id:secret@store"] {
+            #expect(throws: BackupError.self) {
+                try configuration("s3://backups", keys, endpoint: endpoint)
+            }
         }
+        #expect(throws: BackupError.self) {
+            try configuration("s3://backups", ["HOME": "home", "AWS_ACCESS_KEY_ID": "id"])
+        }
+        let fromFiles = try configuration("s3://backups", keys.mapValues { $0 + "\n" })
+        #expect(fromFiles.credentials == amazon.credentials)
     }
 }

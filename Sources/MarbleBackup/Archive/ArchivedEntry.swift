@@ -4,15 +4,15 @@ package import MarbleRaft
 import MarbleReplication
 package import NIOCore
 
-/// An entry of the cluster's log, as an archive has it.
+/// A committed log entry in an archive.
 package struct ArchivedEntry: Sendable, Equatable {
     package var index: RaftIndex
     package var term: RaftTerm
     /// When the entry was known to be committed, by the clock of the machine that wrote the archive.
     package var time: Date
-    /// When it was last known not to be, by the same clock.
+    /// When it was last known to be uncommitted, by the same clock.
     package var earliestTime: Date
-    /// False for entries that say nothing to the database.
+    /// False for Raft's own entries, which the database does not apply.
     package var isCommand: Bool
     package var payload: ByteBuffer
 
@@ -37,7 +37,7 @@ package struct ArchivedEntry: Sendable, Equatable {
         ArrowField("payload", .largeBinary, nullable: false),
     ])
 
-    /// Entries as an Arrow IPC file.
+    /// Encodes entries as an Arrow IPC file.
     static func file(of entries: [ArchivedEntry]) throws -> [UInt8] {
         var builder = ArrowRecordBatchBuilder(schema: schema, expectedRowCount: entries.count)
         let columns = builder.columns
@@ -55,11 +55,11 @@ package struct ArchivedEntry: Sendable, Equatable {
         return writer.takeBytes().withUnsafeBytes { Array($0) }
     }
 
-    /// The entries of such a file.
+    /// Decodes the result of `file(of:)`.
     static func entries(ofFile bytes: [UInt8]) throws(ArrowError) -> [ArchivedEntry] {
         let reader = try ArrowFileReader(ArrowBuffer(bytes))
         guard reader.schema.hasSameTypes(as: schema) else {
-            throw ArrowError(.malformed, "it has other columns than entries")
+            throw ArrowError(.malformed, "the file does not have the columns of a log segment")
         }
         return try reader.batches().flatMap { batch in
             (0..<batch.rowCount).map { row in

@@ -2,16 +2,16 @@ package import Foundation
 import MarbleEnvironment
 package import MarbleRaft
 
-/// The entries of a cluster's log that are kept beside its backups, in segments. All calls block.
+/// The archived log of a cluster, stored in segments in its backup location. All calls block.
 package struct LogArchive: Sendable {
     let directory: BackupDirectory
     private var store: any FileStore { directory.store }
 
-    /// Where it lies, for messages.
-    package var location: String { store.location }
+    /// The backup location, for messages.
+    var location: String { store.location }
 
     static let folderName = "log"
-    /// A manifest has the second in which the backup's state was asked for. Writes of a moment later may be in it.
+    /// A manifest's time is rounded down to the second, and earlier releases took it before they pinned the snapshot.
     private static let backupDuration = 2.0
 
     package init(_ directory: BackupDirectory) { self.directory = directory }
@@ -23,13 +23,21 @@ package struct LogArchive: Sendable {
         }
     }
 
-    /// The last entry that is here; nil if there is none.
-    package func lastIndex() throws -> RaftIndex? { try segments().map(\.last).max() }
+    /// The last archived index; `nil` if the archive is empty.
+    func lastIndex() throws -> RaftIndex? { try segments().map(\.last).max() }
 
-    /// That entry itself; nil if there is none, or its file is damaged.
-    package func lastEntry() throws -> ArchivedEntry? {
+    /// The last archived entry; `nil` if there is none, or if its segment is corrupt.
+    func anchor() throws -> LogAnchor? {
         guard let segment = try segments().max(by: { $0.last < $1.last }) else { return nil }
-        do { return try entries(of: segment).last } catch is BackupError { return nil }
+        return try intactEntries(of: segment)?.last.map { LogAnchor($0) }
+    }
+
+    /// Whether the archive has another entry at a backup's index than the backup was taken at.
+    func diverges(from manifest: BackupManifest, segments: [LogSegment]) throws -> Bool {
+        let anchor = LogAnchor(manifest)
+        return try segments.filter { ($0.first...$0.last).contains(anchor.index) }.contains {
+            try intactEntries(of: $0)?.contains(where: anchor.conflicts) ?? false
+        }
     }
 
     /// Writes consecutive entries as a segment.
@@ -40,7 +48,7 @@ package struct LogArchive: Sendable {
             try store.write(bytes, to: path)
         } catch {
             guard error.code == .notFound else { throw error }
-            // A backup that began just now has taken the unfinished file for one of a writer that was killed.
+            // A backup that has just started removes unfinished files, including this one.
             try store.write(bytes, to: path)
         }
     }
@@ -50,18 +58,29 @@ package struct LogArchive: Sendable {
         return try segment.entries(in: store.readAll(path), path: store.location(of: path))
     }
 
-    /// Removes the segments that no backup needs: all up to the entry of the oldest one.
+    /// `nil` for a segment that is corrupt or was just removed. Only `marble verify` and a restore that needs it fail for that.
+    private func intactEntries(of segment: LogSegment) throws -> [ArchivedEntry]? {
+        do {
+            return try entries(of: segment)
+        } catch is BackupError {
+            return nil
+        } catch let error as FileSystemError where [.io, .notFound].contains(error.code) {
+            return nil
+        }
+    }
+
+    /// Removes the segments that precede all backups, including backups whose manifest is unreadable.
     func removeUnused() throws {
-        let oldest = try directory.backups().compactMap { try? $0.content.get() }.map(\.index).min()
+        let oldest = try directory.completeNames().map(\.index).min()
         let unused = try segments().filter { $0.last <= oldest ?? .max }
         try store.remove(unused.map { "\(Self.folderName)/\($0.name)" })
     }
 
     // MARK: What can be restored
 
-    /// Entries that no state can be made with, as some before them are missing.
+    /// Entries that cannot be replayed, because earlier ones are missing.
     ///
-    /// - Parameter runs: all that there are.
+    /// - Parameter runs: the result of `runs()`.
     package func uselessEntries(besides runs: [Run]) throws -> [ClosedRange<RaftIndex>] {
         let used = Set(runs.flatMap(\.segments).map(\.name))
         var useless: [ClosedRange<RaftIndex>] = []
@@ -107,10 +126,10 @@ package struct LogArchive: Sendable {
         return gaps
     }
 
-    /// Entries without a gap that follow a backup.
+    /// The consecutive entries that follow a backup.
     package struct Run: Sendable {
         package let backup: StoredBackup
-        /// The backup's entry.
+        /// The backup's log index.
         package let start: RaftIndex
         package let startTime: Date
         /// The last entry up to which the state can be restored, and when that was known to be committed.
@@ -119,29 +138,23 @@ package struct LogArchive: Sendable {
         fileprivate(set) var segments: [LogSegment] = []
     }
 
-    /// When nobody followed the log behind a backup, as the archive began later: which of the first entries were there at
-    /// such a time isn't known. nil if the log was followed at once, or nothing was written before it was.
+    /// The time between a backup and the start of the archiver, in which the commit times of entries are unknown. `nil` if the
+    /// archiver was already running.
     package func timeBeforeFollowing(_ run: Run) throws -> ClosedRange<Date>? {
         guard let segment = run.segments.first else { return nil }
-        let entries: [ArchivedEntry]
-        do {
-            entries = try self.entries(of: segment)
-        } catch is BackupError {
-            // Damage is for marble verify to tell.
-            return nil
-        }
-        guard let next = entries.first(where: { $0.index > run.start }) else { return nil }
+        guard let next = try intactEntries(of: segment)?.first(where: { $0.index > run.start })
+        else { return nil }
         let earliest = max(next.earliestTime, run.startTime)
         guard next.time.timeIntervalSince(earliest) > RestorePoint.lackMax else { return nil }
         return earliest...next.time
     }
 
-    /// For each backup, the oldest first, what follows it.
+    /// The run of each readable backup, oldest first.
     package func runs() throws -> [Run] { try runs(of: segments()) }
 
     private func runs(of segments: [LogSegment]) throws -> [Run] {
         try directory.backups().compactMap { backup in
-            guard let manifest = try? backup.content.get() else { return nil }
+            guard let manifest = backup.manifest else { return nil }
             let startTime = manifest.time + Self.backupDuration
             var run = Run(
                 backup: backup, start: manifest.index, startTime: startTime, end: manifest.index,

@@ -3,7 +3,7 @@ import MarbleArrow
 import MarbleEnvironment
 import MarbleRaft
 
-/// A file of an archive: consecutive entries, which its name sums up.
+/// A file with consecutive log entries. Its name contains their range, their time and the file's checksum.
 struct LogSegment: Equatable {
     let name: String
     let first: RaftIndex
@@ -14,12 +14,12 @@ struct LogSegment: Equatable {
 
     private static let suffix = ".arrow"
 
-    /// nil for what isn't the name of a segment.
+    /// `nil` if `name` is not the name of a segment.
     init?(name: String) {
         let parts = name.dropLast(Self.suffix.count).split(separator: "-")
         guard name.hasSuffix(Self.suffix), parts.count == 4, let first = RaftIndex(parts[0]),
             let last = RaftIndex(parts[1]), let milliseconds = Int64(parts[2]),
-            let checksum = UInt32(parts[3], radix: 16), first <= last
+            let checksum = UInt32(parts[3], radix: 16), first <= last, last <= Int64.max
         else { return nil }
         self.name = name
         self.first = first
@@ -28,7 +28,7 @@ struct LogSegment: Equatable {
         time = Date(milliseconds: milliseconds)
     }
 
-    /// Makes the file of some entries, of which there is at least one.
+    /// Encodes at least one entry.
     static func file(of entries: [ArchivedEntry]) throws -> (name: String, bytes: [UInt8]) {
         guard let first = entries.first, let last = entries.last else {
             throw BackupError(.internalError, "a segment needs entries")
@@ -42,12 +42,12 @@ struct LogSegment: Equatable {
         return (parts.joined(separator: "-") + suffix, bytes)
     }
 
-    /// The entries of the segment's file. Throws `dataLoss` if it isn't as it was written.
+    /// Decodes the segment's file. Throws `dataLoss` if it is corrupt.
     func entries(in bytes: [UInt8], path: String) throws(BackupError) -> [ArchivedEntry] {
         guard bytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum,
             let entries = try? ArchivedEntry.entries(ofFile: bytes),
             entries.map(\.index).elementsEqual(first...last)
-        else { throw BackupError(.dataLoss, "\(path) isn't as it was written") }
+        else { throw BackupError(.dataLoss, "\(path) is corrupt") }
         return entries
     }
 }

@@ -2,50 +2,51 @@ package import Foundation
 import MarbleEnvironment
 package import MarbleRaft
 
-/// A state between backups: a backup, and the entries that follow it up to one.
+/// The target of a point-in-time recovery: a backup, and the log entries to replay on it.
 package struct RestorePoint: Sendable {
-    /// What an operator asks for.
-    package enum Wish: Sendable {
+    package enum Target: Sendable {
         case time(Date)
         case index(RaftIndex)
     }
 
     package let backup: StoredBackup
-    /// The last entry whose effect is in the state.
+    /// The last entry to replay.
     package let index: RaftIndex
     let segments: [LogSegment]
 
-    /// Finds the newest backup from which the state can be made.
-    ///
-    /// - Throws: `notFound` with what can be restored instead.
-    package init(_ wish: Wish, in archive: LogArchive) throws {
-        let runs = try archive.runs()
-        let location = archive.directory.store.location
-        let run = runs.last { run in
-            switch wish {
-            case .time(let time): run.startTime <= time
-            case .index(let index): run.start <= index
+    /// - Parameter base: the backup to start from; `nil` for the newest one before the target.
+    /// - Throws: `notFound`, with a state that can be restored instead.
+    package init(_ target: Target, from base: StoredBackup? = nil, in archive: LogArchive) throws {
+        _ = try base?.content.get()
+        let location = archive.location
+        let run = try archive.runs().last { run in
+            if let base, base.name != run.backup.name { return false }
+            switch target {
+            case .time(let time): return run.startTime <= time
+            case .index(let index): return run.start <= index
             }
         }
         guard let run else {
+            let problem =
+                base.map { "the backup \($0.name) is later than the target" }
+                ?? "\(location) has no backup from before the target"
             throw BackupError(
-                .notFound,
-                "\(location) has no backup of then or before; marble backup \(location) --list shows what can be restored"
+                .notFound, "\(problem); marble backup \(location) --list shows what can be restored"
             )
         }
         let isCovered =
-            switch wish {
+            switch target {
             case .time(let time): time <= run.endTime
             case .index(let index): index <= run.end
             }
         guard isCovered else {
             throw BackupError(
                 .notFound,
-                "\(location) has the log behind the backup \(run.backup.name) up to entry \(run.end) only, of \(run.endTime.formatted(.iso8601)); for that state give --at-index \(run.end)"
+                "the archived log after the backup \(run.backup.name) ends before the target, at entry \(run.end) (\(run.endTime.formatted(.iso8601))); restore that state with --at-index \(run.end)"
             )
         }
         backup = run.backup
-        switch wish {
+        switch target {
         case .index(let index):
             self.index = index
         case .time(let time):
@@ -55,10 +56,10 @@ package struct RestorePoint: Sendable {
         segments = run.segments.filter { $0.last > start && $0.first <= end }
     }
 
-    /// So much of what was written before a time may be missing in its state (`docs/operations/backup.md`), and some patience.
+    /// A restore to a time may omit the writes of at most this many seconds before it (`docs/operations/restore.md`).
     static let lackMax: TimeInterval = 2
 
-    /// The last entry that was committed by a time. Throws where that isn't known well enough.
+    /// The last entry that was committed by a time. Throws if that is not known precisely enough.
     private static func lastIndex(
         by time: Date, of run: LogArchive.Run, in archive: LogArchive
     ) throws -> RaftIndex {
@@ -78,7 +79,7 @@ package struct RestorePoint: Sendable {
                 let end = entries.last { $0.time == next.time }?.index ?? next.index
                 throw BackupError(
                     .notFound,
-                    "nobody followed the log from \(earliest.formatted(.iso8601)) to \(next.time.formatted(.iso8601)), so it isn't known which of the entries \(next.index) to \(end) were there at that time; give --at-index, from \(last) (none of them) to \(end) (all)"
+                    "the log was not being archived from \(earliest.formatted(.iso8601)) to \(next.time.formatted(.iso8601)), so the commit times of the entries \(next.index) to \(end) are unknown; specify --at-index, from \(last) (none of them) to \(end) (all)"
                 )
             }
             break

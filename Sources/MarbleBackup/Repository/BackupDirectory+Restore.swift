@@ -4,17 +4,17 @@ import MarbleReplication
 
 extension BackupDirectory {
     private static let lockName = "LOCK"
-    /// What a new file system has by itself.
+    /// Present on an empty file system.
     private static let ignoredNames: Set<String> = ["lost+found"]
 
-    /// Fills a data directory with what a backup has. Each file is compared with what was written on the way.
+    /// Copies a backup into a data directory, and verifies the checksum of each file.
     ///
     /// - Parameters:
-    ///   - dataDirectory: on `fileSystem`; empty, missing, or left by a restore that broke off; what that has copied is kept.
-    ///   - point: a later state, for which entries of the log are applied to the backup's.
-    ///   - complete: adds what makes it a node's directory, when the data is there.
-    ///   - progress: gets the byte count of each part that was copied.
-    /// - Throws: `failedPrecondition` for a directory that has something else, `dataLoss` that names a damaged file.
+    ///   - dataDirectory: must be empty, missing, or left by an interrupted restore, whose files are reused.
+    ///   - point: a later state, which is reached by replaying the archived log.
+    ///   - complete: adds the node's identity, after the data is durable.
+    ///   - progress: receives the byte count of each part that was copied.
+    /// - Throws: `failedPrecondition` if the directory has other content; `dataLoss` if a file is corrupt or missing.
     package func restore(
         _ backup: StoredBackup, to dataDirectory: String,
         on fileSystem: any FileSystem = PosixFileSystem(), upTo point: RestorePoint? = nil,
@@ -30,7 +30,7 @@ extension BackupDirectory {
         guard found.isEmpty || isUnfinished else {
             throw BackupError(
                 .failedPrecondition,
-                "the data directory \(dataDirectory) isn't empty; give an empty one, or one that doesn't exist yet"
+                "the data directory \(dataDirectory) is not empty; specify an empty or new directory"
             )
         }
         let lock = try fileSystem.lock(FilePaths.join(dataDirectory, Self.lockName))
@@ -45,14 +45,14 @@ extension BackupDirectory {
         }
         let snapshots = FilePaths.join(dataDirectory, "snapshots")
         try fileSystem.createDirectory(snapshots)
-        // One of another backup would be taken for the newest.
+        // A snapshot from an earlier attempt could otherwise count as the newest.
         for other in try fileSystem.list(snapshots) {
             try fileSystem.remove(FilePaths.join(snapshots, other))
         }
         try copy(
             manifest.snapshot, from: backup.name, to: snapshots, on: fileSystem, of: backup,
             progress)
-        // By now the system has written most of it.
+        // Syncing last lets the kernel write the files in the background.
         for file in manifest.tables.flatMap(\.files) {
             try Self.sync(FilePaths.join(tables, file.name), fileSystem)
         }
@@ -87,6 +87,9 @@ extension BackupDirectory {
         do {
             let input = try store.open(path)
             defer { input.close() }
+            guard try input.byteCount() == file.byteCount else {
+                throw damaged(path, "is corrupt", backup)
+            }
             found = try Self.checksum(of: input) { part, offset in
                 try output.write(part, at: offset)
                 progress(part.count)
@@ -95,7 +98,7 @@ extension BackupDirectory {
             throw damaged(path, "is missing", backup)
         }
         guard found == (file.byteCount, file.checksum) else {
-            throw damaged(path, "isn't as it was written", backup)
+            throw damaged(path, "is corrupt", backup)
         }
     }
 
@@ -110,7 +113,7 @@ extension BackupDirectory {
     private func damaged(_ path: String, _ reason: String, _ backup: StoredBackup) -> BackupError {
         BackupError(
             .dataLoss,
-            "the backup \(backup.name) can't be restored: \(store.location(of: path)) \(reason); restore another one, which marble verify \(store.location) finds"
+            "the backup \(backup.name) cannot be restored: \(store.location(of: path)) \(reason); find an intact backup with marble verify \(store.location), and select it with --backup"
         )
     }
 }

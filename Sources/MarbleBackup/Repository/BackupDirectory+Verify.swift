@@ -5,39 +5,45 @@ import MarbleReplication
 import MarbleStore
 import NIOCore
 
-/// What was found out of backups by reading them.
+/// The result of verifying backups.
 package struct BackupVerification: Sendable {
-    /// A file that is missing or damaged.
+    /// A file that is missing or corrupt.
     package struct Flaw: Sendable {
-        /// Within the directory.
+        /// The path within the location.
         package var file: String
         package var reason: String
         /// The tables that have rows in it; empty for a file that concerns all tables of its backup.
         package var tables: [String] = []
         package var backups: [String]
-        /// A segment of the log, which only states behind the backups need.
+        /// Whether it is a log segment, which only point-in-time recovery needs.
         package var isOfLog = false
     }
 
     package var flaws: [Flaw] = []
     /// Missing entries of the archived log that follow one of the backups.
     package var gaps: [LogArchive.Gap] = []
+    /// Backups that the archived log does not continue, because the cluster was rolled back.
+    package var diverged: [String] = []
+    /// Corrupt table files that could not be marked, so the next backup would reuse them.
+    package var unmarked: [String] = []
     package var fileCount = 0
     package var byteCount: UInt64 = 0
 }
 
 extension BackupDirectory {
-    /// Reads all files of some backups and compares them with what was written. Then each backup whose files are all right is
-    /// opened as a node does it.
+    private static let corrupt = "is corrupt"
+    private static let missing = "is missing"
+
+    /// Verifies the checksums of all files of some backups, and opens each intact backup as a node would.
     ///
-    /// A table's file that isn't right is marked, so that the next backup copies it anew if the cluster still has it.
+    /// A corrupt table file is marked, so that the next backup copies it again if the cluster still has it.
     ///
-    /// - Parameter progress: gets the byte count of each part that was read.
+    /// - Parameter progress: receives the byte count of each part that was read.
     package func verify(
         _ backups: [StoredBackup], progress: (Int) -> Void
     ) throws -> BackupVerification {
         var verification = BackupVerification()
-        /// Each file once, with who names it.
+        // Each file once, with the tables and backups that reference it.
         var files: [String: (file: BackupManifest.File, tables: Set<String>, backups: [String])] =
             [:]
         var whole: [(String, BackupManifest)] = []
@@ -46,9 +52,12 @@ extension BackupDirectory {
             do {
                 manifest = try backup.content.get()
             } catch {
+                let reason =
+                    error.code == .dataLoss ? Self.corrupt : "cannot be read: \(error.message)"
+                verification.fileCount += 1
                 verification.flaws.append(
                     .init(
-                        file: Self.manifestPath(of: backup.name), reason: error.message,
+                        file: Self.manifestPath(of: backup.name), reason: reason,
                         backups: [backup.name]))
                 continue
             }
@@ -73,20 +82,21 @@ extension BackupDirectory {
                 ? flaw(of: named.file, at: path) { part, _ in progress(part.count) }
                 : flaw(ofTableFile: named.file, at: path, &outlines, progress)
             guard let reason else { continue }
-            if !named.tables.isEmpty {
-                // Nothing depends on it where nobody may write.
-                try? store.write([], to: Self.damagedName(of: path))
+            if !named.tables.isEmpty, reason != Self.missing,
+                (try? store.write([], to: Self.damagedName(of: path))) == nil
+            {
+                verification.unmarked.append(path)
             }
             verification.flaws.append(
                 .init(
                     file: path, reason: reason, tables: named.tables.sorted(),
                     backups: named.backups))
         }
-        try verifyLog(whole.map { ($0.0, $0.1.index) }, &verification, progress)
+        try verifyLog(whole, &verification, progress)
         let damaged = Set(
             verification.flaws.filter { !$0.isOfLog }.flatMap(\.backups))
         for (name, manifest) in whole where !damaged.contains(name) {
-            guard let reason = flaw(opening: manifest, named: name, outlines) else { continue }
+            guard let reason = try flaw(opening: manifest, named: name, outlines) else { continue }
             verification.flaws.append(
                 .init(file: "\(name)/\(manifest.snapshot.name)", reason: reason, backups: [name]))
         }
@@ -99,12 +109,17 @@ extension BackupDirectory {
 
     /// Reads the segments of the log that follow some backups.
     private func verifyLog(
-        _ backups: [(name: String, index: RaftIndex)], _ verification: inout BackupVerification,
+        _ backups: [(name: String, manifest: BackupManifest)],
+        _ verification: inout BackupVerification,
         _ progress: (Int) -> Void
     ) throws {
         let archive = LogArchive(self)
-        for segment in try archive.segments() {
-            let needing = backups.filter { $0.index < segment.last }.map(\.name)
+        let segments = try archive.segments()
+        verification.diverged = try backups.filter {
+            try archive.diverges(from: $0.manifest, segments: segments)
+        }.map(\.name)
+        for segment in segments {
+            let needing = backups.filter { $0.manifest.index < segment.last }.map(\.name)
             if needing.isEmpty { continue }
             verification.fileCount += 1
             let reason: String
@@ -115,10 +130,10 @@ extension BackupDirectory {
                 verification.byteCount += UInt64(byteCount)
                 progress(byteCount)
                 continue
-            } catch let error as BackupError {
-                reason = error.code == .dataLoss ? "isn't as it was written" : error.message
+            } catch is BackupError {
+                reason = Self.corrupt
             } catch let error as FileSystemError where error.code == .io {
-                reason = "can't be read: \(error.reason)"
+                reason = "cannot be read: \(error.reason)"
             }
             verification.flaws.append(
                 .init(
@@ -127,7 +142,7 @@ extension BackupDirectory {
         }
     }
 
-    /// Why a table file is damaged; `nil` if it is intact, and then its outline is added.
+    /// Why a table file is unusable; `nil` if it is intact, and then its outline is added.
     private func flaw(
         ofTableFile file: BackupManifest.File, at path: String,
         _ outlines: inout [String: TableFileOutline], _ progress: (Int) -> Void
@@ -141,11 +156,11 @@ extension BackupDirectory {
             if reason == nil { outlines[file.name] = TableFileOutline(try received.checkedBytes()) }
             return reason
         } catch let error as StoreError where error.code == .damaged {
-            return "isn't as it was written"
+            return Self.corrupt
         }
     }
 
-    /// Why a file isn't as it was written; nil if it is.
+    /// Why a file is unusable; `nil` if it is intact.
     ///
     /// - Parameter take: receives each part of the file with its offset.
     private func flaw(
@@ -160,21 +175,20 @@ extension BackupDirectory {
                 return "has \(byteCount) bytes instead of \(file.byteCount)"
             }
             let found = try Self.checksum(of: stored, take)
-            return found == (byteCount, file.checksum) ? nil : "isn't as it was written"
+            return found == (byteCount, file.checksum) ? nil : Self.corrupt
         } catch let error as FileSystemError {
             switch error.code {
-            case .notFound: return "is missing"
-            // The disk can't read it.
-            case .io: return "can't be read: \(error.reason)"
+            case .notFound: return Self.missing
+            case .io: return "cannot be read: \(error.reason)"
             default: throw error
             }
         }
     }
 
-    /// Why a node couldn't start with a backup, or would have other tables; nil if all is well.
+    /// Why a node could not start from a backup, or would have other tables than its manifest; `nil` if the backup is intact.
     private func flaw(
         opening manifest: BackupManifest, named name: String, _ outlines: [String: TableFileOutline]
-    ) -> String? {
+    ) throws -> String? {
         do {
             let file = try store.open("\(name)/\(manifest.snapshot.name)")
             defer { file.close() }
@@ -187,9 +201,12 @@ extension BackupDirectory {
                 OutlineFileSystem(outlines: outlines.filter { names.contains($0.key) }))
             let found = stored.tables.map { "\($0.name) \($0.rowCount)" }.sorted()
             let expected = manifest.tables.map { "\($0.name) \($0.rowCount)" }.sorted()
-            return found == expected ? nil : "has other tables or rows than its manifest says"
+            return found == expected
+                ? nil : "does not match the tables and row counts of its manifest"
+        } catch let error as FileSystemError where error.code == .unavailable {
+            throw error
         } catch {
-            return "can't be restored: \(error)"
+            return "cannot be restored: \(error)"
         }
     }
 }

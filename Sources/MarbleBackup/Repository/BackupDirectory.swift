@@ -1,20 +1,20 @@
 import Foundation
 package import MarbleEnvironment
 
-/// A place with the backups of one cluster, which share the tables' files (`docs/formats/backup.md`). All calls block.
-/// Whoever changes something holds the lock.
+/// The backups of one cluster, which share table files (`docs/formats/backup.md`). All calls block. A caller that adds or
+/// removes backups must hold the lock.
 package struct BackupDirectory: Sendable {
     package let store: any FileStore
-    /// The cluster whose backups they are.
     package let clusterID: String
     /// Distinguishes this location from others of the same cluster; `nil` if an earlier release created it.
     let id: String?
 
-    /// Marks the place, and says whose it is.
+    /// The content of `backups.json`.
     private struct Mark: Codable {
-        var version = 1
+        static let currentVersion = 1
+
+        var version = currentVersion
         var clusterID: String
-        /// Tells the place from others with backups of the same cluster, such as those on disks that take turns.
         var id: String? = UUID().uuidString
 
         private enum CodingKeys: String, CodingKey {
@@ -34,27 +34,39 @@ package struct BackupDirectory: Sendable {
         id = mark.id
     }
 
-    /// Opens a place that has backups. Throws `notFound` for another one.
+    /// Opens a location that contains backups. Throws `notFound` for any other.
     package init(_ store: any FileStore) throws {
-        guard try store.names().contains(Self.markName) else {
+        let names = try store.names()
+        guard names.contains(Self.markName) else {
+            if names.contains(where: { BackupName($0) != nil }) {
+                throw Self.unusableMark("is missing", in: store)
+            }
             throw BackupError(
                 .notFound,
-                "\(store.location) has no backups; give the place that marble backup writes to")
+                "\(store.location) has no backups; specify the location that marble backup writes to"
+            )
         }
         let text = Data(try store.readAll(Self.markName, byteCountMax: 1 << 20))
         guard let content = try? JSONDecoder().decode(Mark.self, from: text) else {
-            throw BackupError(
-                .dataLoss,
-                "\(store.location(of: Self.markName)) is damaged; it should be {\"cluster_id\":\"…\",\"version\":1}, with the ID of the cluster"
-            )
+            throw Self.unusableMark("is corrupt", in: store)
+        }
+        guard content.version <= Mark.currentVersion else {
+            throw BackupError.laterRelease(store.location)
         }
         try self.init(store, mark: content)
     }
 
-    /// Opens the place for backups of a cluster.
+    private static func unusableMark(_ flaw: String, in store: any FileStore) -> BackupError {
+        BackupError(
+            .dataLoss,
+            "\(store.location(of: markName)) \(flaw); to recreate it, see \"Repair a backup location\" in docs/operations/backup.md"
+        )
+    }
+
+    /// Opens the location for the backups of a cluster.
     ///
-    /// - Parameter isNewAllowed: whether it is made of an empty place, or of none. Else that is taken for a place that is away.
-    /// - Throws: `failedPrecondition` if it has something else.
+    /// - Parameter isNewAllowed: whether an empty or missing location is initialized. Otherwise it counts as unavailable.
+    /// - Throws: `failedPrecondition` if it contains anything else.
     package init(_ store: any FileStore, clusterID: String, isNewAllowed: Bool = true) throws {
         let names = try store.names()
         if names.contains(Self.markName) {
@@ -62,22 +74,25 @@ package struct BackupDirectory: Sendable {
             guard self.clusterID == clusterID else {
                 throw BackupError(
                     .failedPrecondition,
-                    "\(store.location) has backups of the cluster \"\(self.clusterID)\", not of \"\(clusterID)\"; give each cluster a place of its own"
+                    "\(store.location) has backups of the cluster \"\(self.clusterID)\", not of \"\(clusterID)\"; use a separate location for each cluster"
                 )
             }
             return
         }
+        if names.contains(where: { BackupName($0) != nil }) {
+            throw Self.unusableMark("is missing", in: store)
+        }
         guard names.isEmpty else {
             throw BackupError(
                 .failedPrecondition,
-                "\(store.location) has other files than backups; give an empty place, or one that doesn't exist yet"
+                "\(store.location) contains files that are not backups; specify an empty or new location"
             )
         }
         guard isNewAllowed else {
             throw FileSystemError(
                 .unavailable, .open, store.location,
                 reason:
-                    "no backups are there; if they aren't only away for now, run marble backup"
+                    "the location has no backups; mount it, or run marble backup to initialize it"
             )
         }
         let encoder = JSONEncoder()
@@ -87,72 +102,84 @@ package struct BackupDirectory: Sendable {
         try self.init(store, mark: mark)
     }
 
-    /// Keeps other processes from changing the place until it is released.
+    /// Excludes other processes that add or remove backups.
     package func lock() throws -> any FileLock { try store.lock() }
 
     // MARK: Backups
 
-    /// The complete backups, the oldest first.
+    /// The complete backups, oldest first.
     package func backups() throws -> [StoredBackup] {
-        try names().filter { try isComplete($0) }.map { name in
-            let path = Self.manifestPath(of: name)
-            do {
-                let manifest = try BackupManifest(
-                    text: store.readAll(path), path: store.location(of: path))
-                return StoredBackup(name: name, content: .success(manifest))
-            } catch let error as BackupError {
-                return StoredBackup(name: name, content: .failure(error))
-            } catch let error as FileSystemError where error.code == .io {
-                return StoredBackup(
-                    name: name, content: .failure(BackupError(.dataLoss, error.message)))
-            }
-        }
+        try completeNames().map { try read($0.text) }
     }
 
     /// The backup with a name, or the newest one. Throws `notFound` if there is none.
     package func backup(named name: String?) throws -> StoredBackup {
-        let all = try backups()
-        guard let found = name == nil ? all.last : all.first(where: { $0.name == name }) else {
+        guard let found = try names().last(where: { try (name ?? $0) == $0 && isComplete($0) })
+        else {
             throw BackupError(
                 .notFound,
                 name.map {
-                    "\(store.location) has no backup \($0); marble backup \(store.location) --list shows them"
+                    "\(store.location) has no backup \($0); list the backups with marble backup \(store.location) --list"
                 } ?? "\(store.location) has no complete backup")
         }
-        return found
+        return try read(found)
     }
 
-    /// Removes some backups, and the files that only they named. What one that broke off has copied stays.
+    /// The backups that have no manifest: they are running, were interrupted, or have lost it.
+    package func incompleteNames() throws -> [String] { try names().filter { try !isComplete($0) } }
+
+    func completeNames() throws -> [BackupName] {
+        try names().filter { try isComplete($0) }.compactMap(BackupName.init(_:))
+    }
+
+    /// Throws only if the whole location is unavailable, so that one unreadable manifest does not block the other backups.
+    private func read(_ name: String) throws -> StoredBackup {
+        let path = Self.manifestPath(of: name)
+        do {
+            let manifest = try BackupManifest(
+                text: store.readAll(path), path: store.location(of: path))
+            return StoredBackup(name: name, content: .success(manifest))
+        } catch let error as BackupError {
+            return StoredBackup(name: name, content: .failure(error))
+        } catch let error as FileSystemError
+            where ![.unavailable, .tooManyOpenFiles].contains(error.code)
+        {
+            return StoredBackup(
+                name: name, content: .failure(BackupError(.storage, error.message, cause: error)))
+        }
+    }
+
+    /// Removes backups, and the files that only they reference. The files of an incomplete backup are kept.
     package func remove(_ removed: [StoredBackup]) throws {
         if removed.isEmpty { return }
-        let manifests = removed.compactMap { try? $0.content.get() }
+        let manifests = removed.compactMap(\.manifest)
         let names = Set(manifests.flatMap(\.tables).flatMap(\.files).map(\.name))
         for backup in removed { try removeBackup(named: backup.name) }
         try removeFiles { names.contains($0) }
         try LogArchive(self).removeUnused()
     }
 
-    /// Removes what no complete backup names: what broke off, and files that only removed ones had.
+    /// Removes incomplete backups, and the table files that no complete backup references.
     package func removeUnused() throws {
-        for name in try names() where try !isComplete(name) { try removeBackup(named: name) }
+        for name in try incompleteNames() { try removeBackup(named: name) }
         try removeFiles { _ in true }
     }
 
     private func removeBackup(named name: String) throws {
-        // Without a manifest, the rest counts for nothing.
+        // The manifest is removed first, so that a crash leaves an incomplete backup.
         try store.remove([Self.manifestPath(of: name)])
         try store.removeFolder(name)
     }
 
-    /// Removes tables' files that no backup names; none while it isn't known what a backup names.
+    /// Removes table files that no backup references. Removes none while a manifest is unreadable.
     ///
-    /// - Parameter isCandidate: whether a file of this name may go.
+    /// - Parameter isCandidate: whether the file with this name may be removed.
     private func removeFiles(_ isCandidate: (String) -> Bool) throws {
-        let manifests = try backups().map { try? $0.content.get() }
+        let manifests = try backups().map(\.manifest)
         guard !manifests.contains(nil) else { return }
         let kept = Set(manifests.compactMap(\.self).flatMap(\.tables).flatMap(\.files).map(\.name))
         let unused = try store.files(in: Self.tablesName).keys.filter { name in
-            // The mark of a damaged file belongs to it.
+            // A file's `.damaged` marker is removed with it.
             guard let suffix = name.firstRange(of: ".arrow") else { return false }
             let file = String(name[..<suffix.upperBound])
             return isCandidate(file) && !kept.contains(file)
@@ -162,46 +189,48 @@ package struct BackupDirectory: Sendable {
 
     static func manifestPath(of name: String) -> String { "\(name)/\(manifestName)" }
 
-    /// Files whose checksums are known, by their names: of all backups, and of those that broke off.
+    /// The table files whose checksums a complete or incomplete backup has recorded, by name.
     func knownFiles() throws -> [String: BackupManifest.File] {
         var files: [BackupManifest.File] = []
-        for name in try names() where try !isComplete(name) {
-            // It only spares reading them.
+        for name in try incompleteNames() {
+            // Without this list, the files are read again.
             guard let text = try? store.readAll(Self.writtenPath(of: name)),
                 let written = try? JSONDecoder().decode(
                     [BackupManifest.File].self, from: Data(text))
             else { continue }
             files += written
         }
-        for backup in try backups() {
-            guard let manifest = try? backup.content.get() else { continue }
-            files += manifest.tables.flatMap(\.files)
-        }
+        files += try backups().compactMap(\.manifest).flatMap(\.tables).flatMap(\.files)
         return Dictionary(files.map { ($0.name, $0) }) { $1 }
     }
 
-    /// Where a backup that isn't complete notes the tables' files that it has written.
+    /// The list of the table files that an incomplete backup has written.
     static func writtenPath(of name: String) -> String { "\(name)/written.json" }
 
     private func isComplete(_ name: String) throws(FileSystemError) -> Bool {
         try store.files(in: name)[Self.manifestName] != nil
     }
 
-    /// Names of backups, complete or not, the oldest first.
+    /// The names of complete and incomplete backups, oldest first.
     private func names() throws(FileSystemError) -> [String] {
         try store.names().compactMap(BackupName.init(_:)).sorted().map(\.text)
     }
 
     // MARK: Files
 
+    /// Whether a folder at the top of a location is one that backups or the archive write to.
+    static func owns(folder name: String) -> Bool {
+        name == tablesName || name == LogArchive.folderName || BackupName(name) != nil
+    }
+
     static func path(ofTableFile name: String) -> String { "\(tablesName)/\(name)" }
 
-    /// The empty file that has the next backup copy a damaged one anew.
+    /// The marker that makes the next backup copy a corrupt file again.
     static func damagedName(of name: String) -> String { name + damagedSuffix }
 
-    /// The checksum of a file, read from its beginning to its end.
+    /// Reads a whole file and returns its size and checksum.
     ///
-    /// - Parameter take: gets each part of the file.
+    /// - Parameter take: receives each part of the file with its offset.
     static func checksum(
         of file: any File, _ take: (UnsafeRawBufferPointer, UInt64) throws -> Void = { _, _ in }
     ) throws -> (byteCount: UInt64, checksum: UInt32) {
@@ -219,18 +248,21 @@ package struct BackupDirectory: Sendable {
     }
 }
 
-/// A backup in its directory.
+/// A complete backup.
 package struct StoredBackup: Sendable {
     package let name: String
-    /// Its manifest, or why that can't be read.
+    /// The manifest, or why it cannot be read.
     package let content: Result<BackupManifest, BackupError>
+
+    /// `nil` if the manifest cannot be read.
+    package var manifest: BackupManifest? { try? content.get() }
 }
 
-/// Says when a backup was made, and of which entry: `2026-12-23T160306Z-57`.
+/// A backup's time and log index: `2026-12-23T160306Z-57`.
 struct BackupName: Comparable {
     let text: String
     private let time: Substring
-    private let index: UInt64
+    let index: UInt64
 
     init(time: Date, index: UInt64) {
         let text = time.formatted(.iso8601).replacing(":", with: "")
@@ -239,7 +271,7 @@ struct BackupName: Comparable {
         self.index = index
     }
 
-    /// nil for what isn't the name of a backup.
+    /// `nil` if `text` is not the name of a backup.
     init?(_ text: String) {
         guard let end = text.lastIndex(of: "-"),
             let index = UInt64(text[text.index(after: end)...]),

@@ -2,16 +2,15 @@ package import Foundation
 import MarbleEnvironment
 package import MarbleRaft
 
-/// What a backup consists of, as its `manifest.json` says (`docs/formats/backup.md`).
+/// The content of a backup's `manifest.json` (`docs/formats/backup.md`).
 package struct BackupManifest: Sendable, Equatable, Codable {
-    /// A file as it was written.
     package struct File: Sendable, Equatable, Codable {
         package var name: String
         package var byteCount: UInt64
         /// The CRC32C of all its bytes.
         package var checksum: UInt32
 
-        /// Whether the name leads to nothing but its directory.
+        /// Whether the name cannot refer to a file outside its directory.
         var hasPlainName: Bool { !name.hasPrefix(".") && !name.contains("/") && !name.isEmpty }
 
         private enum CodingKeys: String, CodingKey {
@@ -24,7 +23,7 @@ package struct BackupManifest: Sendable, Equatable, Codable {
     package struct Table: Sendable, Equatable, Codable {
         package var name: String
         package var rowCount: Int
-        /// Those in the directory `tables` that have rows of it.
+        /// The table's files in the folder `tables`.
         package var files: [File]
 
         private enum CodingKeys: String, CodingKey {
@@ -38,12 +37,12 @@ package struct BackupManifest: Sendable, Equatable, Codable {
 
     var version = currentVersion
     package var clusterID: String
-    /// The entry that all tables are as of.
+    /// The log index of the snapshot.
     package var index: RaftIndex
     package var term: RaftTerm
-    /// When the entry was made, by the clock of the machine that made the backup.
+    /// When the snapshot was pinned, by the clock of the machine that ran the backup.
     package var time: Date
-    /// What isn't in tables' files.
+    /// All state that is not in table files.
     package var snapshot: File
     package var tables: [Table]
 
@@ -59,6 +58,15 @@ package struct BackupManifest: Sendable, Equatable, Codable {
         tables.flatMap(\.files).reduce(snapshot.byteCount) { $0 + $1.byteCount }
     }
 
+    /// Whether the names are safe to use as paths, and the numbers can be added without overflow.
+    private var isValid: Bool {
+        let files = [snapshot] + tables.flatMap(\.files)
+        let limit = Double(1 << 62)
+        return files.allSatisfy(\.hasPlainName) && index <= Int64.max
+            && tables.allSatisfy { $0.rowCount >= 0 }
+            && tables.reduce(0) { $0 + Double($1.rowCount) } < limit
+            && files.reduce(0) { $0 + Double($1.byteCount) } < limit
+    }
 }
 
 extension BackupManifest {
@@ -73,11 +81,11 @@ extension BackupManifest {
         return Array("\(Self.head)\(Self.checksum(rest)),".utf8) + rest
     }
 
-    /// Throws `dataLoss` for a text that isn't as it was written, `unimplemented` for one of a later version.
+    /// Throws `dataLoss` if the text is corrupt, and `unimplemented` if it is of a later version.
     init(text: [UInt8], path: String) throws(BackupError) {
         struct Version: Codable { var version: Int }
 
-        let damaged = BackupError(.dataLoss, "\(path) isn't as it was written")
+        let damaged = BackupError(.dataLoss, "\(path) is corrupt")
         guard let lineEnd = text.firstIndex(of: UInt8(ascii: "\n")) else { throw damaged }
         let rest = Array(text[lineEnd...])
         guard text[..<lineEnd].elementsEqual("\(Self.head)\(Self.checksum(rest)),".utf8) else {
@@ -90,11 +98,9 @@ extension BackupManifest {
             throw damaged
         }
         guard version <= Self.currentVersion else {
-            throw BackupError(
-                .unimplemented, "\(path) was written by a later release; use that release's marble")
+            throw BackupError.laterRelease(path)
         }
-        guard let manifest = try? decoder.decode(Self.self, from: json),
-            ([manifest.snapshot] + manifest.tables.flatMap(\.files)).allSatisfy(\.hasPlainName)
+        guard let manifest = try? decoder.decode(Self.self, from: json), manifest.isValid
         else { throw damaged }
         self = manifest
     }

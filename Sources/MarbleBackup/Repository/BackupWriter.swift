@@ -6,35 +6,34 @@ package import MarbleReplication
 import MarbleStore
 package import NIOCore
 
-/// Writes one backup into its place: the snapshot, then the tables' files that aren't there yet, and at last the
-/// manifest, without which nothing of it counts. All calls block.
+/// Writes one backup: the snapshot, then the table files that the location lacks, and finally the manifest, which commits the
+/// backup. All calls block.
 package final class BackupWriter: @unchecked Sendable {
-    // Unchecked: one thread at a time calls.
+    // Unchecked: only one thread at a time uses it.
 
-    /// The backup's name.
     package let name: String
-    /// How many bytes were written that weren't there before.
+    /// The bytes that the location did not have yet.
     package private(set) var newByteCount: UInt64 = 0
     private let store: any FileStore
     private let directory: BackupDirectory
     private let snapshotName: SnapshotStore.Name
     private let snapshot: any FileStoreWriter
     private var manifest: BackupManifest
-    /// The tables' files that are there, and marks of damaged ones.
-    private var present: [String: UInt64]
+    /// The sizes of the table files and `.damaged` markers in the location when the backup began.
+    private let present: [String: UInt64]
     /// Files whose checksums are known.
     private var known: [String: BackupManifest.File]
     private var written: [BackupManifest.File]
 
-    /// After so many files it is noted which ones are there, so that the next try needn't read them.
+    /// `written.json` is updated after this many files, so that a retry does not have to read them.
     private static let notedFileCount = 16
 
-    /// Begins a backup of the state at an entry.
+    /// Begins a backup of the state at a log index.
     ///
     /// - Parameters:
-    ///   - time: when that entry was made.
-    ///   - tables: how many rows each table has.
-    ///   - earlier: a try that broke off, whose files needn't be read again.
+    ///   - time: when the snapshot was pinned.
+    ///   - tables: the row count of each table.
+    ///   - earlier: a failed attempt, whose files are not read again.
     package init(
         in directory: BackupDirectory, index: RaftIndex, term: RaftTerm, time: Date,
         tables: [(name: String, rowCount: Int)], after earlier: BackupWriter? = nil
@@ -45,7 +44,7 @@ package final class BackupWriter: @unchecked Sendable {
         known = try earlier?.known ?? directory.knownFiles()
         written = earlier?.written ?? []
         present = try store.files(in: BackupDirectory.tablesName)
-        // What an earlier try has left of the snapshot may have come from another node.
+        // The snapshot of an earlier attempt may be from another node.
         try store.removeFolder(name)
         snapshotName = SnapshotStore.Name(index: index, term: term)
         let fileName = SnapshotStore.fileName(snapshotName)
@@ -58,7 +57,7 @@ package final class BackupWriter: @unchecked Sendable {
             })
     }
 
-    /// Takes the next bytes of the snapshot's file.
+    /// Appends to the snapshot file.
     package func append(_ bytes: ByteBuffer) throws {
         try bytes.withUnsafeReadableBytes { bytes in
             try snapshot.append(bytes)
@@ -68,9 +67,9 @@ package final class BackupWriter: @unchecked Sendable {
         manifest.snapshot.byteCount += UInt64(bytes.readableBytes)
     }
 
-    /// Makes the snapshot durable, of which all bytes are here, and checks it.
+    /// Makes the snapshot file durable, and checks it.
     ///
-    /// - Returns: the files that it names and that aren't here yet.
+    /// - Returns: the table files that it references and that the location lacks.
     package func finishSnapshot() throws -> [RaftStateFile] {
         try snapshot.finish()
         newByteCount += manifest.snapshot.byteCount
@@ -79,7 +78,10 @@ package final class BackupWriter: @unchecked Sendable {
         let files = try StoredDatabase.files(
             in: SnapshotFileSource(file: file, name: snapshotName))
         guard files.map(\.name) == manifest.tables.map(\.name) else {
-            throw BackupError(.dataLoss, "the snapshot has other tables than the node says")
+            throw BackupError(
+                .dataLoss,
+                "the snapshot does not contain the tables that the node listed; run the command again"
+            )
         }
         var missing: [RaftStateFile] = []
         for (position, table) in files.enumerated() {
@@ -93,7 +95,7 @@ package final class BackupWriter: @unchecked Sendable {
         return missing
     }
 
-    /// Whether a file is here and its checksum known. One that a backup left that broke off is read for that.
+    /// Whether a file can be reused. It is read only if no backup has recorded its checksum.
     private func isHere(_ file: RaftStateFile) throws -> Bool {
         guard present[file.name] == file.byteCount,
             present[BackupDirectory.damagedName(of: file.name)] == nil
@@ -118,7 +120,7 @@ package final class BackupWriter: @unchecked Sendable {
             name: file.name, byteCount: file.byteCount, checksum: CRC32C.checksum(mapping.bytes))
     }
 
-    /// Checks a file of which all bytes have come, and writes it. Throws `damaged` if it isn't as it must be.
+    /// Checks and writes a completely received file. Throws `damaged` if it is corrupt.
     package func write(_ received: ReceivedTableFile) throws {
         let file = received.file
         let mapping = try received.checkedBytes()
@@ -138,17 +140,30 @@ package final class BackupWriter: @unchecked Sendable {
         }
     }
 
-    /// Writes the manifest: from then on there is the backup. All files have come.
+    /// Commits the backup by writing its manifest, after all files were written.
     package func finish() throws -> BackupManifest {
         for position in manifest.tables.indices {
             manifest.tables[position].files = try manifest.tables[position].files.map { file in
                 guard let known = known[file.name] else {
-                    throw BackupError(.internalError, "the table file \(file.name) hasn't come")
+                    throw BackupError(
+                        .internalError, "the table file \(file.name) was not received")
                 }
                 return known
             }
         }
+        try checkStored([manifest.snapshot], in: name)
+        try checkStored(manifest.tables.flatMap(\.files), in: BackupDirectory.tablesName)
         try store.write(try manifest.text(), to: BackupDirectory.manifestPath(of: name))
         return manifest
+    }
+
+    /// A lifecycle rule or another program may have removed a file during the backup.
+    private func checkStored(_ files: [BackupManifest.File], in folder: String) throws {
+        let stored = try store.files(in: folder)
+        guard let lost = files.first(where: { stored[$0.name] != $0.byteCount }) else { return }
+        throw BackupError(
+            .dataLoss,
+            "\(store.location(of: "\(folder)/\(lost.name)")) was removed or truncated during the backup; check that nothing else deletes files in this location, and run the command again"
+        )
     }
 }

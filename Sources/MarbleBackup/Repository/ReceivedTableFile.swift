@@ -3,15 +3,15 @@ package import MarbleReplication
 import MarbleStore
 package import NIOCore
 
-/// A table's file that comes from a node or a store: in memory until it has been checked, so that only whole files are written.
+/// A table file from a node or a store. It is held in memory until it is checked, so that only intact files are written.
 package final class ReceivedTableFile: @unchecked Sendable {
-    // Unchecked: one thread at a time has it.
+    // Unchecked: only one thread at a time uses it.
 
     package let file: RaftStateFile
     private var memory: UnsafeMutableRawBufferPointer
     private var byteCount = 0
 
-    /// Most files fit into this much (`docs/formats/table-file.md`). Memory that nobody has written to costs nothing.
+    /// Most files fit into this much (`docs/formats/table-file.md`). Untouched pages use no memory.
     private static let firstByteCount = 68 << 20
 
     package init(_ file: RaftStateFile) {
@@ -25,7 +25,7 @@ package final class ReceivedTableFile: @unchecked Sendable {
         .allocate(byteCount: byteCount, alignment: 64)
     }
 
-    /// Takes the next bytes. Throws `damaged` where more come than the file has.
+    /// Throws `damaged` if the bytes exceed the file's size.
     package func append(_ bytes: ByteBuffer) throws {
         try bytes.withUnsafeReadableBytes { try append($0) }
     }
@@ -35,7 +35,7 @@ package final class ReceivedTableFile: @unchecked Sendable {
         guard newByteCount <= file.byteCount else {
             throw StoreError(
                 .damaged,
-                "the node sends more of the table file \(file.name) than the \(file.byteCount) bytes that it has"
+                "the table file \(file.name) is longer than the expected \(file.byteCount) bytes"
             )
         }
         if newByteCount > memory.count {
@@ -49,7 +49,7 @@ package final class ReceivedTableFile: @unchecked Sendable {
         byteCount = newByteCount
     }
 
-    /// Hands over the bytes, all of which have come. Throws `damaged` if they aren't those that the file must have.
+    /// Verifies the complete file and transfers the ownership of its bytes. Throws `damaged` if it is corrupt.
     func checkedBytes() throws(StoreError) -> FileMapping {
         let mapping = FileMapping(UnsafeRawBufferPointer(rebasing: memory[..<byteCount])) { bytes in
             bytes.deallocate()

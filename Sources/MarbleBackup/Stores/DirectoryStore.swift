@@ -1,19 +1,19 @@
 package import MarbleEnvironment
 
-/// Files in a directory. Those that are being written have a name of their own, which nobody sees.
+/// Files in a local directory. A file that is being written has a temporary name, which listings omit.
 package struct DirectoryStore: FileStore {
     private let fileSystem: any FileSystem
     private let path: String
-    /// What the directory is known by. nil before that is known: then it is made where it is missing.
+    /// The file that identifies the directory. While it is `nil`, a missing directory is created.
     private var mark: (name: String, content: [UInt8])?
 
     private static let lockName = "LOCK"
     private static let partSuffix = ".part"
     private static let markByteCountMax = 1 << 20
-    /// What a new file system has by itself.
+    /// Present on an empty file system.
     private static let systemNames: Set<String> = ["lost+found"]
 
-    /// Nothing is read or written yet.
+    /// Does not access the directory.
     package init(_ path: String, fileSystem: any FileSystem = PosixFileSystem()) {
         self.path = path
         self.fileSystem = fileSystem
@@ -27,7 +27,7 @@ package struct DirectoryStore: FileStore {
         return store
     }
 
-    /// Does something in the directory. Throws `unavailable` if that is away before, or goes meanwhile.
+    /// Throws `unavailable` if the directory is unmounted, moved or replaced before or during `body`.
     private func inPlace<Result>(
         _ body: () throws(FileSystemError) -> Result
     ) throws(FileSystemError) -> Result {
@@ -50,13 +50,13 @@ package struct DirectoryStore: FileStore {
             let file = try fileSystem.open(FilePaths.join(path, mark.name), .readOnly)
             defer { file.close() }
             if try file.readAll(byteCountMax: Self.markByteCountMax) == mark.content { return }
-            reason = "another one is in its place"
+            reason = "another directory has replaced it"
         } catch {
             if error.code == .tooManyOpenFiles { throw error }
             reason = "\(mark.name): \(error.reason)"
         }
         throw FileSystemError(
-            .unavailable, .open, path, reason: "the directory that was there is away (\(reason))")
+            .unavailable, .open, path, reason: "the backup directory is unavailable (\(reason))")
     }
 
     package func names() throws(FileSystemError) -> [String] {
@@ -75,9 +75,14 @@ package struct DirectoryStore: FileStore {
             guard try fileSystem.exists(folder) else { return [:] }
             var files: [String: UInt64] = [:]
             for name in try fileSystem.list(folder) where !Self.isUnfinished(name) {
-                let file = try fileSystem.open(FilePaths.join(folder, name), .readOnly)
-                defer { file.close() }
-                files[name] = try file.byteCount()
+                do throws(FileSystemError) {
+                    let file = try fileSystem.open(FilePaths.join(folder, name), .readOnly)
+                    defer { file.close() }
+                    files[name] = try file.byteCount()
+                } catch {
+                    // Another process may be removing old files.
+                    if error.code != .notFound { throw error }
+                }
             }
             return files
         }
@@ -127,19 +132,15 @@ package struct DirectoryStore: FileStore {
         }
     }
 
-    /// Also removes what writers have left that were killed.
+    /// Also removes the temporary files of killed writers.
     package func lock() throws(FileSystemError) -> any FileLock {
         let lock = try inPlace { () throws(FileSystemError) in
             if mark == nil, try !fileSystem.exists(path) { try fileSystem.createDirectory(path) }
             return try fileSystem.lock(FilePaths.join(path, Self.lockName))
         }
-        for name in try names() {
-            let folder = FilePaths.join(path, name)
-            // A file has no names in it.
-            guard let files = try? fileSystem.list(folder) else { continue }
-            for file in files where Self.isUnfinished(file) {
-                try fileSystem.remove(FilePaths.join(folder, file))
-            }
+        for name in try names() where BackupDirectory.owns(folder: name) {
+            let files = try fileSystem.list(FilePaths.join(path, name))
+            try remove(files.filter(Self.isUnfinished).map { "\(name)/\($0)" })
         }
         return lock
     }
@@ -182,7 +183,7 @@ extension DirectoryStore {
                     try store.fileSystem.syncDirectory(FilePaths.parent(of: path))
                 }
             } catch {
-                // After a failed sync the system may take the lost bytes for written.
+                // After a failed sync, the kernel may report the lost bytes as written.
                 abandon()
                 throw error
             }

@@ -1,34 +1,33 @@
 package import MarbleEnvironment
 
-/// A place for whole files that are written once and then read, such as backups: a directory, or what holds objects by
-/// their names. Paths are `NAME` or `FOLDER/NAME`. All calls block.
+/// A directory or object store with write-once files. Paths are `NAME` or `FOLDER/NAME`. All calls block.
 package protocol FileStore: Sendable {
-    /// What people call it: a path or an address.
+    /// The path or URL, for messages.
     var location: String { get }
 
-    /// The names of the files and folders at the top, sorted. None if the place isn't there yet.
+    /// The names of the files and folders at the top level, sorted. Empty if the location does not exist.
     func names() throws(FileSystemError) -> [String]
 
-    /// The files of a folder, with their sizes. None if there is no such folder.
+    /// The files of a folder, with their sizes. Empty if the folder does not exist.
     func files(in folder: String) throws(FileSystemError) -> [String: UInt64]
 
     /// Opens a file for reading.
     func open(_ path: String) throws(FileSystemError) -> any File
 
-    /// Begins a file. It is there, durably, once it is finished, and replaces what had its path.
+    /// Begins a file. Finishing it durably replaces any file with the same path.
     func create(_ path: String) throws(FileSystemError) -> any FileStoreWriter
 
-    /// Removes files, durably. Those that aren't there are no matter.
+    /// Durably removes files, and ignores those that do not exist.
     func remove(_ paths: [String]) throws(FileSystemError)
 
-    /// Removes a folder and all that it has.
+    /// Removes a folder with its files.
     func removeFolder(_ name: String) throws(FileSystemError)
 
-    /// Keeps other processes from changing the place until the lock is released.
+    /// Acquires the location's exclusive lock, or throws `locked`.
     func lock() throws(FileSystemError) -> any FileLock
 
-    /// The same place, known by a file at its top that never changes. Where that file is missing or another one, the place
-    /// is away: all calls throw `unavailable`, and none makes it anew.
+    /// The same store, identified by a top-level file that never changes. While that file is missing or different, all calls
+    /// throw `unavailable`, and none recreates the location.
     func marked(by name: String) throws(FileSystemError) -> any FileStore
 }
 
@@ -41,15 +40,15 @@ enum EncryptionMark {
 package protocol FileStoreWriter: AnyObject {
     func append(_ bytes: UnsafeRawBufferPointer) throws(FileSystemError)
 
-    /// Puts the file in place. After an error nothing of it is left.
+    /// Commits the file. After an error, it is discarded.
     func finish() throws(FileSystemError)
 
-    /// Forgets what was written. Also done when the last reference goes.
+    /// Discards the file, as deinitializing the writer does.
     func abandon()
 }
 
 extension FileStore {
-    /// For a place that can't be exchanged for another one.
+    /// For stores that cannot be unmounted or replaced.
     package func marked(by name: String) throws(FileSystemError) -> any FileStore { self }
 
     package func write(_ bytes: [UInt8], to path: String) throws(FileSystemError) {
@@ -70,6 +69,6 @@ extension FileStore {
         return try file.readAll(byteCountMax: byteCountMax)
     }
 
-    /// A file's path as people can look for it.
+    /// A file's full path or URL, for messages.
     package func location(of path: String) -> String { FilePaths.join(location, path) }
 }

@@ -1,5 +1,5 @@
 #if Security
-    /// Bytes as small hexadecimal digits.
+    /// Lowercase hexadecimal encoding.
     enum Hexadecimal {
         private static let digits = Array("0123456789abcdef".utf8)
 
@@ -8,7 +8,7 @@
             return String(decoding: text, as: UTF8.self)
         }
 
-        /// nil for a text that isn't as `text(of:)` writes it.
+        /// `nil` unless `text(of:)` could have produced the string.
         static func bytes(of text: String) -> [UInt8]? {
             let values = text.utf8.map { digits.firstIndex(of: $0) }
             guard values.count.isMultiple(of: 2) else { return nil }

@@ -7,7 +7,7 @@ import NIOCore
 package struct BackupSource: Sendable {
     /// What a node reports about its cluster and its log.
     struct Status: Sendable {
-        /// The node that answered.
+        /// The node that responded.
         var endpoint: String
         var clusterID: String
         var isLeader: Bool
@@ -28,7 +28,8 @@ package struct BackupSource: Sendable {
     private static let timeLimit = Duration.seconds(3)
 
     static let misunderstood = FlightError(
-        .unimplemented, "the node's answer isn't that of a release that this command knows")
+        .unimplemented,
+        "the node's response has an unknown format; use the marble of the node's release")
 
     package init(endpoints: [String], configuration: FlightClientConfiguration) {
         precondition(!endpoints.isEmpty, "a cluster needs an endpoint")
@@ -48,12 +49,25 @@ package struct BackupSource: Sendable {
         return try await FlightClient.with(configuration, body)
     }
 
-    /// The status of the first configured node that answers.
+    /// The status of the first configured node that responds.
+    ///
+    /// - Throws: `configuration` if the configured nodes belong to different clusters.
     func status() async throws -> Status {
-        for endpoint in endpoints.dropLast() {
-            if let status = try? await status(of: endpoint) { return status }
+        var statuses: [Status] = []
+        var failures: [any Error] = []
+        for endpoint in endpoints {
+            do { statuses.append(try await status(of: endpoint)) } catch { failures.append(error) }
         }
-        return try await status(of: endpoints[endpoints.count - 1])
+        guard let first = statuses.first else {
+            throw failures.first { !Outage.isTransient($0) } ?? failures[0]
+        }
+        if let other = statuses.first(where: { $0.clusterID != first.clusterID }) {
+            throw BackupError(
+                .configuration,
+                "\(first.endpoint) belongs to the cluster \"\(first.clusterID)\", but \(other.endpoint) to \"\(other.clusterID)\"; specify nodes of one cluster with --endpoint"
+            )
+        }
+        return first
     }
 
     /// - Throws: `unreachable` if the call fails.
@@ -114,7 +128,7 @@ extension FlightClient {
         let results = try await doAction(
             FlightAction(type: action, body: body), options: FlightCallOptions(timeout: timeout))
         return try JSONValue(
-            parsing: results.first?.body ?? ByteBuffer(), subject: "the node's answer")
+            parsing: results.first?.body ?? ByteBuffer(), subject: "the node's response")
     }
 }
 

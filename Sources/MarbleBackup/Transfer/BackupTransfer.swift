@@ -5,49 +5,38 @@ import MarbleJSON
 import MarbleStore
 import NIOCore
 
-/// Copies a cluster's state into a directory of backups: from one node, and after a break from the next one, without what
-/// has come by then.
+/// Copies a pinned snapshot of a cluster into a backup location. If a node fails, the transfer resumes on the next one and
+/// reuses the files that are already copied.
 ///
-/// The nodes keep the state meanwhile (`pin`). What isn't in tables' files comes as a snapshot, which names those; they
-/// come as they do to a member that lacks them.
+/// The snapshot file comes first. The table files that it references are then fetched as a lagging member fetches them.
 struct BackupTransfer {
     let directory: BackupDirectory
-    /// The first one is asked first.
+    /// In the order in which they are tried.
     let endpoints: [String]
     let source: BackupSource
-    /// How many bytes may come in a second; nil for as many as can.
+    /// The maximum bytes per second; `nil` for no limit.
     let byteRate: Int?
     let progress: @Sendable (TransferProgress) -> Void
 
-    /// A state that the nodes keep.
-    private struct Pin {
-        var index: UInt64
-        var time: Date
-        var renewed = ContinuousClock.now
-    }
-
-    /// A pin that nobody renews ends after so long.
-    private static let pinSeconds = 600
-    private static let pinRenewal = Duration.seconds(100)
-    /// How long nothing may come before the backup is given up.
+    /// The backup fails if it receives nothing for this long.
     static let patience = Duration.seconds(60)
     private static let pause = Duration.milliseconds(500)
 
     typealias Result = (name: String, manifest: BackupManifest, newByteCount: UInt64)
 
     func run() async throws -> Result {
-        var pin: Pin?
+        var pin: BackupPin?
         do {
             let result = try await copy(&pin)
-            await release(pin)
+            await pin?.release()
             return result
         } catch {
-            await release(pin)
+            await pin?.release()
             throw error
         }
     }
 
-    private func copy(_ pin: inout Pin?) async throws -> Result {
+    private func copy(_ pin: inout BackupPin?) async throws -> Result {
         let thread = BlockingThread(name: "marble-backup")
         var pace = TransferPace(byteRate: byteRate, show: progress)
         var newByteCount: UInt64 = 0
@@ -58,17 +47,14 @@ struct BackupTransfer {
             attempt += 1
             do {
                 return try await source.call(endpoint) { client in
+                    try await checkCluster(of: client)
                     let writer = try await begin(at: client, after: earlier, &pin, thread, &pace)
                     earlier = writer
                     defer { newByteCount += writer.newByteCount }
                     let files = try await thread.run { try writer.finishSnapshot() }
                     pace.expect(files)
-                    try await fetch(files, to: writer, from: client, &pin, thread, &pace)
-                    let manifest = try await thread.run {
-                        let manifest = try writer.finish()
-                        try directory.removeUnused()
-                        return manifest
-                    }
+                    try await fetch(files, to: writer, from: client, thread, &pace)
+                    let manifest = try await thread.run { try writer.finish() }
                     return (writer.name, manifest, newByteCount + writer.newByteCount)
                 }
             } catch let error as FlightError {
@@ -79,51 +65,42 @@ struct BackupTransfer {
                     && !pace.mayMiss(atNodes: endpoints.count)
                 guard !isHopeless, ContinuousClock.now - pace.lastTime < Self.patience else {
                     var failure = BackupError(error, at: endpoint)
-                    failure.message += ". What was copied stays: run the command again to go on"
+                    failure.message += ". Run the command again to resume the backup"
                     throw failure
                 }
             } catch let error as StoreError where error.code == .damaged {
-                // Another node has a good one, or a crash has torn what came before it.
+                // Another node may have an intact copy.
                 guard pace.mayMiss(atNodes: endpoints.count) else { throw error }
             }
             try await Task.sleep(for: Self.pause)
         }
     }
 
-    /// Lets the nodes forget the state. If none can be reached, they do so by themselves.
-    private func release(_ pin: Pin?) async {
-        guard let pin else { return }
-        for endpoint in endpoints {
-            let answer = try? await source.call(endpoint) { client in
-                try await act(onPin: "unpin", client) { $0.member("index", pin.index) }
-            }
-            if answer != nil { return }
+    /// A former member's address may belong to another cluster by now.
+    private func checkCluster(of client: FlightClient) async throws {
+        let status = try await client.act("status", ByteBuffer())
+        guard status["cluster_id"]?.stringValue == directory.clusterID else {
+            throw FlightError(
+                .unavailable, "the node does not belong to the cluster \"\(directory.clusterID)\"")
         }
     }
 
-    // MARK: The state
+    // MARK: The snapshot
 
-    /// Fetches the snapshot of the state that is kept, or of a new one.
+    /// Fetches the snapshot file of `pin`, after creating the pin if there is none.
     private func begin(
-        at client: FlightClient, after earlier: BackupWriter?, _ pin: inout Pin?,
-        _ thread: BlockingThread,
-        _ pace: inout TransferPace
+        at client: FlightClient, after earlier: BackupWriter?, _ pin: inout BackupPin?,
+        _ thread: BlockingThread, _ pace: inout TransferPace
     ) async throws -> BackupWriter {
-        let pinned: Pin
+        let pinned: BackupPin
         if let pin {
             pinned = pin
         } else {
-            let time = Date()
-            let answer: JSONValue
             do {
-                answer = try await act(onPin: "pin", client) {
-                    $0.member("seconds", Self.pinSeconds)
-                }
+                pinned = try await BackupPin(through: client, of: source, endpoints: endpoints)
             } catch let error as FlightError where error.code == .unimplemented {
                 throw Self.outdated(error)
             }
-            guard let index = answer["index"]?.index else { throw BackupSource.misunderstood }
-            pinned = Pin(index: index, time: time)
             pin = pinned
         }
         let ticket = FlightTicket(JSONWriter.object { $0.member("backup", pinned.index) })
@@ -146,8 +123,10 @@ struct BackupTransfer {
             }
         } catch let error as FlightError {
             switch error.code {
-            // The node was started since; it is one of the cluster's again.
-            case .notFound: pin = nil
+            case .notFound:
+                // The node has restarted and lost the pin, so the next attempt creates a new one.
+                pin = nil
+                await pinned.release()
             case .invalidArgument: throw Self.outdated(error)
             default: break
             }
@@ -157,46 +136,48 @@ struct BackupTransfer {
         return writer
     }
 
-    /// What it means that a node doesn't know what this command asks for.
     private static func outdated(_ error: FlightError) -> FlightError {
         FlightError(
             .unimplemented,
-            "the node is of a release without backups: upgrade it, or name an upgraded one with --endpoint",
+            "the node is of a release without backups; upgrade it, or specify an upgraded node with --endpoint",
             cause: error)
     }
 
-    /// What a node says of a state before it sends it.
+    /// The metadata that precedes the snapshot file.
     private struct Summary: Sendable {
         let index: UInt64
         let term: UInt64
         let tables: [(name: String, rowCount: Int)]
 
         init(_ json: ByteBuffer) throws {
-            let value = try JSONValue(parsing: json, subject: "the node's answer")
-            guard let index = value["index"]?.integerValue, let term = value["term"]?.integerValue,
-                let tables = value["tables"]?.arrayValue, index >= 0, term >= 0
+            let value = try JSONValue(parsing: json, subject: "the node's response")
+            guard let index = value["index"]?.index, let term = value["term"]?.index,
+                let tables = value["tables"]?.arrayValue
             else { throw BackupSource.misunderstood }
-            (self.index, self.term) = (UInt64(index), UInt64(term))
+            (self.index, self.term) = (index, term)
             self.tables = try tables.map { table in
-                guard let name = table["table"]?.stringValue,
-                    let rowCount = table["rows"]?.integerValue
+                guard let name = table["table"]?.stringValue, let rowCount = table["rows"]?.index
                 else { throw BackupSource.misunderstood }
                 return (name, Int(rowCount))
             }
         }
     }
 
-    // MARK: Files
+    // MARK: Table files
 
-    /// Fetches tables' files. While one is checked and written, the next one comes.
+    /// Receives the next file while the previous one is checked and written.
     private func fetch(
         _ files: [RaftStateFile], to writer: BackupWriter, from client: FlightClient,
-        _ pin: inout Pin?, _ thread: BlockingThread, _ pace: inout TransferPace
+        _ thread: BlockingThread, _ pace: inout TransferPace
     ) async throws {
         var last: Task<Void, any Error>?
         do {
             for file in files {
-                let received = try await receive(file, from: client, &pin, &pace)
+                let received = ReceivedTableFile(file)
+                for try await part in try await client.doGet(.stateFile(file, at: 0)) {
+                    try received.append(part.dataBody)
+                    try await pace.received(part.dataBody.readableBytes)
+                }
                 if let last {
                     try await last.value
                     pace.finishFile()
@@ -205,43 +186,9 @@ struct BackupTransfer {
             }
             try await last?.value
         } catch {
-            // The next try begins when nothing is written any more.
+            // The next attempt must not overlap with this write.
             _ = await last?.result
             throw error
-        }
-    }
-
-    /// Receives a table's file.
-    private func receive(
-        _ file: RaftStateFile, from client: FlightClient, _ pin: inout Pin?,
-        _ pace: inout TransferPace
-    ) async throws -> ReceivedTableFile {
-        let received = ReceivedTableFile(file)
-        for try await part in try await client.doGet(.stateFile(file, at: 0)) {
-            try received.append(part.dataBody)
-            try await pace.received(part.dataBody.readableBytes)
-            if let index = pin?.index, let renewed = pin?.renewed, .now - renewed > Self.pinRenewal
-            {
-                pin?.renewed = .now
-                // If the leader doesn't keep the state, others do for a while.
-                _ = try? await act(onPin: "pin", client) { writer in
-                    writer.member("seconds", Self.pinSeconds)
-                    writer.member("index", index)
-                }
-            }
-        }
-        return received
-    }
-
-    /// Calls `pin_backup` or `unpin_backup`, or the general action if the leader's release has no pins for backups.
-    private func act(
-        onPin action: String, _ client: FlightClient, _ members: (inout JSONWriter) -> Void
-    ) async throws -> JSONValue {
-        let body = JSONWriter.object(members)
-        do {
-            return try await client.act(action + "_backup", body)
-        } catch let error as FlightError where error.code == .unimplemented {
-            return try await client.act(action, body)
         }
     }
 }

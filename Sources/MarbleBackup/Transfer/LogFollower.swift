@@ -6,7 +6,7 @@ import MarbleFlight
 import MarbleJSON
 import NIOCore
 
-/// Fetches the committed entries of a cluster's log as they come, and writes them to an archive.
+/// Continuously fetches the committed entries of a cluster's log, and writes them to an archive.
 final class LogFollower {
     /// One request for entries.
     private struct Fetch {
@@ -28,7 +28,7 @@ final class LogFollower {
     private var endpoints: [String]
     private var next: RaftIndex
     /// The entry before `next`, which shows whether the log is still the same.
-    private var last: ArchivedEntry?
+    private var last: LogAnchor?
     private var waiting: [ArchivedEntry] = []
     private var waitingByteCount = 0
     private var lastWrite = ContinuousClock.now
@@ -37,6 +37,11 @@ final class LogFollower {
     /// The gaps after the newest backup; `nil` while they have to be determined.
     private var openGaps: [LogArchive.Gap]?
 
+    /// The columns of the system flight `log` that are archived.
+    private static let schema = ArrowSchema([
+        ArrowField("index", .uint64), ArrowField("term", .uint64), ArrowField("kind", .utf8),
+        ArrowField("payload", .largeBinary),
+    ])
     /// The payload bytes of a full segment.
     private static let segmentByteCount = 16 << 20
     private static let pause = Duration.seconds(1)
@@ -45,10 +50,10 @@ final class LogFollower {
 
     /// - Parameters:
     ///   - next: the first entry to fetch.
-    ///   - last: the entry before it, if the archive has it.
+    ///   - last: the entry before it, if the location has it.
     init(
         _ archive: LogArchive, _ source: BackupSource, _ status: BackupSource.Status,
-        from next: RaftIndex, after last: ArchivedEntry?, notice: @escaping BackupNotices
+        from next: RaftIndex, after last: LogAnchor?, notice: @escaping BackupNotices
     ) {
         self.archive = archive
         self.source = source
@@ -66,7 +71,7 @@ final class LogFollower {
     static func check(
         _ archive: LogArchive, against source: BackupSource, _ status: BackupSource.Status
     ) async throws {
-        guard let last = try archive.lastEntry() else { return }
+        guard let last = try archive.anchor() else { return }
         let follower = LogFollower(archive, source, status, from: last.index + 1, after: last) {
             _ in
         }
@@ -81,14 +86,35 @@ final class LogFollower {
         }
     }
 
-    /// Follows the log until it is to stop; then fetches once more, and writes what it has.
+    /// Archives entries until `isStopping` is true, and then fetches and writes once more.
     ///
     /// - Returns: the last archived entry.
     /// - Throws: `dataLoss` if entries after the newest backup are missing.
     func run(writeInterval: Duration, isStopping: @Sendable () -> Bool) async throws -> RaftIndex {
         let renewal = Task { [lease] in await lease.keep() }
         defer { renewal.cancel() }
+        do {
+            try await follow(writeInterval: writeInterval, isStopping: isStopping)
+        } catch let error as BackupError {
+            // The fetched entries were committed. After a rollback, the cluster no longer has them.
+            try await write()
+            throw error
+        }
+        try await write()
+        try await findOpenGaps()
+        if let gap = openGaps?.first {
+            throw BackupError(
+                .dataLoss,
+                "the log is archived up to entry \(next - 1), but entries \(gap.entries.lowerBound) to \(gap.entries.upperBound) are missing; run marble backup so that later points in time can be restored"
+            )
+        }
+        return next - 1
+    }
+
+    private func follow(writeInterval: Duration, isStopping: @Sendable () -> Bool) async throws {
         var (nodes, store) = (Outage(notice: notice), Outage(notice: notice))
+        // The failed requests since the last successful one, at most one per node.
+        var failures: [BackupError] = []
         while !Task.isCancelled {
             let isLast = isStopping()
             do {
@@ -96,10 +122,19 @@ final class LogFollower {
                 if waitingByteCount < Self.segmentByteCount {
                     for _ in endpoints { if try await fetch() { break } }
                     nodes.end()
+                    failures = []
                 }
             } catch  where Task.isCancelled {
                 break
             } catch let error as BackupError where error.code == .unreachable {
+                failures.append(error)
+                if failures.count >= endpoints.count {
+                    // Retrying cannot fix a rejection, such as that of a revoked token.
+                    if let rejection = failures.first(where: { !Outage.isTransient($0) }) {
+                        throw rejection
+                    }
+                    failures = []
+                }
                 try nodes.note(error)
                 endpoints.append(endpoints.removeFirst())
             } catch let error as FileSystemError where Outage.isTransient(error) {
@@ -117,15 +152,6 @@ final class LogFollower {
             }
             for _ in 0..<10 where !isStopping() { try? await Task.sleep(for: Self.pause / 10) }
         }
-        try await write()
-        try await findOpenGaps()
-        if let gap = openGaps?.first {
-            throw BackupError(
-                .dataLoss,
-                "the log is archived up to entry \(next - 1), but entries \(gap.entries.lowerBound) to \(gap.entries.upperBound) are missing; run marble backup so that later points in time can be restored"
-            )
-        }
-        return next - 1
     }
 
     private func prefer(_ endpoint: String) {
@@ -146,7 +172,8 @@ final class LogFollower {
         guard status.clusterID == clusterID else {
             throw BackupError(
                 .failedPrecondition,
-                "\(status.endpoint) belongs to another cluster now, \"\(status.clusterID)\"")
+                "\(status.endpoint) now belongs to another cluster, \"\(status.clusterID)\"; specify nodes of \"\(clusterID)\" with --endpoint"
+            )
         }
         endpoints = status.endpoints
         lease.update { $0.endpoints = status.endpoints }
@@ -176,7 +203,7 @@ final class LogFollower {
         return true
     }
 
-    /// - Returns: false if the node discarded entries during the request.
+    /// - Returns: false if the node did not return all entries, because it has discarded some.
     private func read(_ fetch: Fetch, from endpoint: String) async throws -> Bool {
         let first = last?.index ?? next
         let ticket = JSONWriter.object { writer in
@@ -184,14 +211,14 @@ final class LogFollower {
             writer.member("from", first)
             writer.member("limit", fetch.end - first + 1)
             writer.key("columns")
-            writer.array(["index", "term", "kind", "payload"]) { $0.value($1) }
+            writer.array(Self.schema.fields) { $0.value($1.name) }
         }
         do {
             return try await source.call(endpoint) { client in
                 for try await batch in try await client.doGet(FlightTicket(ticket)).batches {
                     guard try await take(batch, fetch) else { return false }
                 }
-                return true
+                return next > fetch.end
             }
         } catch let error as FlightError {
             throw BackupError(error, at: endpoint)
@@ -199,6 +226,7 @@ final class LogFollower {
     }
 
     private func take(_ batch: ArrowRecordBatch, _ fetch: Fetch) async throws -> Bool {
+        guard batch.schema.hasSameTypes(as: Self.schema) else { throw BackupSource.misunderstood }
         let columns = batch.columns
         for row in 0..<batch.rowCount {
             let entry = ArchivedEntry(
@@ -206,11 +234,7 @@ final class LogFollower {
                 time: fetch.time, earliestTime: fetch.earliestTime,
                 isCommand: columns[2].string(at: row) != "noop",
                 payload: columns[3].withBytes(at: row) { ByteBuffer(bytes: $0) })
-            if let last, entry.index == last.index {
-                guard entry.term == last.term, entry.payload == last.payload else {
-                    throw otherLog(last)
-                }
-            }
+            if let last, last.conflicts(with: entry) { throw otherLog(last) }
             guard entry.index >= next, entry.index <= fetch.end else { continue }
             if entry.index > next {
                 guard fetch.firstIndex ?? .max > next else { return false }
@@ -220,7 +244,7 @@ final class LogFollower {
                     "entries \(next) to \(entry.index - 1) are missing from the archive, because the nodes have discarded them; unless a later backup exists, run marble backup so that later points in time can be restored"
                 )
             }
-            last = entry
+            last = LogAnchor(entry)
             waiting.append(entry)
             waitingByteCount += entry.payload.readableBytes
             next = entry.index + 1
@@ -229,10 +253,10 @@ final class LogFollower {
         return true
     }
 
-    private func otherLog(_ last: ArchivedEntry) -> BackupError {
+    private func otherLog(_ last: LogAnchor) -> BackupError {
         BackupError(
             .failedPrecondition,
-            "the cluster's log differs from the log in \(archive.location): entry \(last.index) isn't the same. This happens after a cluster was reverted to an old copy of its data, or lost entries through marble recover. Back it up into a new directory, and archive its log there"
+            "the cluster's log has diverged from \(archive.location) at or before entry \(last.index), as after a rollback to old data or marble recover; back up the cluster into a new location, and archive its log there"
         )
     }
 

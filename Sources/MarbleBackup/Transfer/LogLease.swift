@@ -82,7 +82,7 @@ final class LogLease: Sendable {
                 found[endpoint] = Extent(firstIndex: first, commitIndex: commit)
             case .failure(let error):
                 guard let error = error as? FlightError,
-                    [.unimplemented, .resourceExhausted].contains(error.code),
+                    error.code == .resourceExhausted || !Outage.isTransient(error),
                     refusing.withLock({ $0.insert(endpoint).inserted })
                 else { continue }
                 let cause = error.code == .unimplemented ? "upgrade the node" : error.message

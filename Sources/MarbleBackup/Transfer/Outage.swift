@@ -1,7 +1,7 @@
 import MarbleEnvironment
 import MarbleFlight
 
-/// Receives messages for the operator that don't end the command.
+/// Receives messages for the operator that do not stop the command.
 package typealias BackupNotices = @Sendable (String) -> Void
 
 /// Tracks a node or a store that is temporarily unavailable, and reports each outage and its end once.
@@ -23,16 +23,15 @@ struct Outage {
         let now = ContinuousClock.now
         if start == nil {
             start = now
-            let end =
-                limit.map { ", for \($0.components.seconds) seconds" } ?? " until that is over"
-            notice("\(error); trying again\(end)")
+            let end = limit.map { " for up to \($0.components.seconds) seconds" } ?? ""
+            notice("\(error); retrying\(end)")
         }
         if let limit, let start, now - start >= limit { throw error }
     }
 
     /// Records a success.
     mutating func end() {
-        if start != nil { notice("that is over: going on") }
+        if start != nil { notice("the outage has ended; resuming") }
         start = nil
     }
 

@@ -1,6 +1,6 @@
 import MarbleReplication
 
-/// How far a backup is.
+/// The progress of a backup.
 package struct TransferProgress: Sendable {
     /// The table files to copy; 0 while the snapshot is being copied.
     package var fileCount = 0
@@ -12,14 +12,14 @@ package struct TransferProgress: Sendable {
 
 /// Tracks a transfer's progress and limits its rate.
 struct TransferPace {
-    /// A crash may have torn the file that was being written, and the one that was coming.
-    private static let tornCountMax = 2
+    /// The failures that are tolerated in addition to one per node.
+    private static let extraMissCount = 2
 
     let byteRate: Int?
     private let show: @Sendable (TransferProgress) -> Void
     private var progress = TransferProgress()
     private var missCount = 0
-    /// When bytes came last.
+    /// When the transfer last made progress.
     private(set) var lastTime = ContinuousClock.now
     private let start = ContinuousClock.now
     private var receivedByteCount = 0
@@ -29,10 +29,11 @@ struct TransferPace {
         self.show = show
     }
 
-    /// The files that are to come.
+    /// Sets the table files that remain to be copied.
     mutating func expect(_ files: [RaftStateFile]) {
         progress = TransferProgress(
-            fileCount: files.count, byteCount: files.reduce(0) { $0 + $1.byteCount })
+            fileCount: files.count, byteCount: files.reduce(0) { $0 &+ $1.byteCount })
+        lastTime = .now
     }
 
     mutating func finishFile() {
@@ -40,13 +41,13 @@ struct TransferPace {
         missCount = 0
     }
 
-    /// Notes that a node lacked something, or had it damaged. False if that was so too often since a file came last.
+    /// Records that a node lacked a file or sent a corrupt one. False if that has happened too often since the last complete file.
     mutating func mayMiss(atNodes nodeCount: Int) -> Bool {
         missCount += 1
-        return missCount <= nodeCount + Self.tornCountMax
+        return missCount <= nodeCount + Self.extraMissCount
     }
 
-    /// Notes what has come, and waits where that was too fast.
+    /// Records received bytes, and waits if they exceed the rate limit.
     mutating func received(_ count: Int) async throws {
         lastTime = .now
         receivedByteCount += count

@@ -2,6 +2,7 @@ package import MarbleEnvironment
 package import MarbleRaft
 package import MarbleReplication
 package import MarbleStore
+import NIOCore
 
 /// What a node's data directory has of the database, as of its newest snapshot: for those who look at it without the
 /// node.
@@ -45,7 +46,7 @@ package struct StoredDatabase: Sendable {
         let database = Database(
             configuration: DatabaseConfiguration(), fileSystem: fileSystem, directory: directory,
             hasThreads: false)
-        try database.restore(from: source, index: index)
+        try database.restore(from: WithoutStagedBatch(source: source), index: index)
         let files = Dictionary(grouping: database.tableFiles, by: \.table)
         self.index = index
         self.tables = database.tablesIncludingStaged.map { table in
@@ -115,5 +116,22 @@ package struct StoredDatabase: Sendable {
         } while try !verification.flaws.isEmpty
             && newestSnapshot(dataDirectory, fileSystem)?.name.index != verification.index
         return verification
+    }
+}
+
+/// A snapshot without its staged batch, which no table shows yet. Staging it would look up its keys in the table files, but
+/// `marble verify` provides only their indexes.
+private struct WithoutStagedBatch: RaftSnapshotSource {
+    let source: any RaftSnapshotSource
+
+    func next() throws -> ByteBuffer? {
+        var chunk = try source.next()
+        guard Self.kind(of: chunk) == .stagedBatch else { return chunk }
+        repeat { chunk = try source.next() } while Self.kind(of: chunk) == .rows
+        return chunk
+    }
+
+    private static func kind(of chunk: ByteBuffer?) -> SnapshotFormat.Record? {
+        chunk?.readableBytesView.first.flatMap(SnapshotFormat.Record.init(rawValue:))
     }
 }

@@ -25,10 +25,9 @@ package struct PinnedSnapshot: Sendable {
             }
         }
         tables = captured.map { ($0.table.name, $0.rows.rowCount) }
-        // What streams have left unfinished isn't in it: those streams end with their cluster.
         capture = DatabaseCapture(
             index: index, tables: captured, sessions: pin.sessions,
-            refusedStreams: RefusedStreams(), stagedBatch: nil,
+            refusedStreams: pin.refusedStreams, stagedBatch: pin.stagedBatch,
             scanLimit: database.scanLimit(columnCount: 0), files: database.files,
             keepsFiles: false, patience: .untilFailure)
     }

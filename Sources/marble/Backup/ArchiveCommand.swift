@@ -6,13 +6,13 @@ import MarbleServer
 import Synchronization
 import UnixSignals
 
-/// Keeps a cluster's log beside its backups.
+/// Archives a cluster's log for point-in-time recovery.
 struct ArchiveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "archive",
-        abstract: "Writes the log of a cluster beside its backups as it grows, until Ctrl-C.",
+        abstract: "Continuously copies a cluster's log to its backup location.",
         discussion:
-            "With it, marble restore makes not only backups, but every state between and after them."
+            "With the archived log, marble restore can restore any point in time after a backup. The command runs until it receives SIGINT or SIGTERM."
     )
 
     @OptionGroup var place: BackupPlace
@@ -21,7 +21,7 @@ struct ArchiveCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Write what has come after so many seconds: so much is lost with this machine.",
+            "The interval between writes, which is the recovery point objective.",
             valueName: "seconds"))
     var every = 10
 
@@ -30,7 +30,7 @@ struct ArchiveCommand: AsyncParsableCommand {
     private static let stopPatience = Duration.seconds(10)
 
     func validate() throws {
-        guard every > 0 else { throw ValidationError("--every takes a whole number from 1 on") }
+        guard every > 0 else { throw ValidationError("--every must be at least 1") }
     }
 
     func run() async throws {
@@ -45,13 +45,13 @@ struct ArchiveCommand: AsyncParsableCommand {
                 try await job.run(isStopping: { stopping.isSet }, notice: BackupFailure.notice) {
                     clusterID, index in
                     try StandardOutput.line(
-                        "archiving the log of the cluster \"\(clusterID)\" from entry \(index) on")
+                        "archiving the log of the cluster \"\(clusterID)\" from entry \(index)")
                 }
             }
             let stopper = Task {
                 for await _ in signals { break }
                 stopping.set()
-                // The last look at the cluster may find no node that answers.
+                // The final fetch may wait for an unresponsive node.
                 try await Task.sleep(for: Self.stopPatience)
                 work.cancel()
             }
@@ -65,7 +65,7 @@ struct ArchiveCommand: AsyncParsableCommand {
     }
 }
 
-/// Says that a signal has come.
+/// Set when a signal was received.
 private final class StopFlag: Sendable {
     private let value = Atomic(false)
     var isSet: Bool { value.load(ordering: .relaxed) }
@@ -73,7 +73,7 @@ private final class StopFlag: Sendable {
 }
 
 extension LogArchive {
-    /// Which states can be restored besides the backups, for people.
+    /// Describes the states that can be restored from the archived log.
     func restorableText() throws -> [String] {
         var lines: [String] = []
         var end: UInt64 = 0
@@ -85,14 +85,14 @@ extension LogArchive {
             end = run.end
             if let time = try timeBeforeFollowing(run) {
                 lines.append(
-                    "nobody followed the log from \(time.lowerBound.formatted(.iso8601)) to \(time.upperBound.formatted(.iso8601)): states of that time can be restored with --at-index, not with --at"
+                    "the log was not being archived from \(time.lowerBound.formatted(.iso8601)) to \(time.upperBound.formatted(.iso8601)): states of that time can be restored with --at-index, not with --at"
                 )
             }
         }
         lines += try gaps().map(\.text)
         for entries in try uselessEntries(besides: runs) {
             lines.append(
-                "entries \(entries.lowerBound) to \(entries.upperBound) of the archived log are of no use, as some before them are missing"
+                "entries \(entries.lowerBound) to \(entries.upperBound) of the archived log cannot be replayed, because earlier entries or their backup are missing"
             )
         }
         return lines

@@ -5,36 +5,36 @@ import MarbleFlight
 import MarbleServer
 import NIOConcurrencyHelpers
 
-/// Copies a cluster's tables into a directory, and looks after the backups there.
+/// Creates, lists and removes backups.
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Copies all tables of a cluster, as of one moment, into a directory.",
+        abstract: "Copies a consistent snapshot of all tables to a directory or an object store.",
         discussion: """
-            The cluster works on meanwhile. Each backup is whole; it copies only what the directory doesn't have \
-            yet. One that broke off goes on when the command is run again.
+            The cluster keeps serving clients. Each backup can be restored on its own, but copies only the files \
+            that the location lacks. Run the command again to resume an interrupted backup.
             """)
 
     @OptionGroup var place: BackupPlace
 
     @OptionGroup var cluster: ClusterAddress
 
-    @Option(help: ArgumentHelp("Copy at most so many MiB a second.", valueName: "MiB"))
+    @Option(help: ArgumentHelp("Limit the transfer to this many MiB per second.", valueName: "MiB"))
     var rate: Int?
 
     @Option(
         help: ArgumentHelp(
-            "When the backup is there, remove all others but the newest, so that so many are left.",
+            "After a successful backup, keep only this many of the newest backups.",
             valueName: "count"))
     var keep: Int?
 
-    @Flag(help: "Make no backup; show those that the directory has.")
+    @Flag(help: "List the backups instead of creating one.")
     var list = false
 
     @Option(
         parsing: .upToNextOption,
         help: ArgumentHelp(
-            "Make no backup; remove some, and the files that no other one needs.",
+            "Remove these backups, and the files that only they need, instead of creating one.",
             valueName: "backup"))
     var remove: [String] = []
 
@@ -42,10 +42,11 @@ struct BackupCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard !list || remove.isEmpty, !list && remove.isEmpty || rate == nil && keep == nil else {
-            throw ValidationError("--list and --remove make no backup, and stand alone")
+            throw ValidationError(
+                "--list and --remove cannot be combined with each other, --rate or --keep")
         }
         guard rate ?? 1 > 0, keep ?? 1 > 0 else {
-            throw ValidationError("--rate and --keep take whole numbers from 1 on")
+            throw ValidationError("--rate and --keep must be at least 1")
         }
     }
 
@@ -64,13 +65,15 @@ struct BackupCommand: AsyncParsableCommand {
     private func show(_ directory: BackupDirectory) throws {
         var rows = [["BACKUP", "ENTRY", "TABLES", "ROWS", "SIZE"]]
         for backup in try directory.backups() {
-            if let manifest = try? backup.content.get() {
+            switch backup.content {
+            case .success(let manifest):
                 rows.append([
                     backup.name, String(manifest.index), String(manifest.tables.count),
                     String(manifest.rowCount), byteText(manifest.byteCount),
                 ])
-            } else {
+            case .failure(let error):
                 rows.append([backup.name, "", "", "", "damaged"])
+                BackupFailure.notice(error.message)
             }
         }
         for line in try TextTable(rows: rows).lines + LogArchive(directory).restorableText() {
@@ -119,7 +122,7 @@ extension TransferProgress {
 }
 
 extension BackupManifest {
-    /// How much it has, for people.
+    /// The backup's size, for messages.
     var contentText: String {
         "\(tables.count) \(tables.count == 1 ? "table" : "tables"), \(rowCount) rows, \(byteText(byteCount))"
     }

@@ -7,7 +7,7 @@ import MarbleJSON
 import MarbleServer
 import MarbleStore
 
-/// What went wrong with a backup, as the command's error.
+/// Converts the errors of backups, archives and restores to the command's error.
 enum BackupFailure {
     static func explaining<T>(_ body: () async throws -> T) async throws -> T {
         do {
@@ -18,12 +18,19 @@ enum BackupFailure {
         }
     }
 
-    /// Prints a message that doesn't end the command.
+    /// Prints a message that does not stop the command.
     @Sendable static func notice(_ text: String) {
         StandardOutput.error(ClientAccess.explain(text))
     }
 
-    /// nil for what explains itself.
+    /// Reports a backup without a manifest.
+    static func warn(ofIncomplete name: String) {
+        notice(
+            "warning: the backup \(name) is ignored because it has no manifest.json; it is still running, was interrupted, or has lost that file"
+        )
+    }
+
+    /// `nil` for errors that need no conversion.
     private static func message(of error: any Error) -> String? {
         switch error {
         case let error as DatabaseError: error.message

@@ -4,18 +4,18 @@ import MarbleBackup
 /// The arguments that specify where backups are stored.
 struct BackupPlace: ParsableArguments {
     @Argument(
-        help: "The place with the backups of one cluster: a directory, or s3://BUCKET/PREFIX.")
+        help: "The backup location of one cluster: a directory, or s3://BUCKET/PREFIX.")
     var directory: String
 
     @Option(
         help: ArgumentHelp(
-            "The store of s3://…, if it isn't Amazon's; without it, AWS_ENDPOINT_URL.",
+            "The URL of an S3-compatible store (default: AWS_ENDPOINT_URL, or Amazon S3).",
             valueName: "url"))
     var endpointUrl: String?
 
     @Option(
         help: ArgumentHelp(
-            "The file with the key that encrypts the backups; the first one decides that they are encrypted.",
+            "The encryption key; the first backup determines whether a location is encrypted.",
             valueName: "file"))
     var keyFile: String?
 
@@ -26,13 +26,15 @@ struct BackupPlace: ParsableArguments {
     func validate() throws {
         let isBucket = location.isBucket
         guard endpointUrl == nil || isBucket else {
-            throw ValidationError("--endpoint-url goes with s3://BUCKET/PREFIX")
+            throw ValidationError(
+                "--endpoint-url requires a location of the form s3://BUCKET/PREFIX")
         }
-        // A folder of such a name would be on this machine.
+        // A mistyped URL would otherwise create a local directory.
         guard isBucket || !directory.contains("://") && !directory.lowercased().hasPrefix("s3:")
         else {
             throw ValidationError(
-                "backups can't be kept at \(directory): write a directory, or s3://BUCKET/PREFIX")
+                "\(directory) is not a supported backup location; specify a directory, or s3://BUCKET/PREFIX"
+            )
         }
     }
 }

@@ -4,52 +4,64 @@ import MarbleBackup
 import MarbleCluster
 import MarbleServer
 
-/// Makes the first node of a new cluster from a backup.
+/// Creates the first node of a new cluster from a backup.
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Fills the data directory of a new cluster's first node from a backup.",
-        discussion: "Start this node alone, and let others join it with empty data directories.")
+        abstract: "Restores a backup into the data directory of a new cluster's first node.",
+        discussion:
+            "Start this node alone, and then join the other nodes with empty data directories.")
 
     @OptionGroup var place: BackupPlace
 
-    @Option(help: "Which backup, as marble backup --list shows it; without it, the newest.")
+    @Option(
+        help: "The backup's name (default: the newest, or the newest before --at or --at-index).")
     var backup: String?
 
     @Option(
         help: ArgumentHelp(
-            "The state at a time between backups, such as 2026-12-23T16:03:00Z, from the log that marble archive keeps.",
+            "Replay the archived log up to this time, such as 2026-12-23T16:03:00Z.",
             valueName: "time"))
     var at: String?
 
     @Option(
         help: ArgumentHelp(
-            "The state at an entry of the log, from what marble archive keeps.",
+            "Replay the archived log up to this log index.",
             valueName: "index"))
     var atIndex: UInt64?
 
-    @Option(help: "The data directory: empty, or not there yet.")
+    @Option(help: "The data directory, which must be empty or not exist.")
     var dataDir: String
 
-    @Option(help: "A name for the new cluster, other than the old one's.")
+    @Option(help: "The new cluster's name, which must differ from the old one.")
     var clusterId: String
 
     func validate() throws {
-        guard [backup != nil, at != nil, atIndex != nil].count(where: \.self) <= 1 else {
-            throw ValidationError("--backup, --at and --at-index exclude each other")
+        guard at == nil || atIndex == nil else {
+            throw ValidationError("--at and --at-index cannot be combined")
         }
-        guard at == nil || wish != nil else {
-            throw ValidationError("--at takes a time in UTC, such as 2026-12-23T16:03:00Z")
+        guard at == nil || target != nil else {
+            throw ValidationError(
+                "--at requires an ISO 8601 time with Z or a UTC offset, such as 2026-12-23T16:03:00Z"
+            )
         }
     }
 
-    private var wish: RestorePoint.Wish? {
+    private var target: RestorePoint.Target? {
         if let atIndex { return .index(atIndex) }
-        guard let at, Self.isOnCalendar(at) else { return nil }
-        return (try? Date(at, strategy: .iso8601)).map { .time($0) }
+        guard let at else { return nil }
+        // Foundation's parser ignores trailing text, such as the name of another time zone.
+        let format =
+            /(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d+)?(?:Z|([+-])([01]\d)(?::?([0-5]\d))?)/
+        guard let match = at.wholeMatch(of: format), Self.isOnCalendar(at),
+            let time = try? Date("\(match.1)Z", strategy: .iso8601)
+        else { return nil }
+        let (hours, minutes) = (Double(match.4 ?? "") ?? 0, Double(match.5 ?? "") ?? 0)
+        let offset = (hours * 60 + minutes) * (match.3 == "-" ? -60 : 60)
+        return .time(time + (Double(match.2 ?? "") ?? 0) - offset)
     }
 
-    /// Whether there is such a day and time. The parser would take the 30th of February for one in March.
+    /// Whether the date and time exist. The parser would turn February 30 into a day in March.
     private static func isOnCalendar(_ text: String) -> Bool {
         let numbers = text.split { !$0.isNumber }.prefix(6).compactMap { Int($0) }
         guard numbers.count == 6 else { return false }
@@ -62,16 +74,20 @@ struct RestoreCommand: AsyncParsableCommand {
     func run() async throws {
         let (manifest, index) = try await BackupFailure.explaining {
             let directory = try place.location.open()
-            let point = try wish.map { try RestorePoint($0, in: LogArchive(directory)) }
-            let backup = try point?.backup ?? directory.backup(named: backup)
+            let named = try self.backup.map { try directory.backup(named: $0) }
+            let point = try target.map {
+                try RestorePoint($0, from: named, in: LogArchive(directory))
+            }
+            let backup = try point?.backup ?? named ?? directory.backup(named: nil)
             let manifest = try backup.content.get()
             try NodeConfiguration.check(clusterID: clusterId)
             guard clusterId != manifest.clusterID else {
                 throw ServerError(
                     .configuration,
-                    "the new cluster needs another --cluster-id than \"\(manifest.clusterID)\", so that nodes of the old one can't mix with it"
+                    "--cluster-id must differ from the old cluster's name \"\(manifest.clusterID)\", so that surviving nodes of the old cluster are rejected"
                 )
             }
+            if point == nil, named == nil { warnOfLaterStates(than: manifest, in: directory) }
             var progress = TerminalProgress()
             defer { progress.end() }
             var byteCount = 0
@@ -88,5 +104,19 @@ struct RestoreCommand: AsyncParsableCommand {
             \(dataDir) has the tables as of entry \(index)\(index == manifest.index ? ": \(manifest.contentText)" : ", from the backup of entry \(manifest.index) and the log")
             start it: marble serve --endpoint HOST:PORT --nodes HOST:PORT --cluster-id \(clusterId) --data-dir \(dataDir)
             """)
+    }
+
+    /// An operator who selects nothing expects the latest state, which may not be the backup with the latest name.
+    private func warnOfLaterStates(than manifest: BackupManifest, in directory: BackupDirectory) {
+        do {
+            if let end = try LogArchive(directory).runs().map(\.end).max(), end > manifest.index {
+                BackupFailure.notice(
+                    "warning: restoring the backup of entry \(manifest.index), but later entries are available; to restore the latest state, specify --at-index \(end)"
+                )
+            }
+            for name in try directory.incompleteNames() { BackupFailure.warn(ofIncomplete: name) }
+        } catch {
+            BackupFailure.notice("warning: cannot check for later states: \(error)")
+        }
     }
 }

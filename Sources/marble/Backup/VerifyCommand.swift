@@ -2,18 +2,18 @@ import ArgumentParser
 import MarbleBackup
 import MarbleServer
 
-/// Proves backups without restoring them.
+/// Checks backups without restoring them.
 struct VerifyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Reads backups, and compares every file with what was written.",
+        abstract: "Checks the integrity of backups and the archived log.",
         discussion:
-            "Ends with code 1 if something is damaged or missing, and says which backups and tables need it."
+            "Exits with code 1 if a file is corrupt or missing, and lists the affected backups and tables."
     )
 
     @OptionGroup var place: BackupPlace
 
-    @Argument(help: "Only these backups; without any, all.")
+    @Argument(help: "The backups to check (default: all).")
     var backups: [String] = []
 
     @Flag(help: "Succeed despite gaps in the archived log that are followed by a later backup.")
@@ -25,7 +25,12 @@ struct VerifyCommand: AsyncParsableCommand {
             let chosen =
                 try backups.isEmpty
                 ? directory.backups() : backups.map { try directory.backup(named: $0) }
-            // Says so if there is none.
+            if backups.isEmpty {
+                for name in try directory.incompleteNames() {
+                    BackupFailure.warn(ofIncomplete: name)
+                }
+            }
+            // Throws the error for a location without backups.
             if chosen.isEmpty { _ = try directory.backup(named: nil) }
             var progress = TerminalProgress()
             defer { progress.end() }
@@ -42,15 +47,26 @@ struct VerifyCommand: AsyncParsableCommand {
                 "damaged: \(flaw.file) \(flaw.reason); tables: \(tables); backups: \(flaw.backups.joined(separator: ", "))"
             )
         }
+        for file in verification.unmarked {
+            BackupFailure.notice(
+                "warning: \(file) could not be marked as corrupt, so the next backup would reuse it; run marble verify with write access to the location"
+            )
+        }
         guard verification.flaws.isEmpty else {
             throw ServerError(
                 .dataDirectory,
-                "\(verification.flaws.count) of \(verification.fileCount) files in \(place.directory) are damaged or missing"
+                "\(verification.flaws.count) of \(verification.fileCount) files in \(place.directory) are corrupt or missing"
             )
         }
         try StandardOutput.line(
-            "\(verification.fileCount) files, \(byteText(verification.byteCount)), are as they were written"
+            "\(verification.fileCount) files, \(byteText(verification.byteCount)), are intact"
         )
+        guard verification.diverged.isEmpty else {
+            throw ServerError(
+                .dataDirectory,
+                "the archived log does not continue \(verification.diverged.joined(separator: ", ")), because the cluster was rolled back; back up the cluster into a new location, and archive its log there"
+            )
+        }
         for line in restorable { try StandardOutput.line(line) }
         if verification.gaps.contains(where: { !$0.isClosed }) {
             throw ServerError(

@@ -3,7 +3,7 @@
     import Foundation
     package import MarbleEnvironment
 
-    /// The secret that backups are encrypted with. Only keys that are derived from it are used.
+    /// The master key of encrypted backups. It is used only to derive other keys.
     package struct BackupKey: Sendable {
         private let secret: SymmetricKey
 
@@ -20,25 +20,25 @@
                 throw BackupError(
                     .key,
                     error.code == .notFound
-                        ? "there is no key file \(path); \(Self.remedy(path))"
-                        : "the key can't be read: \(error.message)")
+                        ? "the key file \(path) does not exist; \(Self.remedy(path))"
+                        : "the key file cannot be read: \(error.message)")
             }
             let line = String(decoding: text, as: UTF8.self)
                 .trimmingCharacters(in: .whitespacesAndNewlines)
             guard let bytes = Data(base64Encoded: line), bytes.count == Self.byteCount else {
                 throw BackupError(
                     .key,
-                    "\(path) has no key, which is \(Self.byteCount) random bytes in base64; \(Self.remedy(path))"
+                    "\(path) does not contain a key of \(Self.byteCount) bytes in base64; \(Self.remedy(path))"
                 )
             }
             secret = SymmetricKey(data: bytes)
         }
 
         private static func remedy(_ path: String) -> String {
-            "for new backups make one: (umask 077; head -c \(byteCount) /dev/urandom | base64 > \(path))"
+            "for a new backup location, generate a key with: (umask 077; head -c \(byteCount) /dev/urandom | base64 > \(path))"
         }
 
-        /// Tells keys apart, and nothing of the key.
+        /// A fingerprint that identifies the key without revealing it.
         var id: String {
             derived(for: "marble backup key").withUnsafeBytes { Hexadecimal.text(of: $0.prefix(8)) }
         }

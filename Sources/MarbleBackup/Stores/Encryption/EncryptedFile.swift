@@ -17,7 +17,7 @@
         private let decryptedByteCount: UInt64
         private let last = Mutex<Chunk?>(nil)
 
-        /// - Parameter path: which file it must be.
+        /// - Parameter path: the plaintext path, which is authenticated.
         init(_ stored: any File, key: BackupKey, path: String) throws(FileSystemError) {
             self.stored = stored
             storedByteCount = try stored.byteCount()
@@ -86,7 +86,7 @@
             FileSystemError(
                 .io, .read, path,
                 reason:
-                    "it was changed, cut off, or put in another file's place since it was encrypted"
+                    "decryption failed, because the file was modified, truncated or renamed"
             )
         }
     }

@@ -2,9 +2,8 @@
     import Crypto
     import Foundation
 
-    /// How an encrypted file lies in its place (`docs/formats/backup.md`): a salt, then chunks with a tag each. The key is
-    /// derived from the salt and the file's path, so that no other file passes for it. A chunk's nonce says which one it
-    /// is, and whether it is the last.
+    /// The layout of an encrypted file (`docs/formats/backup.md`): a salt, then chunks with a tag each. The key is derived from
+    /// the salt and the file's path, so files cannot be swapped. A chunk's nonce contains its number and whether it is the last.
     enum EncryptedFormat {
         static let saltByteCount = 32
         static let tagByteCount = 16
@@ -22,7 +21,7 @@
             return try AES.GCM.Nonce(data: bytes)
         }
 
-        /// How many bytes a file has when it is decrypted; nil if it can't have been encrypted.
+        /// The size of the plaintext; `nil` if no encrypted file has this size.
         static func byteCount(stored: UInt64) -> UInt64? {
             guard stored >= UInt64(saltByteCount + tagByteCount) else { return nil }
             let chunks = stored - UInt64(saltByteCount)

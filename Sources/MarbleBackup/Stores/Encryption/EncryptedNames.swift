@@ -2,8 +2,7 @@
     import Crypto
     import Foundation
 
-    /// Names of files, which say something of the rows, as texts that say nothing: encrypted so that a name always gives the
-    /// same text. The nonce is a keyed hash of the name, so two names have never the same one.
+    /// Encrypts file names deterministically. The nonce is an HMAC of the path, so different names have different nonces.
     struct EncryptedNames: Sendable {
         private let nonceKey: SymmetricKey
         private let nameKey: SymmetricKey
@@ -25,7 +24,7 @@
             return Hexadecimal.text(of: Array(box.nonce) + box.ciphertext + box.tag)
         }
 
-        /// nil for a text that isn't a name's of this folder.
+        /// `nil` if `text` is not an encrypted name of this folder.
         func name(of text: String, in folder: String) -> String? {
             guard let bytes = Hexadecimal.bytes(of: text),
                 let box = try? AES.GCM.SealedBox(combined: bytes),

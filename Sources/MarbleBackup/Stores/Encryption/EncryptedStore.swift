@@ -2,14 +2,13 @@
     import Foundation
     package import MarbleEnvironment
 
-    /// A place whose files are encrypted in another one: their contents, and the names of those in folders. Names at the top
-    /// stay readable, as do sizes.
+    /// Encrypts the content of another store's files, and the names of files in folders. Top-level names and sizes stay visible.
     package struct EncryptedStore: FileStore {
         private let stored: any FileStore
         private let key: BackupKey
         private let fileNames: EncryptedNames
 
-        /// Says that the files are encrypted, and with which key.
+        /// The content of `encryption.json`.
         private struct Mark: Codable {
             var key: String
             var version = 1
@@ -23,11 +22,9 @@
             fileNames = EncryptedNames(key)
         }
 
-        /// The place as one without encryption: decrypted with the key if it is encrypted.
+        /// Returns a store that decrypts `stored` if it is encrypted, and otherwise `stored` itself.
         ///
-        /// - Parameters:
-        ///   - key: nil if there is none.
-        ///   - isForWriting: an empty place becomes an encrypted one if there is a key.
+        /// - Parameter isForWriting: whether an empty location becomes encrypted if there is a key.
         package static func opening(
             _ stored: any FileStore, key: BackupKey?, isForWriting: Bool
         ) throws -> any FileStore {
@@ -35,24 +32,24 @@
             if found.contains(markName) {
                 let text = Data(try stored.readAll(markName, byteCountMax: 1 << 20))
                 guard let mark = try? JSONDecoder().decode(Mark.self, from: text) else {
-                    throw BackupError(.key, "\(stored.location(of: markName)) is damaged")
-                }
-                guard mark.version <= 1 else {
                     throw BackupError(
                         .key,
-                        "\(stored.location) was encrypted by a later release; use that release's marble"
+                        "\(stored.location(of: markName)) is corrupt; to recreate it, see \"Repair a backup location\" in docs/operations/backup.md"
                     )
+                }
+                guard mark.version <= 1 else {
+                    throw BackupError.laterRelease(stored.location)
                 }
                 guard let key else {
                     throw BackupError(
                         .key,
-                        "\(stored.location) is encrypted; give the file of its key: --key-file FILE"
+                        "\(stored.location) is encrypted; specify its key with --key-file"
                     )
                 }
                 guard mark.key == key.id else {
                     throw BackupError(
                         .key,
-                        "\(stored.location) is encrypted with another key than that of --key-file; give the file of the key that its first backup was made with"
+                        "\(stored.location) is encrypted with another key than the one in --key-file; specify the key of its first backup"
                     )
                 }
                 return EncryptedStore(stored, key)
@@ -61,7 +58,7 @@
             guard found.isEmpty else {
                 throw BackupError(
                     .key,
-                    "\(stored.location) isn't encrypted, as it has other files and no \(markName); leave --key-file out, or give an empty place, which becomes an encrypted one"
+                    "\(stored.location) is not encrypted: it has files but no \(markName); omit --key-file, or specify an empty location for encrypted backups"
                 )
             }
             guard isForWriting else { return stored }
@@ -122,7 +119,7 @@
                     "\(folder)/\(fileNames.text(of: String(path[path.index(after: slash)...]), in: folder))"
             } catch {
                 throw FileSystemError(
-                    .io, .open, path, reason: "its name can't be encrypted: \(error)")
+                    .io, .open, path, reason: "the file name cannot be encrypted: \(error)")
             }
         }
     }

@@ -9,7 +9,7 @@
         private let key: SymmetricKey
         private let path: String
         private var chunkCount: UInt64 = 0
-        /// What follows the last full chunk. Which chunk is the last one shows at the end only.
+        /// The unsealed bytes. A full chunk waits here too, because it may turn out to be the last.
         private var rest: [UInt8] = []
 
         init(_ stored: any FileStoreWriter, key: BackupKey, path: String) throws(FileSystemError) {
@@ -56,7 +56,7 @@
                     bytes, using: key,
                     nonce: EncryptedFormat.nonce(chunk: chunkCount, isLast: isLast))
             } catch {
-                throw FileSystemError(.io, .write, path, reason: "it can't be encrypted: \(error)")
+                throw FileSystemError(.io, .write, path, reason: "encryption failed: \(error)")
             }
             chunkCount += 1
             try Self.append(Array(box.ciphertext), to: stored)

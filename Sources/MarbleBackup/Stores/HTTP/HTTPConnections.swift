@@ -5,7 +5,7 @@
     import NIOSSL
     import Synchronization
 
-    /// Connections to one server, each with one request at a time. They are kept for later requests.
+    /// A pool of HTTP/1.1 connections to one server, each with one request at a time.
     final class HTTPConnections: Sendable {
         private let host: String
         private let port: Int
@@ -26,7 +26,7 @@
             for channel in idle.withLock({ $0 }) { channel.close(promise: nil) }
         }
 
-        /// Sends a request. The answer fails if the connection does.
+        /// Sends a request. The future fails if the connection fails.
         func send(_ request: HTTPRequest) -> EventLoopFuture<HTTPResponse> {
             connection().flatMap { channel in
                 let answer = channel.eventLoop.makePromise(of: HTTPResponse.self)

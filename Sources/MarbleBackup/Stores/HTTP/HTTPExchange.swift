@@ -4,7 +4,6 @@
     import NIOHTTP1
     import NIOPosix
 
-    /// A request as it goes out.
     struct HTTPRequest: Sendable {
         var method: HTTPMethod
         /// The path and the query, percent-encoded.
@@ -13,14 +12,14 @@
         var body = ByteBuffer()
     }
 
-    /// An answer, of which all bytes have come.
+    /// A completely received response.
     struct HTTPResponse: Sendable {
         var status: HTTPResponseStatus
         var headers: HTTPHeaders
         var body = ByteBuffer()
     }
 
-    /// A request on its way through a connection, with the promise of its answer.
+    /// A request and the promise of its response.
     struct HTTPExchange: Sendable {
         var request: HTTPRequest
         var answer: EventLoopPromise<HTTPResponse>
@@ -31,11 +30,11 @@
         case silent
         case tooLarge
 
-        /// What has kept a request from being answered, for people.
+        /// Why a request received no response, for messages.
         static func reason(of error: any Error) -> String {
             guard let error = error as? NIOConnectionError else { return "\(error)" }
             guard let cause = error.connectionErrors.first?.error else {
-                return "there is no address of that name"
+                return "the host name cannot be resolved"
             }
             return (cause as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(cause)"
         }
@@ -43,8 +42,8 @@
         var description: String {
             switch self {
             case .closed: "the connection was closed"
-            case .silent: "nothing came for a minute"
-            case .tooLarge: "the answer is larger than what was asked for"
+            case .silent: "the connection was idle for one minute"
+            case .tooLarge: "the response exceeds 128 MiB; the store must support range requests"
             }
         }
     }

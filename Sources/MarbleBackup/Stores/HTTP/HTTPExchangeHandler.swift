@@ -2,7 +2,7 @@
     import NIOCore
     import NIOHTTP1
 
-    /// Sends one request at a time over a connection, and gathers the answer.
+    /// Sends one request at a time over a connection, and collects the response.
     final class HTTPExchangeHandler: ChannelDuplexHandler {
         typealias InboundIn = HTTPClientResponsePart
         typealias OutboundIn = HTTPExchange
@@ -10,7 +10,7 @@
 
         /// Enough for a whole table file, which a store that ignores ranges returns at once.
         private static let byteCountMax = 128 << 20
-        /// So much is handed on at once, so that a slow network shows progress.
+        /// Bodies are written in parts of this size, so that a slow upload does not count as idle.
         private static let partByteCount = 1 << 18
 
         private var answer: EventLoopPromise<HTTPResponse>?
@@ -50,7 +50,7 @@
             case .end:
                 guard let answer, let response else { return }
                 (self.answer, self.response) = (nil, nil)
-                // One that is refused before all of it was sent leaves the connection in the middle of it.
+                // A connection cannot be reused if the server responded before the whole request was sent.
                 let mayStay =
                     isSent
                     && response.headers[canonicalForm: "connection"].allSatisfy {

@@ -7,9 +7,8 @@
     import NIOSSL
     import Synchronization
 
-    /// Sends signed requests to a bucket, and repeats with growing pauses those that fail for a moment.
+    /// Sends signed requests to a bucket, and retries transient failures with exponential backoff.
     final class S3Client: Sendable {
-        /// What is asked for.
         struct Call: Sendable {
             var method: HTTPMethod
             /// The object's name, or empty for the bucket.
@@ -22,7 +21,7 @@
             var returnsXML: Bool { method == .POST || method == .GET && key.isEmpty }
         }
 
-        /// A call whose answer is on its way.
+        /// A request in flight.
         struct Pending: Sendable {
             let call: Call
             let answer: EventLoopFuture<HTTPResponse>
@@ -30,15 +29,15 @@
 
         let configuration: S3Configuration
         private let connections: HTTPConnections
-        /// Whether there is such a store at all.
+        /// Until the store has responded once, the address may be wrong, so fewer attempts are made.
         private let hasAnswered = Atomic(false)
 
         private static let pause = 0.1
-        /// The last pause is of 12.8 s.
+        /// The last backoff is at most 12.8 seconds.
         private static let attemptCountMax = 9
         private static let firstAttemptCountMax = 4
         private static let retryAfterMax = Duration.seconds(20)
-        /// A store that takes requests and answers none is given up after so long.
+        /// No retry begins later than this after the first attempt.
         private static let patience = Duration.seconds(120)
 
         init(_ configuration: S3Configuration) throws(BackupError) {
@@ -52,7 +51,8 @@
                     context = try NIOSSLContext(configuration: tls)
                 } catch {
                     throw BackupError(
-                        .configuration, "the authorities of AWS_CA_BUNDLE can't be used: \(error)")
+                        .configuration,
+                        "the CA certificates in AWS_CA_BUNDLE cannot be loaded: \(error)")
                 }
             }
             connections = HTTPConnections(host: server.host, port: server.port, tls: context)
@@ -63,12 +63,12 @@
             "\(S3Configuration.scheme)\(configuration.bucket)/\(key)"
         }
 
-        /// Sends a call; `finish` waits for its answer.
+        /// Sends a request; `finish` waits for its response.
         func start(_ call: Call) -> Pending {
             Pending(call: call, answer: connections.send(signed(call)))
         }
 
-        /// Waits for an answer, and repeats the call where that may help. Refusals are errors.
+        /// Waits for a response, and retries after transient failures. Throws `S3Refusal` for an error response.
         func finish(_ pending: Pending) throws -> HTTPResponse {
             var pending = pending
             var attemptCount = 1
@@ -102,14 +102,14 @@
             }
         }
 
-        /// Does a call for a file, with the file system's errors.
+        /// Sends a request and waits for its response.
         func run(
             _ call: Call, _ operation: FileSystemError.Operation
         ) throws(FileSystemError) -> HTTPResponse {
             try finish(start(call), operation)
         }
 
-        /// The same; `nil` if the object doesn't exist.
+        /// Like `run`; `nil` if the object doesn't exist.
         func runIfPresent(
             _ call: Call, _ operation: FileSystemError.Operation
         ) throws(FileSystemError) -> HTTPResponse? {
@@ -131,7 +131,7 @@
             }
         }
 
-        /// The error of a call as that of a file system.
+        /// Converts the error of a request.
         func failure(
             _ error: any Error, _ operation: FileSystemError.Operation, key: String
         ) -> FileSystemError {
@@ -139,7 +139,7 @@
                 return FileSystemError(
                     .unavailable, operation, location(of: key),
                     reason:
-                        "the store can't be reached at \(configuration.server.host):\(configuration.server.port): \(HTTPFailure.reason(of: error))"
+                        "the object store is unreachable at \(configuration.server.host):\(configuration.server.port): \(HTTPFailure.reason(of: error))"
                 )
             }
             let isMissing = refusal.status == .notFound && refusal.code != "NoSuchBucket"

@@ -2,33 +2,36 @@
     import Foundation
     package import MarbleEnvironment
 
-    /// Where a bucket is and who asks, as other tools for S3 are told it: by the environment, and the file of shared credentials.
+    /// The address of a bucket and its credentials, from the environment variables and the credentials file of the AWS CLI.
     package struct S3Configuration: Sendable {
         var bucket: String
-        /// Before the names of all objects: empty, or with a slash at its end.
+        /// Precedes all keys. It is empty or ends with a slash.
         var prefix: String
-        /// `https://…` or `http://…`; nil for Amazon's own.
+        /// `https://…` or `http://…`; `nil` for Amazon S3.
         var endpoint: URL?
         var region: String
         var credentials: S3Credentials
-        /// The authorities that may sign the server's certificate (PEM); nil for the system's.
+        /// The CA certificates for the server (PEM); `nil` for the system trust store.
         var authoritiesPath: String?
 
         package static let scheme = "s3://"
 
         /// - Parameters:
         ///   - address: `s3://BUCKET` or `s3://BUCKET/PREFIX`.
-        ///   - endpoint: the server's URL; nil for that of the environment, or Amazon.
+        ///   - endpoint: the server's URL; `nil` for the URL in the environment, or else Amazon S3.
         package init(
             address: String, endpoint: String?, environment: [String: String],
             fileSystem: any FileSystem = PosixFileSystem()
         ) throws(BackupError) {
-            let environment = environment.filter { !$0.value.isEmpty }
+            // Secrets that were stored from a file often end with a line break.
+            let environment = environment.mapValues {
+                $0.trimmingCharacters(in: .whitespacesAndNewlines)
+            }.filter { !$0.value.isEmpty }
             let parts = address.dropFirst(Self.scheme.count).split(
                 separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
             guard address.hasPrefix(Self.scheme), let bucket = parts.first, !bucket.isEmpty else {
                 throw BackupError(
-                    .configuration, "\(address) names no bucket; write s3://BUCKET/PREFIX")
+                    .configuration, "\(address) has no bucket name; use s3://BUCKET/PREFIX")
             }
             self.bucket = String(bucket)
             let path = parts.dropFirst().joined().split(separator: "/").joined(separator: "/")
@@ -40,11 +43,12 @@
                 endpoint ?? environment["AWS_ENDPOINT_URL_S3"] ?? environment["AWS_ENDPOINT_URL"]
             self.endpoint = try endpoint.map { (text) throws(BackupError) in
                 guard let url = URL(string: text), ["http", "https"].contains(url.scheme),
-                    url.host()?.isEmpty == false
+                    url.host()?.isEmpty == false, (1...65535).contains(url.port ?? 80),
+                    url.query() == nil, url.user() == nil
                 else {
                     throw BackupError(
                         .configuration,
-                        "\(text) is no address of a store; write http://HOST:PORT or https://HOST")
+                        "\(text) is not a valid endpoint URL; use http://HOST:PORT or https://HOST")
                 }
                 return url
             }
@@ -60,11 +64,16 @@
                     accessKeyID: id, secretAccessKey: secret,
                     sessionToken: environment["AWS_SESSION_TOKEN"])
             }
+            guard environment["AWS_ACCESS_KEY_ID"] == nil else {
+                throw BackupError(
+                    .configuration,
+                    "AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY; set both or neither")
+            }
             let path =
                 environment["AWS_SHARED_CREDENTIALS_FILE"]
                 ?? environment["HOME"].map { "\($0)/.aws/credentials" }
             let profile = environment["AWS_PROFILE"] ?? "default"
-            if let path, let text = try? fileSystem.readAll(path, byteCountMax: 1 << 20) {
+            if let path, let text = try read(path, fileSystem) {
                 let values = Self.values(
                     ofProfile: profile, in: String(decoding: text, as: UTF8.self))
                 if let id = values["aws_access_key_id"],
@@ -77,8 +86,21 @@
             }
             throw BackupError(
                 .configuration,
-                "there are no credentials for the store: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them to the profile [\(profile)] of \(path ?? "~/.aws/credentials")"
+                "no credentials for the object store were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add them to the profile [\(profile)] of \(path ?? "~/.aws/credentials")"
             )
+        }
+
+        /// `nil` if the credentials file does not exist.
+        private static func read(
+            _ path: String, _ fileSystem: any FileSystem
+        ) throws(BackupError) -> [UInt8]? {
+            do throws(FileSystemError) {
+                return try fileSystem.readAll(path, byteCountMax: 1 << 20)
+            } catch {
+                if error.code == .notFound { return nil }
+                throw BackupError(
+                    .configuration, "the AWS credentials file cannot be read: \(error.message)")
+            }
         }
 
         private static func values(ofProfile profile: String, in text: String) -> [String: String] {
@@ -96,7 +118,7 @@
             return values
         }
 
-        /// The server, the port, and what stands before an object's name in paths.
+        /// The server, the port, and the path that precedes a key.
         var server: (host: String, port: Int, isSecure: Bool, pathHead: String) {
             if let endpoint {
                 let isSecure = endpoint.scheme == "https"
@@ -107,7 +129,7 @@
                 )
             }
             let host = "s3.\(region).amazonaws.com" + (region.hasPrefix("cn-") ? ".cn" : "")
-            // A certificate for all buckets holds for names without dots.
+            // Amazon's wildcard certificate does not cover bucket names with dots.
             return bucket.contains(".")
                 ? (host, 443, true, "/\(S3Signature.encoded(bucket))/")
                 : ("\(bucket).\(host)", 443, true, "/")

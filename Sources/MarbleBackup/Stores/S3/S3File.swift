@@ -4,10 +4,10 @@
     import NIOHTTP1
     import Synchronization
 
-    /// An object that is read from its beginning on: what follows is asked for before it is needed.
+    /// Reads an object with range requests, and prefetches the following parts.
     final class S3File: ReadOnlyFile {
         private struct State {
-            /// The part that was read last, and those on their way.
+            /// The part that was read last, and the requests in flight.
             var part: (number: UInt64, bytes: ByteBuffer)
             var pending: [UInt64: S3Client.Pending] = [:]
         }
@@ -38,7 +38,7 @@
             }
             // `bytes 0-8388607/67112960`
             let total = first.headers.first(name: "content-range")?.split(separator: "/").last
-                .flatMap { UInt64($0) }
+                .flatMap { UInt64(objectSize: $0) }
             let firstByteCount = UInt64(first.body.readableBytes)
             totalByteCount = total ?? firstByteCount
             strideByteCount = max(Self.partByteCount, total == nil ? firstByteCount : 0)
@@ -68,7 +68,8 @@
                     let count = min(bytes.readableBytes - start, buffer.count - done)
                     guard count > 0 else {
                         throw FileSystemError(
-                            .io, .read, path, reason: "the store sends less than it has")
+                            .io, .read, path,
+                            reason: "the object store returned fewer bytes than requested")
                     }
                     bytes.withUnsafeReadableBytes { bytes in
                         UnsafeMutableRawBufferPointer(rebasing: buffer[done..<(done + count)])

@@ -17,7 +17,7 @@
                 FileSystemError(
                     .refused, .list, client.location(of: prefix),
                     reason:
-                        "the store's listing \(flaw); check that the endpoint URL is that of an S3 API"
+                        "the object store's listing \(flaw); check that the endpoint URL is that of an S3 API"
                 )
             }
             func name(of key: String?) -> String? {
@@ -30,10 +30,10 @@
             while true {
                 guard let page = S3Element.parse(try client.run(call, .list).body),
                     page.name.hasPrefix("List")
-                else { throw invalid("is another kind of document") }
+                else { throw invalid("is not an S3 listing") }
                 for object in page.all("Contents") {
                     guard let name = name(of: object["Key"]),
-                        let byteCount = object["Size"].flatMap({ UInt64($0) })
+                        let byteCount = object["Size"].flatMap({ UInt64(objectSize: $0) })
                     else { throw invalid("has an object without a matching key or a size") }
                     objects[name] = byteCount
                 }
@@ -56,6 +56,14 @@
                 }
                 call.query[token.isEmpty ? "marker" : "continuation-token"] = position
             }
+        }
+    }
+
+    extension UInt64 {
+        /// Parses an object's size. S3 defines it as a signed 64-bit integer, which also keeps offsets from overflowing.
+        init?(objectSize text: some StringProtocol) {
+            guard let size = Int64(text), size >= 0 else { return nil }
+            self.init(size)
         }
     }
 #endif

@@ -68,7 +68,7 @@
                 throw FileSystemError(
                     .refused, .lock, client.location(of: key),
                     reason:
-                        "the lock expired or was taken over, so nothing more is changed; run the command again"
+                        "the lock expired or was taken over by another process; run the command again"
                 )
             }
         }
@@ -140,7 +140,8 @@
         private static func taken(_ key: String, _ client: S3Client) -> FileSystemError {
             FileSystemError(
                 .locked, .lock, client.location(of: key),
-                reason: "another marble backup works there, or was killed less than two minutes ago"
+                reason:
+                    "another marble backup holds the lock, or was killed less than two minutes ago"
             )
         }
 

@@ -50,7 +50,8 @@
         }
 
         var reason: String {
-            let said = "the store answers \(code.isEmpty ? String(status.code) : code): \(message)"
+            let said =
+                "the object store returned \(code.isEmpty ? String(status.code) : code): \(message)"
             return remedy.map { "\(said); \($0)" } ?? said
         }
 
@@ -60,9 +61,9 @@
             switch code {
             case "InvalidAccessKeyId", "SignatureDoesNotMatch":
                 return "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-            case "ExpiredToken", "InvalidToken": return "get new temporary credentials"
-            case "NoSuchBucket": return "make the bucket first, or name another one"
-            case "RequestTimeTooSkewed": return "set this machine's clock"
+            case "ExpiredToken", "InvalidToken": return "renew the temporary credentials"
+            case "NoSuchBucket": return "create the bucket, or specify another one"
+            case "RequestTimeTooSkewed": return "correct this machine's clock"
             case "InvalidObjectState":
                 return "restore the object from its archive storage class, then try again"
             case "AuthorizationHeaderMalformed", "InvalidRegionName",

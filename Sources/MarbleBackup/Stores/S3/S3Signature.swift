@@ -2,22 +2,21 @@
     import Crypto
     import Foundation
 
-    /// What proves to a store who asks.
     package struct S3Credentials: Sendable, Equatable {
         var accessKeyID: String
         var secretAccessKey: String
-        /// Temporary credentials have one.
+        /// Only for temporary credentials.
         var sessionToken: String?
     }
 
-    /// Signs requests as AWS's Signature Version 4 says.
+    /// Signs requests with AWS Signature Version 4.
     struct S3Signature {
         var credentials: S3Credentials
         var region: String
 
         private static let algorithm = "AWS4-HMAC-SHA256"
 
-        /// The hash of a body, as its header has it.
+        /// The value of the header `x-amz-content-sha256`.
         static func hash(_ body: some DataProtocol) -> String {
             Hexadecimal.text(of: SHA256.hash(data: body))
         }
@@ -27,8 +26,8 @@
         /// - Parameters:
         ///   - path: percent-encoded, as it is sent.
         ///   - query: names and values, encoded, in the order of the names.
-        ///   - headers: all that are signed, with names in small letters.
-        ///   - time: `20261223T160306Z`, as the header `x-amz-date` has it.
+        ///   - headers: all that are signed, with lowercase names.
+        ///   - time: `20261223T160306Z`, as in the header `x-amz-date`.
         func authorization(
             method: String, path: String, query: String, headers: [(name: String, value: String)],
             bodyHash: String, time: String
@@ -53,7 +52,7 @@
             Data(HMAC<SHA256>.authenticationCode(for: Data(text.utf8), using: key))
         }
 
-        /// A text as it stands in a path or a query.
+        /// Percent-encodes a string for a path or a query.
         static func encoded(_ text: String, keepsSlashes: Bool = false) -> String {
             var encoded = ""
             for byte in text.utf8 {

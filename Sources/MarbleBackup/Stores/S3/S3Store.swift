@@ -16,7 +16,7 @@
 
         private static let removalCount = 16
 
-        /// Nothing is sent yet.
+        /// Does not contact the store.
         package init(_ configuration: S3Configuration) throws(BackupError) {
             client = try S3Client(configuration)
             prefix = configuration.prefix

@@ -4,7 +4,7 @@
     import NIOCore
     import NIOHTTP1
 
-    /// Writes an object: in one request, or in parts that are on their way at the same time.
+    /// Writes an object: in one request, or as a multipart upload with concurrent parts.
     final class S3Writer: FileStoreWriter {
         private let client: S3Client
         private let key: String
@@ -16,7 +16,7 @@
         private var rest = ByteBuffer()
         private var uploadID: String?
         private var pending: [S3Client.Pending] = []
-        /// What the store calls the parts that it has.
+        /// The ETags of the uploaded parts.
         private var tags: [String] = []
 
         private static let partByteCount = 8 << 20
@@ -79,7 +79,7 @@
         func abandon() {
             guard let uploadID else { return }
             self.uploadID = nil
-            // The next one who locks the place removes what is left.
+            // If this fails, the next process that locks the location aborts the upload.
             _ = client.start(
                 S3Client.Call(method: .DELETE, key: key, query: ["uploadId": uploadID]))
         }
@@ -95,7 +95,8 @@
                         headers: [(Self.tokenHeader, token)]), .write)
                 guard let given = S3Element.parse(answer.body)?["UploadId"] else {
                     throw FileSystemError(
-                        .refused, .write, key, reason: "the store begins no upload in parts")
+                        .refused, .write, client.location(of: key),
+                        reason: "the object store returned no ID for a multipart upload")
                 }
                 (id, uploadID) = (given, given)
             }
@@ -113,7 +114,8 @@
             let answer = try client.finish(pending.removeFirst(), .write)
             guard let tag = answer.headers.first(name: "etag") else {
                 throw FileSystemError(
-                    .refused, .write, key, reason: "the store gives no ETag for a part")
+                    .refused, .write, client.location(of: key),
+                    reason: "the object store returned no ETag for an uploaded part")
             }
             tags.append(tag)
         }
