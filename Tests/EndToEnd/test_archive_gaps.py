@@ -125,3 +125,21 @@ def test_the_time_of_the_last_backup_survives_a_restart(make_cluster, tmp_path):
     node.kill()
     node.start()
     assert metric(node, name) == recorded
+
+
+def test_a_lease_and_its_metrics_survive_a_restart_of_the_node(make_cluster, tmp_path):
+    cluster, directory = make_cluster(size=1, flags=SNAPSHOTS), tmp_path / "backups"
+    node = cluster.nodes[0]
+    with archiving(cluster, directory) as archiver:
+        archiver.signal(signal.SIGSTOP)
+        node.terminate()
+        node.start()
+        assert metric(node, "archive_lag_seconds") > 0
+        for first in range(0, 500, 100):
+            write(node, "events", [events(id, 1) for id in range(first, first + 100)])
+        wait_until(lambda: metric(node, "raft_snapshots_made_total") > 1, 30, "snapshots")
+        last = group(node)["commit_index"]
+        archiver.signal(signal.SIGCONT)
+        wait_until(lambda: archived(directory) >= last, 60, "the burst is archived")
+        assert archiver.terminate() == 0, archiver.output()
+    assert marble("verify", directory).returncode == 0

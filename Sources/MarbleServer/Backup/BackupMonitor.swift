@@ -1,4 +1,5 @@
 internal import Foundation
+internal import Logging
 internal import MarbleCluster
 internal import MarbleEnvironment
 internal import MarbleFlight
@@ -8,7 +9,7 @@ internal import NIOConcurrencyHelpers
 internal import NIOCore
 internal import NIOPosix
 
-/// Takes the reports of `marble backup` and `marble archive`: it retains the log for archivers, and provides the metrics of both.
+/// Receives the reports of `marble backup` and `marble archive`: it retains the log for archivers, and provides the metrics of both.
 final class BackupMonitor: Sendable {
     private struct State {
         var leases = ArchiveLeases()
@@ -19,11 +20,19 @@ final class BackupMonitor: Sendable {
     private let state = NIOLockedValueBox(State())
     /// Contains the Unix time of the last backup, so that a restart doesn't hide an overdue backup.
     private let recordPath: String
+    /// Contains the leases, so that a restart neither discards unarchived entries nor hides a stopped archiver.
+    private let leasesPath: String
+    /// Held while one of the files is written.
     private let recording = NIOLock()
+    private let logger: Logger
 
     private static let nameByteCountMax = 255
 
-    init(dataDirectory: String) { recordPath = FilePaths.join(dataDirectory, "last-backup") }
+    init(dataDirectory: String, logger: Logger) {
+        recordPath = FilePaths.join(dataDirectory, "last-backup")
+        leasesPath = FilePaths.join(dataDirectory, "archive-leases.json")
+        self.logger = logger
+    }
 
     deinit { state.withLockedValue { $0.expiry?.cancel() } }
 
@@ -45,7 +54,7 @@ final class BackupMonitor: Sendable {
                 "\"archive\" and \"location\" can have at most \(Self.nameByteCountMax) bytes")
         }
         let report = ArchiveLeases.Report(
-            location: location, index: RaftIndex(index), lag: .seconds(lag),
+            location: location, index: RaftIndex(index), lagSeconds: Double(lag),
             missingCount: UInt64(missingCount), time: .now)
         try state.withLockedValue { state in
             guard state.leases.renew(id, with: report) else {
@@ -54,21 +63,61 @@ final class BackupMonitor: Sendable {
                     "too many log archives (limit \(ArchiveLeases.countMax)); stop one and wait five minutes"
                 )
             }
-            Self.apply(state.leases, to: raft, byteCountMax: byteCountMax)
-            state.expiry?.cancel()
-            state.expiry = Task { [weak self, weak raft] in
-                guard (try? await Task.sleep(for: ArchiveLeases.duration)) != nil, let raft else {
-                    return
-                }
-                self?.state.withLockedValue {
-                    Self.apply($0.leases, to: raft, byteCountMax: byteCountMax)
-                }
-            }
+            retain(&state, in: raft, byteCountMax: byteCountMax)
         }
+        try await NIOThreadPool.singleton.runIfActive { [self] in saveLeases() }
         let status = try await raft.status
         return JSONWriter.object { writer in
             writer.member("first_index", status.firstIndex)
             writer.member("commit_index", status.commitIndex)
+        }
+    }
+
+    /// Applies the leases that were saved before the node's restart. Blocks.
+    func loadLeases(into raft: RaftServer, byteCountMax: Int) {
+        do {
+            guard try PosixFileSystem().exists(leasesPath) else { return }
+            let text = try PosixFileSystem().readAll(leasesPath, byteCountMax: 1 << 20)
+            let saved = try JSONDecoder().decode(
+                [String: ArchiveLeases.SavedReport].self, from: Data(text))
+            state.withLockedValue { state in
+                state.leases = ArchiveLeases(saved, now: .now, date: Date())
+                retain(&state, in: raft, byteCountMax: byteCountMax)
+            }
+        } catch {
+            logger.warning(
+                "the log is not retained for archivers until they report again, because their leases cannot be read",
+                metadata: ["file": "\(leasesPath)", "reason": "\(error)"])
+        }
+    }
+
+    /// Blocks. A lease stays valid if it cannot be saved, as on a full disk.
+    private func saveLeases() {
+        recording.withLock {
+            let unsaved = state.withLockedValue { $0.leases.takeUnsaved(now: .now, date: Date()) }
+            guard let unsaved else { return }
+            do {
+                try PosixFileSystem().writeFileAtomically(
+                    leasesPath, [UInt8](JSONEncoder().encode(unsaved)))
+            } catch {
+                logger.warning(
+                    "the leases of archivers cannot be saved, so a restart may lose them",
+                    metadata: ["reason": "\(error)"])
+            }
+        }
+    }
+
+    /// Applies the leases now, and again when the newest one has expired.
+    private func retain(_ state: inout State, in raft: RaftServer, byteCountMax: Int) {
+        Self.apply(state.leases, to: raft, byteCountMax: byteCountMax)
+        state.expiry?.cancel()
+        state.expiry = Task { [weak self, weak raft] in
+            guard (try? await Task.sleep(for: ArchiveLeases.duration)) != nil, let raft else {
+                return
+            }
+            self?.state.withLockedValue {
+                Self.apply($0.leases, to: raft, byteCountMax: byteCountMax)
+            }
         }
     }
 
@@ -103,9 +152,9 @@ final class BackupMonitor: Sendable {
         let now = ContinuousClock.now
         for (id, report) in state.withLockedValue({ $0.leases.recentReports(now: now) }) {
             let dimensions = [("archive", id), ("location", report.location)]
-            let lag = report.lag + (now - report.time)
+            let lag = report.lagSeconds + (now - report.time) / .seconds(1)
             observations += [
-                MetricObservation("archive_lag_seconds", lag / .seconds(1), dimensions: dimensions),
+                MetricObservation("archive_lag_seconds", lag, dimensions: dimensions),
                 MetricObservation(
                     "archive_missing_entries", Double(report.missingCount), dimensions: dimensions),
             ]

@@ -75,7 +75,7 @@ extension MetricCatalog {
             "archive_lag_seconds", by: "archive", "location",
             meaning: "How far a log archive is behind the cluster.",
             details:
-                "Normally at most the archiver's `--every` interval plus a few seconds. It keeps growing for a week after the archiver stops, or until the node restarts"
+                "Normally at most the archiver's `--every` interval plus a few seconds. It keeps growing for a week after the archiver stops"
         ),
         gauge(
             "archive_missing_entries", by: "archive", "location",

@@ -146,6 +146,8 @@ public final class MarbleNode: Service {
         raft.transport.use(server)
         do {
             try await raft.start()
+            services.backups.loadLeases(
+                into: raft, byteCountMax: configuration.archiveLogByteCountMax)
             credentials.start(on: MultiThreadedEventLoopGroup.singleton.next())
             Task { [services] in await services.readiness.becomeReady() }
         } catch let error as RaftError {

@@ -14,6 +14,7 @@ final class NodeServices: Sendable {
     let settings: LiveSettings
     let readiness: NodeReadiness
     let resources: NodeResources
+    let backups: BackupMonitor
     let admin: AdminService
     let pins: FlightPins
     let commits: CommitRouter
@@ -51,7 +52,7 @@ final class NodeServices: Sendable {
             database, router: router, sqlProcess: sqlProcess, statements: statements,
             logging: logging, callLog: callLog)
         readiness = NodeReadiness(database, router: router, logger: logger)
-        let backups = BackupMonitor(dataDirectory: configuration.dataDirectory)
+        backups = BackupMonitor(dataDirectory: configuration.dataDirectory, logger: logger)
         let observations = NodeObservations(
             database: database, router: router, metrics: metrics, backups: backups,
             tableReads: tableReads, statements: statements)
