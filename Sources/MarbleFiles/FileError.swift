@@ -21,8 +21,15 @@ struct TextFlaw: Error {
 
 /// A value that a column's type can't hold exactly.
 struct ValueFlaw: Error {
+    /// A way to accept the value that only `--csv` offers.
+    enum CSVRemedy {
+        case null(String)
+        case integer
+    }
+
     /// The rest of a sentence that begins with the column: `has 2.5, which is no int64; …`.
     var message: String
+    var csvRemedy: CSVRemedy?
 }
 
 typealias Bytes = UnsafeRawBufferPointer
@@ -40,6 +47,13 @@ extension UnsafeRawBufferPointer {
         return part(start..<end)
     }
 
+    /// Whether the bytes are a word of lower-case ASCII letters, in any case.
+    @inline(__always)
+    func spells(_ word: StaticString) -> Bool {
+        count == word.utf8CodeUnitCount
+            && indices.allSatisfy { self[$0] | 0x20 == word.utf8Start[$0] }
+    }
+
     var string: String { String(decoding: self, as: UTF8.self) }
 
     /// A value for a message: shortened, and quoted unless it is a single word or number.
@@ -53,6 +67,9 @@ extension UnsafeRawBufferPointer {
 extension String {
     /// In double quotes, with control characters escaped.
     var quoted: String { ArrowJSONFormatter.quoted(self) }
+
+    /// As a string in `--csv`.
+    var optionLiteral: String { "'\(replacing("'", with: "''"))'" }
 
     func withBytes<Result>(_ body: (Bytes) throws -> Result) rethrows -> Result {
         var text = self

@@ -3,6 +3,7 @@
 import datetime as dt
 import gzip
 import json
+import os
 import subprocess
 from decimal import Decimal
 
@@ -120,7 +121,11 @@ def test_an_interrupted_import_resumes_after_its_last_row(files):
     files.load(name)
     (index,) = (r["created_index"] for r in read_system(files.node, "tables").to_pylist() if r["table"] == files.table)
     # The second import of this content, which has written two rows. Stored sessions depend on this name.
-    options = {"session": f"import {index} 437f8079b53607 3 0", "sequence": 2**40 + 2}
+    session = f"import {index} 437f8079b53607 0"
+    options = {
+        "session": session,
+        "sequence": act(files.node, "session", {"session": session})["last_sequence"] + 2**44 - 1,
+    }
     with connected(files.node) as client:
         batch = pa.record_batch({"id": [1, 2]})
         writer, _ = client.do_put(flight.FlightDescriptor.for_path(files.table), batch.schema)
@@ -128,6 +133,68 @@ def test_an_interrupted_import_resumes_after_its_last_row(files):
         writer.close()
     assert "of which 2 were in the table" in files.load(name)
     assert files.column("id") == [1, 2, 3, 1, 2, 3]
+
+
+def test_a_file_is_not_written_twice_after_the_columns_changed(files):
+    first = files.add("a.csv", "id\n1\n")
+    files.load(first)
+    for column, number in [("x", 2), ("y", 3)]:
+        files.sql(f"alter table TABLE add column {column} int")
+        files.load(files.add("b.csv", f"id\n{number}\n"))
+    new = files.add("c.csv", "id\n4\n")
+    code, report = files.run("import", files.table, new, first)
+    assert (code, "--resume" in report, files.column("id")) == (1, True, [1, 2, 3])
+    files.load(new, first, "--resume")
+    assert "already" in files.load(first)
+    assert files.column("id") == [1, 2, 3, 4]
+
+
+def test_a_file_is_written_again_into_a_truncated_table_with_other_rows(files):
+    name = files.add("a.csv", "id\n1\n")
+    files.load(name)
+    files.sql("truncate TABLE")
+    files.sql("insert into TABLE values (9)")
+    assert "written again" in files.load(name)
+    assert files.column("id") == [9, 1]
+
+
+@pytest.mark.parametrize("options", [["--date-format", "%m/%d/%Y"], ["--csv", "skip=2, header=false"]])
+def test_an_import_is_not_continued_with_other_options(files, options):
+    name = files.add("a.csv", "day\n01/02/2024\n03/04/2024\n")
+    files.load(name)
+    code, report = files.run("import", files.table, name, *options)
+    assert (code, "with other options" in report) == (1, True)
+    assert files.column("day") == [dt.date(2024, 2, 1), dt.date(2024, 4, 3)]
+
+
+def import_as_version_0_2_0(files, name, rows):
+    """Writes the first batch of a file under the session that version 0.2.0 used."""
+    os.utime(files.folder / name, (1, 1))
+    found = (files.folder / name).stat()
+    session = f"import {files.table} {found.st_dev} {found.st_ino} {found.st_size} 1.0"
+    with connected(files.node) as client:
+        batch = pa.record_batch({"id": rows})
+        writer, _ = client.do_put(flight.FlightDescriptor.for_path(files.table), batch.schema)
+        writer.write_with_metadata(batch, json.dumps({"session": session, "sequence": 1}).encode())
+        writer.close()
+
+
+def test_the_last_batch_that_version_0_2_0_did_not_write_is_noticed(files):
+    files.table = "partial"
+    name = files.add("a.csv", "id\n" + "1\n" * 52_000)
+    import_as_version_0_2_0(files, name, [1] * 51_200)
+    code, report = files.run("import", files.table, name)
+    assert (code, "only part of a.csv" in report) == (1, True)
+
+
+def test_an_import_by_version_0_2_0_counts_after_an_older_one_by_this_version(files):
+    files.table = "mixed"
+    name = files.add("a.csv", "id\n1\n")
+    files.load(name)
+    files.sql("truncate TABLE")
+    import_as_version_0_2_0(files, name, [1])
+    assert "already" in files.load(name)
+    assert files.column("id") == [1]
 
 
 # Paths
@@ -142,6 +209,7 @@ def test_a_path_is_neither_a_pattern_nor_a_partition(files):
 
 def test_a_partitioned_folder_is_imported_as_it_grows(files):
     files.add("sales/_SUCCESS", "")
+    files.add("sales/part-0.csv", "")
     files.add("sales/year=2024/land=N%2FS/a.parquet", pa.table({"id": [1]}))
     files.load("sales")
     files.add("sales/year=2025/land=__HIVE_DEFAULT_PARTITION__/a.parquet", pa.table({"id": [1]}))
@@ -169,6 +237,9 @@ ROWS = {"id": [1, 2], "name": ["café – €", None], "price": [1.5, 1234.25]}
         ("Sales,,\n,,\n" + CLEAN, "the first 2 lines are skipped"),
         (CLEAN.replace(",", ", "), "and a space"),
         (CLEAN.replace("\n", ",\n"), "skipped 1 column"),
+        (CLEAN.replace("price", "price,"), "CSV"),
+        ("Item,Details,\n" + CLEAN, "skipped as a title"),
+        (CLEAN.encode("utf-8-sig"), "header in line 1"),
         (CLEAN.replace(",", ";").replace(".", ",").replace("1234", "1.234"), "1.234,5"),
         (CLEAN.replace("1234.25", '"1,234.25"'), "thousands separators"),
         ('"id","name","price"\n"1","café – €","1.5"\n"2","","1234.25"', "CSV"),
@@ -183,6 +254,11 @@ def test_an_ordinary_file_gives_the_same_table_as_a_clean_one(files, content, re
     ("name", "content", "rows"),
     [
         ("a.csv", "land,2020,2021\nNorth,1.5,2\n", {"land": ["North"], "2020": [1.5], "2021": [2]}),
+        ("a.csv", "A,,B,\nx,y,x,y\n1,2,3,4\n", {"A x": [1], "A y": [2], "B x": [3], "B y": [4]}),
+        ("a.csv", "n,Cost,\n,air,rail\nx,£1,£2\n", {"n": ["x"], "Cost air": ["£1"], "Cost rail": ["£2"]}),
+        ("a.csv", "n,m,\nx,ill,why\ny,5,\n", {"n": ["x", "y"], "m": ["ill", "5"], "column2": ["why", None]}),
+        ("a.csv", 'a,b\n5" nail,3"\n', {"a": ['5" nail'], "b": ['3"']}),
+        ("a.csv", "a,b\n12E3,1e3\n7,2.5e-1\n", {"a": ["12E3", "7"], "b": [1000.0, 0.25]}),
         ("a.csv", "1,a\n2,b\n", {"column0": [1, 2], "column1": ["a", "b"]}),
         ("a.tsv", "name\nNorth, upper\nSouth, lower\n", {"name": ["North, upper", "South, lower"]}),
         ("a.txt", 'a|b\n1|"say \\"hi\\""\n', {"a": [1], "b": ['say "hi"']}),
@@ -207,8 +283,15 @@ def test_a_new_table_holds_what_the_file_says(files, name, content, rows):
         ("a.csv", "id,name,note\n1,a,x\n2,Bolts, Ltd,\n3,c,\n", "a.csv, line 3: the row has 4 fields"),
         ("a.csv", 'a;b\n"x\ny";1\nz\nw;2\n', "a.csv, line 4: the row has 1 field"),
         ("a.csv", "name\nNorth, upper\nSouth, lower\n", "single column"),
-        ("a.csv", 'a,b\n1,x\n2,"y\n3,z\n', "a.csv, line 3: a quote is opened"),
+        ("a.csv", 'a,b\n1,x\n2,"y\n3,z\n', "a.csv, line 3: the quoted value that starts here is never closed"),
         ("a.csv", "a,b\nx,y\na,b\nz,w\n", "line 3: the header is repeated"),
+        ("a.csv", "\ufeffa,b\n1,2\n" * 2, "line 3: the header is repeated"),
+        ("a.csv", 'a,b\n1,2\n3\n4,5\n"6"x,7\n', "line 3: the row has 1 field"),
+        ("a.csv", "ab,c\n1,2,\n3,4,\n", "line 2: the row has 3 fields"),
+        ("a.csv", 'a,b\n1,"x, y"\n2"x, y"\n', "line 3: a quoted value begins inside the field"),
+        ("a.csv", "a,b\nr1,none,1\nr2,2,3\nr3,4,5\n", "row_names=true"),
+        ("a.csv", "d\n01.02.24\n", "a.csv, line 2: the dates"),
+        pytest.param("a.csv", "a," * 20_000 + "\n", "more than 16384 fields", id="wide"),
         ("a.csv", "a\né\n".encode() + b"\xe9\n", "line 3: the text is not valid UTF-8"),
         ("a.csv", "a\nПривет\n".encode("cp1251"), "--encoding"),
         ("a.csv.gz", gzipped(b"a\n1\n")[:-4], "damaged or incomplete"),
@@ -225,6 +308,11 @@ def test_a_defect_in_any_file_is_named_before_anything_is_written(files, name, c
     assert message in report
     assert "Error" not in report
     assert "/dev/fd" not in report
+
+
+def test_a_row_of_few_captions_belongs_to_the_header(files):
+    files.load(files.add("a.csv", "A,,,,B,,,,C,,,\n" + "w,x,y,z," * 2 + "w,x,y,z\n" + "1," * 11 + "1\n"))
+    assert files.rows().column_names == [f"{caption} {name}" for caption in "ABC" for name in "wxyz"]
 
 
 def test_rows_and_lines_are_counted_across_chunks(files):
@@ -247,6 +335,9 @@ def test_rows_and_lines_are_counted_across_chunks(files):
         ('x\n"1,234"\n', ["--csv", "thousands=','"], 1234),
         ("y,x\n1,NA\n", ["--csv", "nullstr=['NA', '']"], None),
         ("y,x\n1\n", ["--csv", "null_padding=true"], None),
+        ("y,x\nr1,6,7\n", ["--csv", "row_names=true"], 7),
+        ("y,x\n6,7,8\n", ["--csv", "null_padding=true"], 7),
+        (",y\nx,m\n6,7\n", ["--csv", "header_rows=2"], 6),
         ("7\n", ["--csv", "header=false, names=['x']"], 7),
         ("x\n# note\n7\n", ["--csv", "comment='#'"], 7),
     ],
@@ -254,6 +345,28 @@ def test_rows_and_lines_are_counted_across_chunks(files):
 def test_options_state_what_cannot_be_guessed(files, content, options, value):
     files.load(files.add("a.csv", content), *options)
     assert files.column("x") == [value]
+
+
+def test_a_row_that_the_cluster_would_reject_is_found_before_anything_is_written(files):
+    first = files.add("a.csv", "id,text\n1,x\n")
+    report = files.refuse(first, files.add("b.csv", "id,text\n2,y\n3," + "z" * (61 << 20) + "\n"))
+    assert 'b.csv, row 2: the row exceeds the limit of 60 MiB; shorten the value in column "text"' in report
+
+
+def test_a_missing_column_that_is_not_null_fails_the_preview(files):
+    files.sql("create table TABLE (a int, b int not null)")
+    assert 'a.csv lacks column "b", which is NOT NULL' in files.refuse(files.add("a.csv", "a\n1\n"), "--preview")
+
+
+def test_csv_options_leave_the_json_files_of_a_command_json(files):
+    files.load(files.add("a.csv", "x\nNA\n"), files.add("b.jsonl", '{"x": 1}\n{"x": 2}\n'), "--csv", "nullstr='NA'")
+    assert files.rows().to_pydict() == {"x": [None, 1, 2]}
+
+
+def test_an_error_in_json_suggests_no_csv_option(files):
+    files.sql("create table TABLE (x int)")
+    assert "--csv" not in files.refuse(files.add("a.json", '{"x": "NA"}'))
+    assert "nullstr=['NA', '']" in files.refuse(files.add("a.csv", "x\nNA\n"))
 
 
 def test_a_local_time_that_occurs_twice_is_refused(files):
@@ -288,6 +401,7 @@ def test_the_files_of_a_command_decide_the_types_together(files):
         ("bigint[]", "a.jsonl", '{"x": []}', []),
         ("struct(note varchar)", "a.jsonl", '{"x": {"note": "2024-01-31"}}', {"note": "2024-01-31"}),
         ("map(varchar, bigint)", "a.jsonl", '{"x": {"a": 1}}', [("a", 1)]),
+        ("map(varchar, date)", "a.jsonl", '{"x": {"a": "02/13/2024"}}', [("a", dt.date(2024, 2, 13))]),
         ("varchar", "a.jsonl", '{"x": 1.10}', "1.10"),
         ("date", "a.parquet", pa.table({"x": ["2024-01-31"]}), dt.date(2024, 1, 31)),
     ],
@@ -395,6 +509,13 @@ def test_parquet_keeps_a_duration_or_refuses_it(files, column):
     rows = pa.table({"x": column})
     found = round_trip(files, rows, "a.parquet")
     assert found is None or found == rows
+
+
+def test_a_map_with_a_repeated_key_survives_json_and_is_refused_by_parquet(files):
+    rows = pa.table({"x": pa.array([[("k", 1), ("k", 2)], [("k", 3)]], pa.map_(pa.string(), pa.int32()))})
+    assert round_trip(files, rows, "a.json") == rows
+    code, report = files.run("export", files.table, "a.parquet")
+    assert (code, "duplicate key" in report, "exception" in report) == (1, True, False)
 
 
 def test_whole_seconds_survive_parquet(files):

@@ -3,9 +3,6 @@ internal import MarbleArrow
 
 /// The dialect, header and first row of a CSV text, decided from its beginning. It does no I/O.
 struct CSVLayout: Sendable {
-    /// A header is sought among this many rows.
-    private static let titleRowCountMax = 50
-
     private(set) var scanner: CSVScanner
     private(set) var names: [String] = []
     /// The columns that the header leaves without a name.
@@ -20,6 +17,8 @@ struct CSVLayout: Sendable {
     private(set) var hasSpaceAfterDelimiter = false
     /// Whether every field is quoted, so that `""` is the only way to write null.
     private(set) var quotesEverything = false
+    /// Whether every sampled row has more fields than the header.
+    private(set) var isHeaderShort = false
     /// The dialect and the header, for the report.
     private(set) var summary = ""
     private(set) var notes: [String] = []
@@ -45,38 +44,89 @@ struct CSVLayout: Sendable {
         }
         var sample = CSVSample.best(
             bytes, from: position, isEnd: isEnd, preferred: preferred, options: options)
-        var header = Result { try HeaderFinder(sample, options, table).find() }
+        func lineCount(_ end: Int) -> Int { Self.lineCount(bytes, in: start..<end) }
+        var header = Result {
+            try CSVHeaderFinder(sample, options, table).find(lineCount: lineCount)
+        }
         if options.delimiter == nil, sample.scanner.separator != preferred {
             // A single column, whose values contain what would be delimiters in another file.
             let single = CSVSample.best(
                 bytes, from: position, isEnd: isEnd, delimiter: preferred, options: options)
-            let isKnown = single.rows.first.map { HeaderFinder.names($0, match: table) } == true
+            let isKnown = single.rows.first.map { CSVHeaderFinder.names($0, match: table) } == true
             if isKnown || preferred == 0x09 && (try? header.get()) == nil {
                 sample = single
-                header = Result { try HeaderFinder(single, options, table).find() }
+                header = Result {
+                    try CSVHeaderFinder(single, options, table).find(lineCount: lineCount)
+                }
             }
         }
-        let (first, hasHeader) = try header.get()
+        let headerRows = try header.get()
+        let (first, hasHeader) = (headerRows.lowerBound, !headerRows.isEmpty)
         let row = sample.rows[first]
         scanner = sample.scanner
-        scanner.hasSingleColumn = row.width == 1 && options.names.count <= 1
         tableStart = row.range.lowerBound
-        dataStart = hasHeader ? row.range.upperBound : tableStart
-        if hasHeader, options.hasHeader == nil, row.filledCount > 1 {
-            guessedHeader = row.fields.map { Array($0.text.trimmed.utf8) }
+        dataStart = hasHeader ? sample.rows[headerRows.upperBound - 1].range.upperBound : tableStart
+        guard row.width <= CSVSample.widthMax else {
+            throw TextFlaw(
+                offset: tableStart,
+                message:
+                    "the row has more than \(CSVSample.widthMax) fields, which is the limit for "
+                    + "a table's columns; check the delimiter and the line ends, or split the file")
         }
         examineStyle(sample.rows[first...].filter { !$0.isBlankLine })
-        try name(row, hasHeader: hasHeader, options, table)
-        let lineCount = Self.lineCount(bytes, before: tableStart)
-        summarize(hasHeader ? "header in line \(lineCount + 1)" : "no header")
+        let finder = CSVHeaderFinder(sample, options, table)
+        var written: [String]?
+        if hasHeader {
+            let data = sample.rows[headerRows.upperBound...].filter { $0.filledCount > 0 }
+            written = fit(finder.names(in: headerRows), to: data, options)
+        }
+        try name(written, width: written?.count ?? row.width, options, table)
+        scanner.hasSingleColumn = names.count == 1
+        if hasHeader, options.hasHeader == nil, row.filledCount > 1 {
+            let fields = (options.hasRowNames ? [""] : []) + row.fields.map(\.text.trimmed)
+            guessedHeader = fields.prefix(names.count).map { Array($0.utf8) }
+        }
+        let titleLineCount = lineCount(tableStart)
+        summarize(hasHeader ? "header in line \(titleLineCount + 1)" : "no header")
         if sample.rows[..<first].contains(where: { $0.filledCount > 0 }) {
-            let lines = lineCount == 1 ? "the first line is" : "the first \(lineCount) lines are"
-            notes.append("\(lines) skipped as a title; --csv \"skip=0\" skips nothing")
-        }
-        if !hasHeader, options.hasHeader == nil {
+            let lines =
+                titleLineCount == 1 ? "the first line is" : "the first \(titleLineCount) lines are"
             notes.append(
-                "the first row looks like data; if it is a header, use --csv \"header=true\"")
+                "\(lines) skipped as a title; --csv \"skip=0, header=true\" skips nothing")
         }
+        guard options.hasHeader == nil, options.headerRowCount == nil else { return }
+        if !hasHeader {
+            notes.append(
+                "the first row looks like data; if it is a header, specify --csv \"header=true\"")
+        } else if headerRows.count > 1 {
+            notes.append(
+                "the header has \(headerRows.count) rows, which are joined into column names; "
+                    + "--csv \"header=true\" reads only the first as the header")
+        } else if finder.resemblesHeader(first + 1), names.count > 1 {
+            notes.append(
+                "line \(lineCount(dataStart) + 1) is read as data; if it belongs to the header, "
+                    + "specify --csv \"skip=\(titleLineCount), header_rows=2\"")
+        }
+    }
+
+    /// The header's names, adjusted if all rows have another number of fields and no value can be misplaced.
+    private mutating func fit(
+        _ header: [String], to rows: [CSVSample.Row], _ options: CSVOptions
+    ) -> [String] {
+        let names = (options.hasRowNames ? [""] : []) + header
+        guard let width = rows.first?.width, width != names.count, width <= CSVSample.widthMax,
+            rows.allSatisfy({ $0.width == width })
+        else { return names }
+        guard width > names.count else {
+            let isUnused = !options.padsWithNulls && names[width...].allSatisfy(\.trimmed.isEmpty)
+            return isUnused ? Array(names[..<width]) : names
+        }
+        // Even empty extra fields are ambiguous: the header may have lost a delimiter.
+        isHeaderShort = !options.padsWithNulls
+        guard options.padsWithNulls else { return names }
+        let extra = (width - names.count).counting("more field")
+        notes.append("the rows have \(extra) than the header; the last columns have no name")
+        return names + Array(repeating: "", count: width - names.count)
     }
 
     private static func nextLine(_ bytes: Bytes, _ start: Int) -> Int {
@@ -86,10 +136,10 @@ struct CSVLayout: Sendable {
         return end + (bytes[end...].starts(with: [0x0D, 0x0A]) ? 2 : 1)
     }
 
-    private static func lineCount(_ bytes: Bytes, before end: Int) -> Int {
-        sequence(first: 0) { nextLine(bytes, $0) }.prefix { $0 < end }.reduce(0) { count, _ in
-            count + 1
-        }
+    /// The number of lines that begin in a range.
+    private static func lineCount(_ bytes: Bytes, in range: Range<Int>) -> Int {
+        sequence(first: range.lowerBound) { nextLine(bytes, $0) }.prefix(while: range.contains)
+            .count
     }
 
     private mutating func examineStyle(_ rows: [CSVSample.Row]) {
@@ -105,40 +155,43 @@ struct CSVLayout: Sendable {
             }
     }
 
+    /// - Parameter header: nil if the file has none.
     private mutating func name(
-        _ row: CSVSample.Row, hasHeader: Bool, _ options: CSVOptions, _ table: [ArrowField]
+        _ header: [String]?, width fieldCount: Int, _ options: CSVOptions, _ table: [ArrowField]
     ) throws {
-        guard options.names.count <= row.width || options.padsWithNulls else {
+        guard options.names.count <= fieldCount || options.padsWithNulls else {
             throw TextFlaw(
                 offset: tableStart,
-                message: "the row has \(row.width.counting("field")), but --csv names "
-                    + "\(options.names.count) columns")
+                message: "the row has \(fieldCount.counting("field")), but --csv names "
+                    + "\(options.names.count) columns; correct the names or the delimiter")
         }
-        let width = max(row.width, options.names.count)
+        let width = max(fieldCount, options.names.count)
         func generated(_ position: Int) -> String {
             let padding = String(width - 1).count - String(position).count
             return "column" + String(repeating: "0", count: padding) + String(position)
         }
-        if !hasHeader, options.names.isEmpty, table.count == width,
+        if header == nil, options.names.isEmpty, table.count == width,
             table.position(matching: generated(0)) == nil
         {
             names = table.map(\.name)
             return notes.append("fields are assigned to the columns by position")
         }
         let known = Set(table.map(\.name))
-        var taken: Set<String> = []
+        var (taken, takenExactly) = (Set<String>(), Set<String>())
         var suffixes: [String: Int] = [:]
         for position in 0..<width {
-            var name = hasHeader && position < row.width ? row.fields[position].text : ""
+            var name = position < fieldCount ? header?[position] ?? "" : ""
             if !known.contains(name) { name = name.trimmed }
             if position < options.names.count { name = options.names[position] }
             if name.isEmpty {
                 name = generated(position)
-                if hasHeader { unnamed.insert(position) }
+                if header != nil { unnamed.insert(position) }
             }
             let written = name
             // SQL doesn't distinguish names by case.
-            while known.contains(name) ? names.contains(name) : taken.contains(name.lowercased()) {
+            while known.contains(name)
+                ? takenExactly.contains(name) : taken.contains(name.lowercased())
+            {
                 suffixes[written, default: 0] += 1
                 name = "\(written)_\(suffixes[written, default: 0])"
             }
@@ -148,6 +201,7 @@ struct CSVLayout: Sendable {
                 )
             }
             taken.insert(name.lowercased())
+            takenExactly.insert(name)
             names.append(name)
         }
     }
@@ -166,123 +220,6 @@ struct CSVLayout: Sendable {
         }
         if scanner.escape == 0x5C { parts.append("backslash escapes") }
         summary = (parts + [header]).joined(separator: ", ")
-    }
-
-    /// Decides which row begins the table, and whether it is a header.
-    private struct HeaderFinder {
-        private enum Verdict { case header, data, unclear }
-
-        let sample: CSVSample
-        let options: CSVOptions
-        let table: [ArrowField]
-
-        init(_ sample: CSVSample, _ options: CSVOptions, _ table: [ArrowField]) {
-            (self.sample, self.options, self.table) = (sample, options, table)
-        }
-
-        /// Whether most fields of a row name columns of the table.
-        static func names(_ row: CSVSample.Row, match table: [ArrowField]) -> Bool {
-            let known = Set(table.map { $0.name.trimmed.lowercased() })
-            let count = row.fields.count { known.contains($0.text.trimmed.lowercased()) }
-            return count * 2 > row.filledCount
-        }
-
-        func find() throws -> (row: Int, isHeader: Bool) {
-            let rows = sample.rows
-            guard let first = rows.firstIndex(where: { $0.filledCount > 0 }) else {
-                throw sample.flaw.map(TextFlaw.init)
-                    ?? TextFlaw(offset: 0, message: "there is neither a header nor a row")
-            }
-            let isStated = options.skippedLineCount != nil || options.hasHeader == false
-            let row = isStated || isKnown(first) ? first : try headerBelowTitle(first) ?? first
-            guard options.hasHeader == nil else { return (row, options.hasHeader == true) }
-            let verdict = verdict(row)
-            // A file for which the user supplies names usually has none of its own.
-            let isNamed = options.names.count >= rows[row].width
-            let names = options.names.map { ArrowField($0, .null) }
-            let isDefault = !isNamed || Self.names(rows[row], match: names)
-            return (row, verdict == .header || verdict == .unclear && isDefault)
-        }
-
-        private func isKnown(_ position: Int) -> Bool {
-            Self.names(sample.rows[position], match: table)
-        }
-
-        /// The header, if the rows above it are clearly not part of the table.
-        private func headerBelowTitle(_ first: Int) throws -> Int? {
-            let rows = sample.rows
-            let regular = rows.filter { $0.width == sample.width }
-            let filledMax = regular.map(\.filledCount).max() ?? 0
-            let candidates = rows.indices[first...].prefix(CSVLayout.titleRowCountMax)
-            guard sample.width > 1,
-                let header = candidates.first(where: { position in
-                    let row = rows[position]
-                    guard row.width == sample.width else { return false }
-                    // The index of a data frame has no name.
-                    let isIndexed = row.width == 2 && row.fields[0].kind == .empty
-                    return row.filledCount > 1 && row.filledCount * 3 >= filledMax
-                        || isIndexed && row.filledCount == 1 || filledMax == 1
-                }), header > first
-            else { return nil }
-            let titles = rows[first..<header].filter { $0.filledCount > 0 }
-            let verdict = verdict(header)
-            let isComment = titles.allSatisfy { $0.fields[0].text.hasPrefix("#") }
-            let isSeparated = isComment || rows[header - 1].filledCount == 0
-            let isPadded = titles.allSatisfy { $0.width == sample.width }
-            // Titles and a few pairs such as "Exported,2024-01-31" may be skipped, but not another table.
-            let isTable =
-                titles.contains { $0.filledCount > 1 && $0.fields[0].kind == .number }
-                || titles.count { $0.filledCount > 2 } > 1
-                || titles.count { $0.filledCount > 1 } > 6
-            let isRow = titles.contains { $0.width == sample.width && $0.fields[0].kind == .number }
-            if isComment || !isTable && !isRow,
-                verdict == .header
-                    || verdict == .unclear && (isSeparated || isPadded && sample.width > 2)
-            {
-                return header
-            }
-            guard rows[first].width == 1, !options.padsWithNulls else { return nil }
-            throw TextFlaw(
-                offset: rows[header].range.lowerBound,
-                message:
-                    "the row has \(sample.width) fields, but the lines above it have one; if they "
-                    + "are a title, skip them with --csv \"skip=\(header)\"; if the file has a single "
-                    + "column, specify --csv \"delim='\\t'\"")
-        }
-
-        /// Compares a row with the columns below it.
-        private func verdict(_ position: Int) -> Verdict {
-            if isKnown(position) { return .header }
-            let row = sample.rows[position]
-            let below = sample.rows[(position + 1)...].filter { $0.width == row.width }
-            var (isData, years) = (false, [Int]())
-            for (column, field) in row.fields.enumerated() where !Self.isMissing(field) {
-                let values = below.map { $0.fields[column] }.filter { !Self.isMissing($0) }
-                let kind = values.last?.kind ?? field.kind
-                guard kind != .text, values.count(where: { $0.kind != kind }) * 5 <= values.count
-                else { continue }
-                guard field.kind == kind else { return .header }
-                if let year = Self.year(field), !values.allSatisfy({ Self.year($0) != nil }) {
-                    years.append(year)
-                } else {
-                    isData = true
-                }
-            }
-            if isData { return .data }
-            let isSeries = zip(years, years.dropFirst()).allSatisfy {
-                (1...10).contains(abs($0 - $1))
-            }
-            return years.isEmpty || years.count == 1 && row.width > 1 && row.fields[0].kind == .text
-                ? .unclear : years.count > 1 && isSeries ? .header : .data
-        }
-
-        private static func isMissing(_ field: CSVSample.Field) -> Bool {
-            field.kind == .empty || field.text.withBytes { NullMarkers.contains($0.withoutBlanks) }
-        }
-
-        private static func year(_ field: CSVSample.Field) -> Int? {
-            Int(field.text.trimmed).flatMap { (1900...2100).contains($0) ? $0 : nil }
-        }
     }
 }
 

@@ -9,6 +9,9 @@ struct CSVOptions: Sendable {
     var quote: UInt8?
     var escape: UInt8?
     var hasHeader: Bool?
+    var headerRowCount: Int?
+    /// Whether the header omits the name of the first column, as R's `write.table` does.
+    var hasRowNames = false
     var skippedLineCount: Int?
     var names: [String] = []
     /// By column name; `positionalTypes` are by position.
@@ -32,6 +35,10 @@ struct CSVOptions: Sendable {
         var parser = OptionParser(text)
         for (name, value) in try parser.options() {
             if try !apply(name.lowercased(), value) { delegated.append(name) }
+        }
+        guard hasHeader != false || headerRowCount == nil && !hasRowNames else {
+            throw FileError(
+                "--csv: header_rows and row_names require a header; remove header=false")
         }
     }
 
@@ -66,6 +73,10 @@ struct CSVOptions: Sendable {
             escape = try character()
             return escape != nil
         case "header": hasHeader = try flag()
+        case "header_rows":
+            guard let count = Int(try text()), (1...10).contains(count) else { throw invalid }
+            headerRowCount = count
+        case "row_names": hasRowNames = try flag()
         case "skip":
             guard let count = Int(try text()), count >= 0 else { throw invalid }
             skippedLineCount = count

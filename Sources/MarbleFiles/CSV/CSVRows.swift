@@ -45,19 +45,13 @@ struct CSVRows: Sendable {
         var position = 0
         while position < text.count {
             let bytes = text.part(position..<text.count)
-            let scanned: CSVBlock
-            do throws(CSVScanner.Flaw) {
-                scanned = try layout.scanner.scan(
-                    bytes, isEnd: true, rowCountMax: max(16, 8192 / width))
-            } catch {
-                var flaw = TextFlaw(error)
-                flaw.offset += offset + position
-                throw flaw
-            }
-            var block = Block(bytes: bytes, offset: offset + position, values: scanned.values)
-            block.rows.reserveCapacity(scanned.rowEnds.count)
+            let (scanned, flaw) = scan(bytes, rowCountMax: max(16, 8192 / width))
+            var block = Block(
+                bytes: bytes, offset: offset + position, values: scanned?.values ?? [])
+            let rowEnds = scanned?.rowEnds ?? []
+            block.rows.reserveCapacity(rowEnds.count)
             var start = 0
-            for end in scanned.rowEnds {
+            for end in rowEnds {
                 defer { start = end }
                 let first = block.values[start]
                 if end - start == 1, isSpaces(first, bytes) { continue }
@@ -66,13 +60,27 @@ struct CSVRows: Sendable {
                     if options.skipsEmptyRows { continue }
                 }
                 if end - start != width { try checkWidth(start..<end, block) }
-                if let header = layout.guessedHeader, end - start == width {
+                if let header = layout.guessedHeader, end - start >= header.count {
                     try checkIsData(start, block, header)
                 }
                 block.rows.append(start..<end)
             }
             try body(block)
-            position += scanned.byteCount
+            if var flaw {
+                flaw.offset += block.offset
+                throw flaw
+            }
+            position += scanned?.byteCount ?? bytes.count
+        }
+    }
+
+    /// The first rows, or those before a syntax error, because a defect in them is the more likely cause.
+    private func scan(_ bytes: Bytes, rowCountMax: Int) -> (CSVBlock?, TextFlaw?) {
+        do throws(CSVScanner.Flaw) {
+            return (try layout.scanner.scan(bytes, isEnd: true, rowCountMax: rowCountMax), nil)
+        } catch {
+            let before = try? layout.scanner.scan(bytes.part(0..<error.position), isEnd: false)
+            return (before, TextFlaw(error))
         }
     }
 
@@ -94,14 +102,18 @@ struct CSVRows: Sendable {
         if row.count < width {
             if options.padsWithNulls { return }
             remedy =
-                "complete the row, or read missing fields as null with --csv \"null_padding=true\""
+                "complete or remove the row, or read missing fields as null with --csv \"null_padding=true\""
         } else if block.values[row.dropFirst(width)].allSatisfy({ $0.count == 0 }) {
             if options.dropsExtraEmptyFields { return }
             remedy =
                 "quote values that contain the delimiter; if only empty fields were appended, "
                 + "specify --csv \"allow_trailing_delimiter=true\""
+        } else if layout.isHeaderShort {
+            remedy =
+                "quote values that contain the delimiter; if the header lacks the first column's name, "
+                + "specify --csv \"row_names=true\", or \"null_padding=true\" if it lacks the last names"
         } else {
-            remedy = "quote values that contain the delimiter"
+            remedy = "quote values that contain the delimiter, or remove the row"
         }
         throw FieldCountFlaw(
             offset: block.offset + block.values[row.lowerBound].start, count: row.count,
@@ -112,7 +124,9 @@ struct CSVRows: Sendable {
     private func checkIsData(_ start: Int, _ block: Block, _ header: [[UInt8]]) throws {
         for column in header.indices {
             let text = block.values[start + column].bytes(in: block.bytes).withoutBlanks
-            guard text.count == header[column].count, text.elementsEqual(header[column]) else {
+            if text.count == header[column].count, text.elementsEqual(header[column]) { continue }
+            // Concatenated files keep their byte-order marks.
+            guard column == 0, text.first == 0xEF, text.starts(with: "\u{FEFF}".utf8) else {
                 return
             }
         }
@@ -123,10 +137,38 @@ struct CSVRows: Sendable {
                 + "as a row with --csv \"header=true\"")
     }
 
+    /// Throws if a quoted value was split at a delimiter inside it because the delimiter before it is missing, as in
+    /// `9.5"Hoodie, green"`. Such a row has the expected number of fields.
+    func checkQuotes(_ block: Block) throws {
+        guard options.quote == nil, !layout.hasSpaceAfterDelimiter else { return }
+        let quote = layout.scanner.quote
+        let (values, bytes) = (block.values, block.bytes)
+        for row in block.rows {
+            for position in row.dropFirst() {
+                let value = values[position]
+                guard value.count > 1, bytes[value.start] == 0x20, !value.isQuoted,
+                    value.bytes(in: bytes).last == quote,
+                    let opening = values[row.lowerBound..<position].last(where: {
+                        $0.isQuoted || $0.bytes(in: bytes).contains(quote)
+                    }), !opening.isQuoted, opening.bytes(in: bytes).last != quote
+                else { continue }
+                throw TextFlaw(
+                    offset: block.offset + opening.start,
+                    message:
+                        "a quoted value begins inside the field \(opening.bytes(in: bytes).shown); insert "
+                        + "the missing delimiter, or specify --csv \"quote=''\" if fields are never quoted"
+                )
+            }
+        }
+    }
+
     /// Calls `body` with the content and offset of a column's field in each row; the content is nil for null.
+    ///
+    /// - Parameter unescapes: false if doubled quotes may remain in the content, which saves an allocation.
     @inline(__always)
     func forEachField(
-        _ column: Int, of block: Block, nulls: Nulls, _ body: (Bytes?, Int) throws -> Void
+        _ column: Int, of block: Block, nulls: Nulls, unescapes: Bool = true,
+        _ body: (Bytes?, Int) throws -> Void
     ) rethrows {
         let dropsSpace = layout.hasSpaceAfterDelimiter && column > 0
         for row in block.rows {
@@ -144,7 +186,7 @@ struct CSVRows: Sendable {
                 isNull = isNull || nulls.texts.contains { $0.elementsEqual(bytes) }
             }
             let offset = block.offset &+ value.start
-            if value.hasQuotes, !isNull {
+            if value.hasQuotes, unescapes, !isNull {
                 try layout.scanner.unescaped(bytes).withUnsafeBytes { try body($0, offset) }
             } else {
                 try body(isNull ? nil : bytes, offset)

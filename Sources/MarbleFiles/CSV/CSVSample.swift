@@ -24,6 +24,8 @@ struct CSVSample {
     }
 
     static let delimiters = Array(",;\t|".utf8)
+    /// The most columns that a table can have. A sampled row keeps at most one field more.
+    static let widthMax = 16_384
     private static let rowCountMax = 200
     private static let fieldCountMax = 20_000
 
@@ -53,7 +55,7 @@ struct CSVSample {
                 break
             }
             guard !block.rowEnds.isEmpty else { break }
-            let fields = block.values.map { value in
+            let fields = block.values.prefix(Self.widthMax + 1).map { value in
                 let text = scanner.text(of: value, in: rest)
                 return Field(text: text, isQuoted: value.isQuoted, kind: text.withBytes(Self.kind))
             }

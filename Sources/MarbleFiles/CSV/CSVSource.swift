@@ -7,13 +7,16 @@ struct CSVSource: RowSource {
         var profiles: [ColumnProfile]
         var rowCount = 0
         var emptyRowCount = 0
+        var hasLongRows = false
     }
 
     private static let headByteCount = 1 << 18
+    private static let paddedFieldCountMax = 16 << 20
 
     private(set) var columns: [SourceColumn] = []
     private(set) var notes: [String] = []
     private(set) var rowCount: Int?
+    private(set) var hasLongRows = false
     private let text: TextFile
     private let rows: CSVRows
     /// The position of each of `columns` in a row.
@@ -33,7 +36,9 @@ struct CSVSource: RowSource {
         var whole = empty
         try await process { chunk in
             var survey = empty
+            survey.hasLongRows = chunk.hasLongRecord
             try rows.forEachBlock(of: chunk.bytes, at: chunk.offset) { block in
+                try rows.checkQuotes(block)
                 survey.rowCount += block.rows.count
                 survey.emptyRowCount += block.emptyRowCount
                 for column in survey.profiles.indices {
@@ -43,6 +48,7 @@ struct CSVSource: RowSource {
             return survey
         } deliver: { survey in
             whole.rowCount += survey.rowCount
+            whole.hasLongRows = whole.hasLongRows || survey.hasLongRows
             whole.emptyRowCount += survey.emptyRowCount
             for column in survey.profiles.indices {
                 whole.profiles[column].merge(survey.profiles[column])
@@ -80,7 +86,8 @@ struct CSVSource: RowSource {
         to profile: inout ColumnProfile
     ) {
         let patterns = rows.options.values.datePatterns
-        rows.forEachField(column, of: block, nulls: rows.nulls) { field, offset in
+        rows.forEachField(column, of: block, nulls: rows.nulls, unescapes: profile.isOpen) {
+            field, offset in
             guard let bytes = field?.withoutBlanks, !bytes.isEmpty else { return }
             profile.add(bytes, at: Place(file: file, offset: offset), datePatterns: patterns)
         }
@@ -92,15 +99,18 @@ struct CSVSource: RowSource {
         var types = Dictionary(uniqueKeysWithValues: zip(0..., options.positionalTypes))
         for name in Array(options.types.keys) + options.notNullColumns {
             guard let position = fields.position(matching: name) else {
-                throw FileError("\(text.name) has no column \(name.quoted), which --csv names")
+                throw FileError(
+                    "\(text.name) has no column \(name.quoted), which --csv names; correct the name"
+                )
             }
             if let type = options.types[name] { types[position] = type }
         }
         guard options.positionalTypes.count <= fields.count else {
             throw FileError(
-                "\(text.name) has \(fields.count.counting("column")); --csv has more types")
+                "\(text.name) has \(fields.count.counting("column")); --csv has more types; remove the extra ones"
+            )
         }
-        rowCount = survey.rowCount
+        (rowCount, hasLongRows) = (survey.rowCount, survey.hasLongRows)
         notes = layout.notes
         positions = fields.indices.filter {
             !layout.unnamed.contains($0) || survey.profiles[$0].valueCount > 0
@@ -135,25 +145,22 @@ struct CSVSource: RowSource {
             let isNotNull = notNull.contains(rows.layout.names[position].lowercased())
             return isNotNull ? CSVRows.Nulls(includesEmpty: false) : rows.nulls
         }
-        let rowCount = rowCount ?? 0
         try await process { chunk in
-            // Sizing the builders by the first block avoids most reallocation.
-            var builders: [ArrowColumnBuilder] = []
+            var buffers: [ColumnBuffer] = []
             try rows.forEachBlock(of: chunk.bytes, at: chunk.offset) { block in
-                if builders.isEmpty {
+                if buffers.isEmpty {
+                    // Sizing the buffers by the first block avoids most reallocation.
                     let byteCount = max(block.values.last?.start ?? 0, 1)
-                    let estimate = block.rows.count * (chunk.bytes.count / byteCount + 8)
-                    let count = min(estimate, rowCount, chunk.bytes.count / plans.count)
-                    builders = plans.map {
-                        ArrowColumnBuilder($0.reader.type, expectedCount: count)
-                    }
+                    let estimate = block.rows.count * (chunk.bytes.count / byteCount + 2)
+                    let count = min(estimate, chunk.bytes.count / plans.count)
+                    buffers = plans.map { ColumnBuffer($0.reader, expectedCount: count) }
                 }
                 for (column, position) in positions.enumerated() {
                     try Self.append(
-                        position, of: block, rows, nulls[column], plans[column], builders[column])
+                        position, of: block, rows, nulls[column], plans[column], &buffers[column])
                 }
             }
-            return try builders.map { try $0.makeArray() }
+            return try buffers.map { try $0.makeArray() }
         } deliver: { arrays in
             try await deliver(arrays)
         }
@@ -161,18 +168,21 @@ struct CSVSource: RowSource {
 
     private static func append(
         _ column: Int, of block: CSVRows.Block, _ rows: CSVRows, _ nulls: CSVRows.Nulls,
-        _ plan: ColumnPlan, _ builder: ArrowColumnBuilder
+        _ plan: ColumnPlan, _ buffer: inout ColumnBuffer
     ) throws {
-        let (reader, holdsEmpty) = (plan.reader, plan.reader.holdsEmpty)
+        let (reader, holdsEmpty, isRequired) = (
+            plan.reader, plan.reader.holdsEmpty, plan.isRequired
+        )
         try rows.forEachField(column, of: block, nulls: nulls) { field, offset in
             do throws(ValueFlaw) {
                 if let field, holdsEmpty || !field.withoutBlanks.isEmpty {
-                    try reader.append(field, to: builder)
+                    try buffer.append(field, reader)
                 } else {
-                    try plan.appendNull(to: builder)
+                    guard !isRequired else { throw plan.nullFlaw }
+                    buffer.appendNull()
                 }
             } catch {
-                throw TextFlaw(offset: offset, message: plan.message(error))
+                throw TextFlaw(offset: offset, message: plan.message(error, isCSV: true))
             }
         }
     }
@@ -182,9 +192,14 @@ struct CSVSource: RowSource {
         deliver: (Result) async throws -> Void
     ) async throws {
         let layout = rows.layout
+        // A short row takes memory for all columns once it is padded.
+        let chunkByteCount =
+            rows.options.padsWithNulls
+            ? min(Self.paddedFieldCountMax / layout.names.count, TextFile.chunkByteCount)
+            : TextFile.chunkByteCount
         do {
             try await text.process(
-                from: layout.dataStart,
+                from: layout.dataStart, chunkByteCount: chunkByteCount,
                 recordsEnd: { bytes, offset, isEnd in
                     do throws(CSVScanner.Flaw) {
                         return isEnd ? bytes.count : try layout.scanner.wholeRowsEnd(bytes)
@@ -200,7 +215,8 @@ struct CSVSource: RowSource {
                 : line == 2 ? "the first line has" : "the first \(line - 1) lines have"
             throw FileError(
                 "\(text.name), line \(line): the row has \(flaw.count.counting("field")), but "
-                    + "\(others) \(layout.names.count); \(flaw.remedy)")
+                    + "\(others) \(layout.names.count); \(flaw.remedy)"
+                    + (line > 2 ? ". If another table begins here, split the file" : ""))
         }
     }
 }

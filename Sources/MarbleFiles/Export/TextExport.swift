@@ -67,7 +67,7 @@ package struct TextExport {
         let cells = "\(formulaCount.counting("cell")) (first: \(firstFormula))"
         return [
             guardsFormulas
-                ? "put an apostrophe before \(cells), so that a spreadsheet doesn't run a formula"
+                ? "inserted an apostrophe before \(cells), so that a spreadsheet doesn't run a formula"
                 : "warning: a spreadsheet would run \(cells) as a formula; --guard-formulas prevents that"
         ]
     }

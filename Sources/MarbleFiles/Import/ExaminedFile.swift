@@ -21,9 +21,12 @@ struct ExaminedFile {
         let name = file.name
         let compression = FileCompression(head: try file.bytes(nil).prefix(4))
         let head = try file.bytes(compression).prefix(4096)
-        guard !head.isEmpty else { throw FileError("\(name) is empty") }
+        guard !head.isEmpty else { throw FileError("\(name) is empty; omit it, or copy it again") }
         var format = try options.format ?? FileFormat(reading: name, head: head)
-        if format == .json, options.csvText != nil, options.format == nil { format = .csv }
+        if format == .json, options.csvText != nil, options.format == nil {
+            // With --csv, a file is JSON only if its name and its content agree.
+            if !FileFormat.isJSON(name: name, head: head) { format = .csv }
+        }
         var (hash, evidence) = (ContentHash(), EncodingEvidence())
         try file.bytes(compression).forEachBlock { block in
             hash.add(block)
@@ -44,8 +47,8 @@ struct ExaminedFile {
             let found = evidence.finish()
             if let offset = evidence.firstInvalidOffset, stated ?? found ?? .utf8 == .utf8 {
                 let message =
-                    "the text is not valid UTF-8; correct the line, or specify the file's encoding, "
-                    + "such as --encoding windows-1252"
+                    "the text is not valid UTF-8; correct the line, or specify the file's encoding "
+                    + "with --encoding"
                 throw text.error(TextFlaw(offset: offset, message: message))
             }
             text = TextFile(
@@ -65,6 +68,10 @@ struct ExaminedFile {
         case .json:
             source = try await JSONSource(
                 text, number: number, datePatterns: options.values.datePatterns)
+            if options.csvText != nil {
+                notes.append(
+                    "only the encoding and the number and date formats of --csv apply to JSON")
+            }
         case .csv, .tsv:
             if let given = options.csvText, let option = options.csv.delegated.first {
                 notes.append(
@@ -74,7 +81,10 @@ struct ExaminedFile {
                 let isDecoded = text.encoding != .utf8 && options.csv.encoding == nil
                 let input = try isDecoded ? InputFile(copying: text.stream(), name: name) : plain()
                 source = try TypedSource(input, summary: "CSV") {
-                    try readers.query("FROM read_csv('\($0.literalPath)', \(given))", name: name) {
+                    try readers.query(
+                        "FROM read_csv('\($0.literalPath)', \(given))", name: name,
+                        remedy: "check the options in --csv"
+                    ) {
                         $0
                     }
                 }
@@ -92,7 +102,7 @@ struct ExaminedFile {
                 "a folder name repeats one of the file's columns; the file's values are used")
         }
         guard !source.columns.isEmpty || source.rowCount == 0 else {
-            throw FileError("\(name) has rows, but no columns")
+            throw FileError("\(name) has rows, but no columns; add a key to its objects")
         }
     }
 

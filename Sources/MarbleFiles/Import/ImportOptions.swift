@@ -10,6 +10,8 @@ package struct ImportOptions {
     /// The text of `--csv`.
     let csvText: String?
     var csv: CSVOptions
+    /// The options that can change the values of a file. Stored sessions depend on this text.
+    let interpretation: String
 
     var values: ValueOptions { csv.values }
 
@@ -28,6 +30,9 @@ package struct ImportOptions {
         self.key = key.map(ImportTable.columns(ofKey:))
         self.csv = options
         csvText = csv
+        let epoch = epochUnit.map { String($0.fractionDigits) }
+        interpretation = [format?.rawValue, encoding, csv, dateFormat, timeZone, epoch]
+            .map { $0 ?? "" }.joined(separator: "\n")
     }
 
     private static func timeZone(named name: String) throws -> TimeZone {

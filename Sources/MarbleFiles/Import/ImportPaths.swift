@@ -23,10 +23,13 @@ struct ImportPaths {
             let count = entries.count
             var skipped: [String] = []
             try add(directory: Entry(path: path), depth: 0, skipped: &skipped)
-            guard entries.count > count else { throw FileError("\(path) contains no files") }
+            guard entries.count > count else {
+                throw FileError("\(path) contains no files to import")
+            }
             if let first = skipped.first {
                 notes.append(
-                    "\(path): skipped \(skipped.count.counting("hidden file")), such as \(first)")
+                    "\(path): skipped \(skipped.count.counting("hidden or empty file")), such as \(first)"
+                )
             }
         }
     }
@@ -55,7 +58,7 @@ struct ImportPaths {
             if isDirectory, pair.count == 2, !pair[0].isEmpty {
                 let isNull = pair[1] == "__HIVE_DEFAULT_PARTITION__" || pair[1] == "NULL"
                 entry.partition.append((pair[0], isNull ? nil : pair[1]))
-            } else if name.hasPrefix(".") || name.hasPrefix("_") {
+            } else if name.hasPrefix(".") || name.hasPrefix("_") || Self.isEmpty(entry.path) {
                 skipped.append(name)
                 continue
             }
@@ -65,6 +68,13 @@ struct ImportPaths {
                 entries.append(entry)
             }
         }
+    }
+
+    /// Spark and Hadoop write a file without bytes for a partition without rows.
+    private static func isEmpty(_ path: String) -> Bool {
+        let attributes = try? FileManager.default.attributesOfItem(atPath: path)
+        return attributes?[.type] as? FileAttributeType == .typeRegular
+            && attributes?[.size] as? Int == 0
     }
 
     private static func isDirectory(_ path: String) -> Bool {

@@ -2,12 +2,18 @@ package import MarbleArrow
 
 /// The files of one import, examined and checked: once a plan exists, every value is known to fit its column.
 package struct ImportPlan {
+    /// The cluster's limit for one row.
+    private static let rowByteCountMax = (60 << 20) - (16 << 10)
+    private static let batchByteCountMax = 16 << 20
+
     /// One file, and how its rows become rows of the table.
     package struct File {
         /// The path as the user specified it.
         package let name: String
         /// The same for the same content, whatever the file's name and age.
         package fileprivate(set) var identity = ""
+        /// The position before the first row of the file's first import.
+        package fileprivate(set) var start = ImportPosition(sequence: 0)
         /// The columns of the batches, with the table's names and types.
         package let schema: ArrowSchema
         package fileprivate(set) var rowCount = 0
@@ -20,13 +26,40 @@ package struct ImportPlan {
         package func read(_ deliver: (ArrowRecordBatch) async throws -> Void) async throws {
             let count = examined.source.columns.count
             guard count > 0 else { return }
-            try await examined.source.read(as: Array(plans[..<count])) { arrays in
-                guard let length = arrays.first?.length, length > 0 else { return }
-                let constants = try zip(examined.partition, plans[count...]).map {
-                    try constant($0.value, $1, length: length)
-                }
-                try await deliver(ArrowRecordBatch(schema: schema, columns: arrays + constants))
+            // Each row repeats the values of the partition.
+            let constantByteCount = examined.partition.reduce(1) {
+                $0 + 16 + ($1.value?.utf8.count ?? 0)
             }
+            let step = max(ImportPlan.batchByteCountMax / constantByteCount, 1)
+            var rowCount = 0
+            try await examined.source.read(as: Array(plans[..<count])) { arrays in
+                let total = arrays.first?.length ?? 0
+                for start in stride(from: 0, to: total, by: step) {
+                    let length = min(step, total - start)
+                    let constants = try zip(examined.partition, plans[count...]).map {
+                        try constant($0.value, $1, length: length)
+                    }
+                    let columns = arrays.map { $0.slice(offset: start, length: length) } + constants
+                    let batch = try ArrowRecordBatch(schema: schema, columns: columns)
+                    for part in batch.parts(byteCountMax: ImportPlan.batchByteCountMax) {
+                        rowCount += part.rowCount
+                        if part.rowCount == 1 { try checkSize(of: part, row: rowCount) }
+                        try await deliver(part)
+                    }
+                }
+            }
+        }
+
+        private func checkSize(of batch: ArrowRecordBatch, row: Int) throws {
+            // The buffers of each column are padded.
+            guard batch.byteCount + 24 * batch.columns.count > ImportPlan.rowByteCountMax,
+                let largest = zip(schema.fields, batch.columns).max(by: {
+                    $0.1.byteCount < $1.1.byteCount
+                })
+            else { return }
+            throw FileError(
+                "\(name), row \(row): the row exceeds the limit of 60 MiB; shorten the value in "
+                    + "column \(largest.0.name.quoted), or remove the row")
         }
 
         private func constant(_ text: String?, _ plan: ColumnPlan, length: Int) throws -> ArrowArray
@@ -86,7 +119,7 @@ package struct ImportPlan {
                 schema: ArrowSchema(mapping.plans.map(\.field), metadata: schema.metadata),
                 notes: [source.source.summary] + source.notes + mapping.notes, examined: source,
                 plans: mapping.plans)
-            if mapping.isProven, let rowCount = source.source.rowCount {
+            if mapping.isProven, !source.source.hasLongRows, let rowCount = source.source.rowCount {
                 file.rowCount = rowCount
             } else {
                 progress(file.name)
@@ -98,7 +131,15 @@ package struct ImportPlan {
             let earlier = copies[source.hash, default: []]
             let copy = earlier.firstIndex(where: source.file.isSame) ?? earlier.count
             if copy == earlier.count { copies[source.hash, default: []].append(source.file) }
-            file.identity = "\(String(source.hash, radix: 16)) \(file.rowCount) \(copy)"
+            file.identity = "\(String(source.hash, radix: 16)) \(copy)"
+            guard
+                let start = ImportPosition(
+                    interpretation: options.interpretation, rowCount: file.rowCount)
+            else {
+                throw FileError(
+                    "\(file.name) has more than \(ImportPosition.rowCountMax) rows; split it")
+            }
+            file.start = start
             files.append(file)
         }
     }

@@ -9,6 +9,8 @@ protocol RowSource {
     var columns: [SourceColumn] { get }
     /// Nil if the rows haven't been read yet.
     var rowCount: Int? { get }
+    /// False if every row is certainly short enough for a table.
+    var hasLongRows: Bool { get }
 
     /// Names the file and the line of an offset in its text.
     func place(of offset: Int) -> String
@@ -55,8 +57,14 @@ struct ColumnPlan: Sendable {
         builder.appendNull()
     }
 
-    func message(_ flaw: ValueFlaw) -> String {
-        "column \(field.name.quoted) "
-            + flaw.message.replacing("{'COLUMN':", with: "{'\(field.name)':")
+    func message(_ flaw: ValueFlaw, isCSV: Bool = false) -> String {
+        let remedy =
+            switch isCSV ? flaw.csvRemedy : nil {
+            case .null(let text): ". If it means null, specify --csv \"nullstr=['\(text)', '']\""
+            case .integer:
+                ". To drop the zeros, specify --csv \"types={\(field.name.optionLiteral): 'BIGINT'}\""
+            case nil: ""
+            }
+        return "column \(field.name.quoted) \(flaw.message)\(remedy)"
     }
 }

@@ -62,7 +62,8 @@ struct TableColumns {
         schema = ArrowSchema(planned.compactMap { $0?.plan.field }, metadata: metadata)
         notes = planner.notes
         guard table != nil || !schema.fields.isEmpty else {
-            throw FileError("\(files[0].file.name) has no rows from which to create the table")
+            throw FileError(
+                "\(files[0].file.name) has no rows from which to create the table; create it first")
         }
         for (number, file) in files.enumerated() {
             var mapping = Mapping()
@@ -72,15 +73,18 @@ struct TableColumns {
                 if !isProven || plan.isRequired && source.hasNulls { mapping.isProven = false }
             }
             let present = Set(positions[number])
-            let missing = columns.indices.filter { !present.contains($0) }.map {
-                columns[$0].field.name
-            }
+            let missing = columns.indices.filter { !present.contains($0) }.map { columns[$0].field }
             if !present.isEmpty, !missing.isEmpty {
-                if let name = missing.first(where: key.contains) {
+                if let field = missing.first(where: {
+                    key.contains($0.name) || !$0.nullable && table != nil
+                }) {
+                    let reason = key.contains(field.name) ? "part of the primary key" : "NOT NULL"
                     throw FileError(
-                        "\(file.file.name) lacks column \(name.quoted) of the primary key")
+                        "\(file.file.name) lacks column \(field.name.quoted), which is \(reason); "
+                            + "add the column to the file")
                 }
-                mapping.notes.append("the file lacks \(Self.list(missing)), which the table has")
+                mapping.notes.append(
+                    "the file lacks \(Self.list(missing.map(\.name))), which its rows set to null")
             }
             mappings.append(mapping)
         }
@@ -111,9 +115,13 @@ struct TableColumns {
                 columns.append(Column(field: ArrowField(source.name, .null), isInTable: false))
             }
             guard let position else {
+                let isForeign = !sources.contains { fields.position(matching: $0.name) != nil }
                 throw FileError(
                     "\(file): the table has no column \(source.name.quoted), only "
                         + "\(list(fields.map(\.name))); rename the column, or add it with ALTER TABLE"
+                        + (isForeign
+                            ? ". If this is a CSV file without a header, specify --csv \"header=false\""
+                            : "")
                 )
             }
             guard taken.insert(position).inserted else {
@@ -143,7 +151,7 @@ struct TableColumns {
         let key = try names.map { name in
             guard let position = fields.position(matching: name) else {
                 throw FileError(
-                    "the key column \(name.quoted) doesn't exist; the columns are \(list(fields.map(\.name)))"
+                    "the key column \(name.quoted) doesn't exist; specify --key with some of \(list(fields.map(\.name)))"
                 )
             }
             return fields[position].name

@@ -21,9 +21,10 @@ package protocol TypedReaders {
     ///
     /// - Parameters:
     ///   - name: of the file that the query reads, for errors.
+    ///   - remedy: for errors.
     ///   - retype: returns the schema to use for the result's, with the same memory layout.
     func query(
-        _ sql: String, name: String, retype: (ArrowSchema) -> ArrowSchema
+        _ sql: String, name: String, remedy: String, retype: (ArrowSchema) -> ArrowSchema
     ) throws -> TypedBatches
 }
 
@@ -36,6 +37,7 @@ struct TypedSource: RowSource {
     let notes: [String]
     let columns: [SourceColumn]
     let rowCount: Int? = nil
+    let hasLongRows = true
     /// The key that an exported Arrow file names.
     let primaryKey: String?
     private let file: InputFile

@@ -67,10 +67,18 @@ package enum FileFormat: String, CaseIterable, Sendable {
         } else if !isWide, controlCount * 50 > head.count {
             throw FileError("\(name) has an unknown binary format; \(Self.supported)")
         } else {
-            let start = head.filter { $0 > 0x20 && $0 < 0x7F }.prefix(2)
-            let isJSON = ["{\"", "{}", "[{", "[]"].contains(String(decoding: start, as: UTF8.self))
-            self = isJSON ? .json : .csv
+            self = Self.beginsJSON(head) ? .json : .csv
         }
+    }
+
+    /// Whether both the name and the first bytes of a file indicate JSON.
+    static func isJSON(name: String, head: [UInt8]) -> Bool {
+        FileFormat(extension: suffixes(of: name).format) == .json && beginsJSON(head)
+    }
+
+    private static func beginsJSON(_ head: [UInt8]) -> Bool {
+        let start = head.filter { $0 > 0x20 && $0 < 0x7F }.prefix(2)
+        return ["{\"", "{}", "[{", "[]"].contains(String(decoding: start, as: UTF8.self))
     }
 
     /// The format that the name of a file to export indicates; CSV if it indicates none.

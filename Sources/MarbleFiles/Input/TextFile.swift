@@ -11,6 +11,9 @@ struct TextFile: Sendable {
 
         var bytes: Bytes { Bytes(rebasing: memory[..<count]) }
 
+        /// Whether a record may be too long for a table.
+        var hasLongRecord: Bool { count > 2 * TextFile.chunkByteCount }
+
         fileprivate init(capacity: Int, offset: Int) {
             memory = .allocate(byteCount: capacity, alignment: 8)
             self.offset = offset
@@ -72,7 +75,8 @@ struct TextFile: Sendable {
     ///   - recordsEnd: the length of the complete records with which some bytes begin. Its arguments are the bytes,
     ///     their offset, and whether the text ends with them, in which case it must not return 0.
     func process<Result: Sendable>(
-        from start: Int, recordsEnd: (Bytes, Int, Bool) throws -> Int,
+        from start: Int, chunkByteCount: Int = TextFile.chunkByteCount,
+        recordsEnd: (Bytes, Int, Bool) throws -> Int,
         transform: @escaping @Sendable (Chunk) throws -> Result,
         deliver: (Result) async throws -> Void
     ) async throws {
@@ -82,7 +86,7 @@ struct TextFile: Sendable {
             let stream = try stream()
             _ = try stream.prefix(start)
             var (rest, offset, isEnd) = ([UInt8](), start, false)
-            var capacity = Self.chunkByteCount
+            var capacity = chunkByteCount
             while !isEnd || !rest.isEmpty {
                 let chunk = Chunk(capacity: max(capacity, rest.count + 1), offset: offset)
                 rest.withUnsafeBytes { chunk.memory.copyMemory(from: $0) }
@@ -94,13 +98,15 @@ struct TextFile: Sendable {
                     Bytes(rebasing: chunk.memory[..<filled]), offset, isEnd)
                 rest = Array(chunk.memory[chunk.count..<filled])
                 offset += chunk.count
-                capacity = chunk.count > 0 ? Self.chunkByteCount : 2 * filled
+                capacity = chunk.count > 0 ? chunkByteCount : 2 * filled
                 guard capacity <= Self.recordByteCountMax else {
                     // An earlier defect is the more likely cause.
                     for task in tasks { _ = try await task.value }
                     throw TextFlaw(
                         offset: offset,
-                        message: "the row exceeds the limit of 256 MiB; look for an unclosed quote")
+                        message:
+                            "the row doesn't end within 256 MiB; look for an unclosed quote or bracket"
+                    )
                 }
                 if chunk.count > 0 { tasks.append(Task.detached { try transform(chunk) }) }
                 if tasks.count >= taskCountMax { try await deliver(tasks.removeFirst().value) }

@@ -8,6 +8,7 @@ struct JSONSource: RowSource {
 
     private(set) var columns: [SourceColumn] = []
     private(set) var rowCount: Int?
+    private(set) var hasLongRows = false
     let notes: [String] = []
     private let text: TextFile
     private let records: JSONRecords
@@ -26,7 +27,7 @@ struct JSONSource: RowSource {
         self.records = records
         start = records.isArray ? first + 1 : mark
         let whole = ValueProfile(isRow: true)
-        var isClosed = false
+        var (isClosed, hasLongRows) = (false, false)
         try await process(recordCountMax: .max) { chunk in
             let row = ValueProfile(isRow: true)
             var members = MemberCache<ValueProfile>()
@@ -48,13 +49,16 @@ struct JSONSource: RowSource {
                 }
                 guard row.fields.count <= Self.columnCountMax else { throw Self.tooWide(offset) }
             }
-            return (row: row, isClosed: isClosed, offset: chunk.offset)
+            return (row: row, isClosed: isClosed, offset: chunk.offset, isLong: chunk.hasLongRecord)
         } deliver: { chunk in
             guard !isClosed || chunk.row.jsonCount == 0 else {
-                throw TextFlaw(offset: chunk.offset, message: "text follows the array of rows")
+                throw TextFlaw(
+                    offset: chunk.offset,
+                    message: "text follows the array of rows; correct the JSON")
             }
             whole.merge(chunk.row)
             isClosed = isClosed || chunk.isClosed
+            hasLongRows = hasLongRows || chunk.isLong
             guard whole.fields.count <= Self.columnCountMax else {
                 throw Self.tooWide(chunk.offset)
             }
@@ -62,10 +66,11 @@ struct JSONSource: RowSource {
         guard isClosed == records.isArray else {
             throw text.error(
                 TextFlaw(
-                    offset: .max, message: "the array of rows is not closed; the file is incomplete"
+                    offset: .max, message: "the array of rows is not closed; copy the complete file"
                 ))
         }
         rowCount = whole.jsonCount
+        self.hasLongRows = hasLongRows
         columns = whole.fields.map { name, profile in
             SourceColumn(
                 name: name, content: .text(profile), hasNulls: profile.jsonCount < whole.jsonCount)

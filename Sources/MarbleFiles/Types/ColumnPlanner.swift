@@ -18,7 +18,12 @@ final class ColumnPlanner {
     /// A stray value after this many others is refused as a probable mistake, instead of making the column text.
     private static let establishedValueCount = 20_000
 
+    /// Finding the line of a value takes a pass over its file, so only this many notes name one.
+    private static let placeCountMax = 10
+
     private(set) var notes: [String] = []
+    private var knownNotes: Set<String> = []
+    private var placeCount = 0
     private let options: ValueOptions
     private let describe: (Place) -> String
     /// What columns that leave no doubt show. It resolves ambiguous columns if they all agree.
@@ -45,7 +50,13 @@ final class ColumnPlanner {
 
     private func note(_ name: String, _ text: String) {
         let note = "column \(name.quoted) \(text)"
-        if !notes.contains(note) { notes.append(note) }
+        if knownNotes.insert(note).inserted { notes.append(note) }
+    }
+
+    private func noteString(_ name: String, because miss: Tally.Miss, remedy: String = "") {
+        placeCount += 1
+        let place = placeCount <= Self.placeCountMax ? " (\(describe(miss.place)))" : ""
+        note(name, "is a string column because of \(miss.shown)\(place)\(remedy)")
     }
 
     // MARK: Types
@@ -67,7 +78,10 @@ final class ColumnPlanner {
                     ArrowField($0.name, try infer("\(name).\($0.name)", $0.profile))
                 })
         default:
-            note(name, "mixes kinds of JSON values; it is text, with arrays and objects in JSON")
+            note(
+                name,
+                "mixes kinds of JSON values; it is a string column, with arrays and objects in JSON"
+            )
             return .utf8
         }
     }
@@ -85,10 +99,7 @@ final class ColumnPlanner {
         if let marker = values.markers.firstMiss {
             let remedy =
                 "; if it means null, specify --csv \"nullstr=['\(marker.shown.unquoted)', '']\""
-            note(
-                name,
-                "is text because of \(marker.shown) (\(describe(marker.place)))"
-                    + (profile.isJSON ? "" : remedy))
+            noteString(name, because: marker, remedy: profile.isJSON ? "" : remedy)
             return nil
         }
         if values.dates.tally.holds { return try inferDate(name, profile) }
@@ -107,9 +118,9 @@ final class ColumnPlanner {
             throw FileError(
                 "\(describe(miss.place)): column \(name.quoted) has \(miss.shown) after "
                     + "\(miss.precedingMatchCount) values of another type; correct it, or import the "
-                    + "column as text with --csv \"types={'\(name)': 'VARCHAR'}\"")
+                    + "column as strings with --csv \"types={\(name.optionLiteral): 'VARCHAR'}\"")
         }
-        note(name, "is text because of \(miss.shown) (\(describe(miss.place)))")
+        noteString(name, because: miss)
     }
 
     private func inferNumber(_ name: String, _ profile: ValueProfile) -> ArrowType? {
@@ -130,14 +141,22 @@ final class ColumnPlanner {
         guard mark != nil, numbers.tally.holds, isStated || isPlain || !isDoubtful else {
             note(
                 name,
-                "is text; if it holds numbers, specify --csv \"decimal_separator=','\" or \"thousands=','\""
+                "is a string column; if it holds numbers, specify --csv \"decimal_separator=','\" or \"thousands=','\""
             )
+            return nil
+        }
+        guard profile.isJSON || isStated || !numbers.hasBareExponents || numbers.hasProvenFraction
+        else {
+            note(
+                name,
+                "is a string column because values such as 12E3 can be codes; if they are numbers, "
+                    + "specify --csv \"types={\(name.optionLiteral): 'DOUBLE'}\"")
             return nil
         }
         if numbers.type == nil {
             let cause =
                 numbers.hasCodes ? "leading zeros or plus signs" : "more digits than a number holds"
-            note(name, "is text because its values have \(cause)")
+            note(name, "is a string column because its values have \(cause)")
         }
         return numbers.type
     }
@@ -147,20 +166,25 @@ final class ColumnPlanner {
         if dates.hasShortYears {
             let remedy = "specify their format, such as --date-format '\(format(dates, "%y"))'"
             guard profile.isJSON || !dates.allowsDayFirst || !dates.allowsMonthFirst else {
+                let place = profile.scalars.firstPlace.map { describe($0) + ": " } ?? ""
                 throw FileError(
-                    "the dates in column \(name.quoted) have years of two digits; \(remedy), "
-                        + "or import them as text with --csv \"types={'\(name)': 'VARCHAR'}\"")
+                    "\(place)the dates in column \(name.quoted) have years of two digits; \(remedy), "
+                        + "or import them as strings with --csv \"types={\(name.optionLiteral): 'VARCHAR'}\""
+                )
             }
-            note(name, "is text; if it holds dates with years of two digits, \(remedy)")
+            note(name, "is a string column; if it holds dates with years of two digits, \(remedy)")
             return nil
         }
         guard dates.allowsDayFirst || dates.allowsMonthFirst else {
-            note(name, "is text because some dates have the day first and others the month")
+            note(
+                name,
+                "is a string column because some dates have the day first and others the month")
             return nil
         }
         guard dates.hasTimes else { return .date32 }
         guard dates.fitsNanoseconds || !dates.hasNanoseconds else {
-            note(name, "is text because nanoseconds can be stored only from 1678 to 2261")
+            note(
+                name, "is a string column because nanoseconds can be stored only from 1678 to 2261")
             return nil
         }
         let hasZone = dates.hasOffsets || options.timeZone != nil
@@ -204,6 +228,9 @@ final class ColumnPlanner {
             case .struct, .union:
                 let member = profile.fields.first { $0.name == field.name }?.profile
                 return try self.reader("\(name).\(field.name)", field.type, member)
+            case .map:
+                let isValue = field == type.valueFields.last
+                return try self.reader(name + "[]", field.type, isValue ? profile.allMembers : nil)
             default: return try self.reader(name + "[]", field.type, profile.items)
             }
         }
@@ -270,6 +297,8 @@ final class ColumnPlanner {
             isTimestamp = true
             if zone != nil, dates.lacksOffsets, options.timeZone == nil {
                 note(name, "has times without an offset, which are read as UTC; see --timezone")
+            } else if zone == nil, options.timeZone != nil {
+                note(name, "has no time zone, so --timezone doesn't apply to it")
             }
         }
         let numbers = values.point

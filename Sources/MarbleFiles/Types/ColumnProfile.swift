@@ -53,6 +53,9 @@ struct NumberProfile: Sendable {
     var tally = Tally()
     private(set) var hasFraction = false
     private(set) var hasSpecial = false
+    /// Whether some value is written like `12E3`, and whether another is certainly a fractional number.
+    private(set) var hasBareExponents = false
+    private(set) var hasProvenFraction = false
     /// A thousands separator that occurs; 0 if none does.
     private(set) var groupSeparator: UInt8 = 0
     /// Whether a leading zero or plus sign, as in a postal code or telephone number, would be lost.
@@ -77,6 +80,7 @@ struct NumberProfile: Sendable {
         } else {
             hasFraction = true
             if number.special != nil { hasSpecial = true }
+            if number.hasBareExponent { hasBareExponents = true } else { hasProvenFraction = true }
             scaleMax = max(scaleMax, 0 &- number.exponent)
         }
         if fitsDouble, !number.isExactDouble { fitsDouble = false }
@@ -86,6 +90,8 @@ struct NumberProfile: Sendable {
         tally.merge(other.tally)
         hasFraction = hasFraction || other.hasFraction
         hasSpecial = hasSpecial || other.hasSpecial
+        hasBareExponents = hasBareExponents || other.hasBareExponents
+        hasProvenFraction = hasProvenFraction || other.hasProvenFraction
         groupSeparator = max(groupSeparator, other.groupSeparator)
         hasCodes = hasCodes || other.hasCodes
         fitsInt64 = fitsInt64 && other.fitsInt64
@@ -168,6 +174,7 @@ struct DateProfile: Sendable {
 struct ColumnProfile: Sendable {
     /// The values that are neither null nor blank.
     private(set) var valueCount = 0
+    private(set) var firstPlace: Place?
     private(set) var point = NumberProfile()
     private(set) var comma = NumberProfile()
     private(set) var dates = DateProfile()
@@ -177,11 +184,18 @@ struct ColumnProfile: Sendable {
     /// Its misses are words such as `NA`, which no other tally counts.
     private(set) var markers = Tally()
 
+    /// False once the column can only hold strings.
+    @inline(__always)
+    var isOpen: Bool {
+        point.tally.isOpen || comma.tally.isOpen || dates.tally.isOpen || times.isOpen
+            || bools.isOpen
+    }
+
     @inline(__always)
     mutating func add(_ bytes: Bytes, at place: Place, datePatterns: [DatePattern]) {
+        if valueCount == 0 { firstPlace = place }
         valueCount &+= 1
-        let isOpen = point.tally.isOpen || comma.tally.isOpen || dates.tally.isOpen
-        guard isOpen || times.isOpen || bools.isOpen else { return }
+        guard isOpen else { return }
         if !bytes[0].isDigit, NullMarkers.contains(bytes) { return markers.miss(bytes, at: place) }
         var isPlainInteger = false
         if point.tally.isOpen {
@@ -222,13 +236,17 @@ struct ColumnProfile: Sendable {
     }
 
     private mutating func addBool(_ bytes: Bytes, at place: Place) {
-        func equals(_ word: String) -> Bool { bytes.elementsEqual(word.utf8) { $0 | 0x20 == $1 } }
-        if equals("true") || equals("false") { bools.match() } else { bools.miss(bytes, at: place) }
+        if bytes.spells("true") || bytes.spells("false") {
+            bools.match()
+        } else {
+            bools.miss(bytes, at: place)
+        }
     }
 
     /// - Parameter other: the profile of later values.
     mutating func merge(_ other: ColumnProfile) {
         valueCount += other.valueCount
+        firstPlace = firstPlace ?? other.firstPlace
         point.merge(other.point)
         comma.merge(other.comma)
         dates.merge(other.dates)
@@ -236,72 +254,5 @@ struct ColumnProfile: Sendable {
         hasNanosecondTimes = hasNanosecondTimes || other.hasNanosecondTimes
         bools.merge(other.bools)
         markers.merge(other.markers)
-    }
-}
-
-/// The profile of a column whose values may be nested. It belongs to one task at a time.
-final class ValueProfile: @unchecked Sendable {
-    /// An object with more distinct keys is a map, unless it is a row.
-    static let fieldCountMax = 200
-
-    var scalars = ColumnProfile()
-    /// Whether the values come from JSON, which has syntax for numbers and null.
-    var isJSON = false
-    /// Whether there are JSON strings, which are never inferred to be numbers or booleans.
-    var hasStrings = false
-    var hasBlankStrings = false
-    /// Whether CSV fields were separated by commas, which makes a decimal comma unlikely.
-    var isCommaSeparated = false
-    /// The number of JSON values other than null.
-    var jsonCount = 0
-    /// The items of all arrays; nil if there is no array.
-    var items: ValueProfile?
-    var hasObjects = false
-    /// The members of all objects, in order of first appearance.
-    private(set) var fields: [(name: String, profile: ValueProfile)] = []
-    private var positions: [[UInt8]: Int] = [:]
-    /// The members of all objects together, once there are too many for `fields`.
-    private(set) var mapValues: ValueProfile?
-    /// The last object in which this member occurred, for finding duplicate keys.
-    var lastObjectOffset = -1
-    private let isRow: Bool
-
-    init(isRow: Bool = false) { self.isRow = isRow }
-
-    var isEmpty: Bool { scalars.valueCount == 0 && jsonCount == 0 }
-
-    /// The profile of a member, which is created if the key is new.
-    func member(_ key: [UInt8]) -> ValueProfile {
-        if let mapValues { return mapValues }
-        if let position = positions[key] { return fields[position].profile }
-        guard isRow || fields.count < Self.fieldCountMax else { return collapse() }
-        let profile = ValueProfile()
-        positions[key] = fields.count
-        fields.append((String(decoding: key, as: UTF8.self), profile))
-        return profile
-    }
-
-    private func collapse() -> ValueProfile {
-        let values = mapValues ?? ValueProfile()
-        for field in fields { values.merge(field.profile) }
-        (fields, positions, mapValues) = ([], [:], values)
-        return values
-    }
-
-    /// - Parameter other: the profile of later values.
-    func merge(_ other: ValueProfile) {
-        scalars.merge(other.scalars)
-        isJSON = isJSON || other.isJSON
-        hasStrings = hasStrings || other.hasStrings
-        hasBlankStrings = hasBlankStrings || other.hasBlankStrings
-        isCommaSeparated = isCommaSeparated || other.isCommaSeparated
-        jsonCount += other.jsonCount
-        hasObjects = hasObjects || other.hasObjects
-        if let others = other.items {
-            items = items ?? ValueProfile()
-            items?.merge(others)
-        }
-        if let values = other.mapValues { collapse().merge(values) }
-        for field in other.fields { member(Array(field.name.utf8)).merge(field.profile) }
     }
 }

@@ -103,16 +103,7 @@ final class ValueReader: Sendable {
         case .bool:
             guard let value = Self.bool(bytes) else { throw flaw(bytes, "write true or false") }
             builder.append(value)
-        case .integer(let range):
-            let number = try number(bytes)
-            guard let value = number.int64, range.contains(value) else { throw flaw(bytes) }
-            if number.isPadded, number.wholeCount >= 4, !conventions.allowsLongPadding {
-                throw flaw(
-                    bytes,
-                    "its leading zeros suggest a code: use a VARCHAR column, or drop them with "
-                        + "--csv \"types={'COLUMN': 'BIGINT'}\"")
-            }
-            builder.append(value)
+        case .integer(let range): builder.append(try integer(bytes, in: range))
         case .unsigned:
             guard let value = try number(bytes).scaled(by: 0)?.int128.flatMap(UInt64.init(exactly:))
             else { throw flaw(bytes) }
@@ -150,25 +141,53 @@ final class ValueReader: Sendable {
         }
     }
 
+    /// Whether the values have 64 bits, and `word` can read them.
+    var readsWords: Bool {
+        if case .timestamp = kind { true } else { type == .int64 || type == .float64 }
+    }
+
+    /// The bits of the value that text without surrounding blanks represents. Requires `readsWords`.
+    func word(_ bytes: Bytes) throws(ValueFlaw) -> Int64 {
+        switch kind {
+        case .integer(let range): try integer(bytes, in: range)
+        case .float64: Int64(bitPattern: try rounded(number(bytes).double, bytes).bitPattern)
+        case .timestamp(let unit, let hasZone): try timestamp(bytes, unit, hasZone: hasZone)
+        default: preconditionFailure("\(type) has no 64-bit values")
+        }
+    }
+
     @inline(never)
     private func flaw(
-        _ text: Bytes, _ remedy: String = "correct the value, or change the column's type"
+        _ text: Bytes, _ remedy: String = "correct the value, or change the column's type",
+        csv csvRemedy: ValueFlaw.CSVRemedy? = nil
     ) -> ValueFlaw {
-        let advice =
-            NullMarkers.contains(text)
-            ? "if it means null, specify --csv \"nullstr=['\(text.string)', '']\"" : remedy
-        return ValueFlaw(message: "has \(text.shown), which is no \(type); \(advice)")
+        ValueFlaw(
+            message: "has \(text.shown), which is no \(type); \(remedy)",
+            csvRemedy: NullMarkers.contains(text) ? .null(text.string) : csvRemedy)
     }
 
     private static func bool(_ bytes: Bytes) -> Bool? {
-        switch bytes.string.lowercased() {
-        case "true", "t", "yes", "y", "1": true
-        case "false", "f", "no", "n", "0": false
+        switch bytes.count {
+        case 1 where bytes[0] == 0x31 || bytes.spells("t") || bytes.spells("y"): true
+        case 1 where bytes[0] == 0x30 || bytes.spells("f") || bytes.spells("n"): false
+        case 2 where bytes.spells("no"), 5 where bytes.spells("false"): false
+        case 3 where bytes.spells("yes"), 4 where bytes.spells("true"): true
         default: nil
         }
     }
 
     // MARK: Numbers
+
+    @inline(__always)
+    private func integer(_ bytes: Bytes, in range: ClosedRange<Int64>) throws(ValueFlaw) -> Int64 {
+        let number = try number(bytes)
+        guard let value = number.int64, range.contains(value) else { throw flaw(bytes) }
+        if number.isPadded, number.wholeCount >= 4, !conventions.allowsLongPadding {
+            throw flaw(
+                bytes, "its leading zeros suggest a code, so use a VARCHAR column", csv: .integer)
+        }
+        return value
+    }
 
     @inline(__always)
     private func number(_ bytes: Bytes) throws(ValueFlaw) -> WrittenNumber {
@@ -192,7 +211,8 @@ final class ValueReader: Sendable {
         if number.isExact { return number.value }
         guard number.value.isFinite else { throw flaw(bytes) }
         guard conventions.roundsFloats else {
-            throw flaw(bytes, "it would be rounded: use a DECIMAL column, or allow --round-floats")
+            throw flaw(
+                bytes, "it would be rounded, so use a DECIMAL column or specify --round-floats")
         }
         return number.value
     }
@@ -226,7 +246,7 @@ final class ValueReader: Sendable {
         guard let (date, days) = try date(bytes) else { return try epoch(bytes, unit) }
         var offset = date.offset ?? 0
         guard hasZone || offset == 0 else {
-            throw flaw(bytes, "the offset would be lost: use a TIMESTAMPTZ column")
+            throw flaw(bytes, "the offset would be lost, so use a TIMESTAMPTZ column")
         }
         let time = date.time ?? 0
         if hasZone, date.offset == nil, let zone = conventions.timeZone {
@@ -234,13 +254,20 @@ final class ValueReader: Sendable {
             guard let found = zone.offset(ofLocalTime: local) else {
                 throw flaw(
                     bytes,
-                    "this time is skipped or repeated in \(zone.identifier): add its UTC offset")
+                    "this time is skipped or repeated in \(zone.identifier), so add its UTC offset")
             }
             offset = found
         }
-        let step = Int(1_000_000_000 / unit.perSecond)
+        // Division by a constant is compiled to a multiplication.
+        let (count, rest) =
+            switch unit {
+            case .second: (time / 1_000_000_000, time % 1_000_000_000)
+            case .millisecond: (time / 1_000_000, time % 1_000_000)
+            case .microsecond: (time / 1000, time % 1000)
+            case .nanosecond: (time, 0)
+            }
         let whole = (Int128(days) &* 86_400 &- Int128(offset)) &* Int128(unit.perSecond)
-        guard time % step == 0, let value = Int64(exactly: whole &+ Int128(time / step)) else {
+        guard rest == 0, let value = Int64(exactly: whole &+ Int128(count)) else {
             throw flaw(bytes)
         }
         return value
@@ -381,23 +408,6 @@ final class ValueReader: Sendable {
     }
 }
 
-extension ArrowType {
-    /// The fields of a nested type; those of a map are its key and its value.
-    var valueFields: [ArrowField] {
-        if case .map(let entries, _) = self { entries.type.children } else { children }
-    }
-}
-
-extension [ArrowField] {
-    /// The field with this name, or else the only one whose name differs from it in case.
-    func position(matching name: String) -> Int? {
-        if let position = firstIndex(where: { $0.name == name }) { return position }
-        let folded = name.lowercased()
-        let positions = indices.filter { self[$0].name.lowercased() == folded }
-        return positions.count == 1 ? positions[0] : nil
-    }
-}
-
 extension TimeZone {
     /// The offset of a wall-clock time, in seconds since 1970; nil if a change of the offset skips or repeats it.
     fileprivate func offset(ofLocalTime local: Double) -> Int? {
@@ -408,70 +418,5 @@ extension TimeZone {
         guard before != after else { return before }
         let valid = [before, after].filter { offset(at: local - Double($0)) == $0 }
         return valid.count == 1 ? valid[0] : nil
-    }
-}
-
-/// Words that tools write for a missing value. They are null only if the user specifies it, as `NA` is also Namibia.
-enum NullMarkers {
-    private static let words = ["NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\N", "-"]
-        .map { [UInt8]($0.utf8) }
-
-    static func contains(_ bytes: Bytes) -> Bool {
-        bytes.count <= 4 && words.contains { $0.elementsEqual(bytes) }
-    }
-}
-
-/// Binary values as text: printable ASCII, and `\xFF` for any other byte, as DuckDB writes them.
-enum BinaryEscapes {
-    static func append(_ value: Bytes, to text: inout [UInt8]) {
-        // One escape before hexadecimal digits would be read as PostgreSQL's format.
-        let escapesAll = value.dropFirst().allSatisfy { digit($0) != nil } && !isPlain(value.first)
-        for byte in value {
-            if isPlain(byte), !escapesAll {
-                text.append(byte)
-            } else {
-                text += [0x5C, 0x78, digits[Int(byte >> 4)], digits[Int(byte & 15)]]
-            }
-        }
-    }
-
-    /// Also accepts PostgreSQL's `\x00ff`, and a UUID for 16 bytes.
-    static func bytes(_ text: Bytes, width: Int?) -> [UInt8]? {
-        if width == 16, text.count != 16, let uuid = BinaryText.uuid(text.string) { return uuid }
-        let isHexadecimal = text.starts(with: "\\x".utf8) && !text.dropFirst().contains(0x5C)
-        let whole = isHexadecimal ? BinaryText.bytes(hexadecimal: text.string.dropFirst(2)) : nil
-        guard let value = whole ?? unescaped(text), width ?? value.count == value.count else {
-            return nil
-        }
-        return value
-    }
-
-    private static func unescaped(_ text: Bytes) -> [UInt8]? {
-        var (value, position) = ([UInt8](), 0)
-        while position < text.count {
-            guard text[position] == 0x5C else {
-                value.append(text[position])
-                position += 1
-                continue
-            }
-            guard position + 3 < text.count, text[position + 1] == 0x78,
-                let high = digit(text[position + 2]), let low = digit(text[position + 3])
-            else { return nil }
-            value.append(high << 4 | low)
-            position += 4
-        }
-        return value
-    }
-
-    private static let digits = Array("0123456789ABCDEF".utf8)
-
-    private static func digit(_ byte: UInt8) -> UInt8? {
-        byte.isDigit
-            ? byte - 0x30 : (0x61...0x66).contains(byte | 0x20) ? (byte | 0x20) - 0x57 : nil
-    }
-
-    private static func isPlain(_ byte: UInt8?) -> Bool {
-        guard let byte else { return true }
-        return (0x20...0x7E).contains(byte) && byte != 0x5C && byte != 0x22 && byte != 0x27
     }
 }

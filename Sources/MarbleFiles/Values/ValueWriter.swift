@@ -37,6 +37,14 @@ struct ValueWriter {
             join([value], in: "{}") { $0.append(member: union.fields[position], $1) }
         case .map(let entries):
             let fields = type.valueFields
+            // An object can't repeat a key.
+            guard Set(entries.map(\.key)).count == entries.count else {
+                return join(entries, in: "[]") { writer, entry in
+                    writer.join(zip(fields, [entry.key, entry.value]), in: "{}") {
+                        $0.append(member: $1.0, $1.1)
+                    }
+                }
+            }
             join(entries, in: "{}") { writer, entry in
                 writer.append(string: entry.key, fields[0].type)
                 writer.bytes.append(UInt8(ascii: ":"))

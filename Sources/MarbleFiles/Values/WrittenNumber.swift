@@ -25,6 +25,8 @@ struct WrittenNumber {
     private(set) var exponent = 0
     /// Whether there is neither a decimal mark nor an exponent.
     private(set) var isInteger = true
+    /// Whether there is an exponent, but neither a decimal mark nor a sign after the `E`, as in the code `12E3`.
+    private(set) var hasBareExponent = false
     /// Infinity or NaN.
     private(set) var special: Double?
     private let bytes: Bytes
@@ -73,6 +75,10 @@ struct WrittenNumber {
         var (value, end) = (digits, position)
         if digitCount == 0 { while end < bytes.count, bytes[end] == 0x30 { end &+= 1 } }
         let first = end
+        while end &+ 8 <= bytes.count, let eight = Self.eightDigits(bytes, at: end) {
+            value = value &* 100_000_000 &+ eight
+            end &+= 8
+        }
         while end < bytes.count {
             let digit = bytes[end] &- 0x30
             guard digit < 10 else { break }
@@ -83,6 +89,21 @@ struct WrittenNumber {
         digitCount &+= end &- first
         position = end
         return end &- start
+    }
+
+    /// Nil unless all eight bytes are digits. Source: D. Lemire, "Number Parsing at a Gigabyte per Second", 2021.
+    @inline(__always)
+    private static func eightDigits(_ bytes: Bytes, at position: Int) -> UInt64? {
+        let word = bytes.loadUnaligned(fromByteOffset: position, as: UInt64.self).littleEndian
+        let digits = word &- 0x3030_3030_3030_3030
+        guard ((word &+ 0x4646_4646_4646_4646) | digits) & 0x8080_8080_8080_8080 == 0 else {
+            return nil
+        }
+        let pairs: UInt64 = digits &* 10 &+ (digits &>> 8)
+        let mask: UInt64 = 0x0000_00FF_0000_00FF
+        let even: UInt64 = (pairs & mask) &* 0x000F_4240_0000_0064
+        let odd: UInt64 = ((pairs &>> 16) & mask) &* 0x0000_2710_0000_0001
+        return (even &+ odd) &>> 32
     }
 
     /// Takes groups of three digits, or of two before the last as in India. False if the groups are malformed.
@@ -111,21 +132,19 @@ struct WrittenNumber {
     }
 
     private mutating func takeExponent(_ position: Int) -> Bool {
-        guard bytes[position] | 0x20 == 0x65, bytes.count - position <= 7,
-            let power = Int(bytes.part(position + 1..<bytes.count).string)
-        else { return false }
-        exponent += power
+        guard bytes[position] | 0x20 == 0x65, bytes.count - position <= 7 else { return false }
+        var cursor = ByteCursor(bytes.part(position + 1..<bytes.count))
+        let isNegative = cursor.take("-")
+        let isSigned = isNegative || cursor.take("+")
+        guard let power = cursor.number(countMax: 6)?.value, cursor.isAtEnd else { return false }
+        exponent += isNegative ? -power : power
+        hasBareExponent = isInteger && !isSigned
         isInteger = false
         return true
     }
 
     private static func special(_ word: Bytes) -> Double? {
-        guard word.count == 3 || word.count == 8 else { return nil }
-        switch word.string.lowercased() {
-        case "nan": return .nan
-        case "inf", "infinity": return .infinity
-        default: return nil
-        }
+        word.spells("nan") ? .nan : word.spells("inf") || word.spells("infinity") ? .infinity : nil
     }
 
     // MARK: Exact values

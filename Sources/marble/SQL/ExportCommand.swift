@@ -36,7 +36,8 @@ struct ExportCommand: AsyncParsableCommand {
             throw ValidationError("--guard-formulas applies only to CSV and TSV files")
         }
         try await access.call(cluster) { client in
-            let words = source.split(whereSeparator: \.isWhitespace)
+            let words = source.drop { $0 == "(" || $0.isWhitespace }.split(
+                whereSeparator: \.isWhitespace)
             let isQuery =
                 words.count > 1
                 && ["SELECT", "FROM", "WITH", "VALUES"].contains(words[0].uppercased())
@@ -102,7 +103,9 @@ struct ExportCommand: AsyncParsableCommand {
             try check.verifyIntervals(name: file)
             if let failure {
                 if let refusal = rows.failure { throw refusal }
-                throw FileError("\(file) can't be written: \(FileReaders.cause(failure))")
+                throw FileError(
+                    "\(file) can't be written: \(FileReaders.cause(failure)); if a value is the cause, "
+                        + "export to an Arrow, CSV or JSON file")
             }
             try await check.verify(path: path, name: file, readers: readers)
         }

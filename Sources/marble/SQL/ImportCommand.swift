@@ -67,10 +67,19 @@ struct ImportCommand: AsyncParsableCommand {
     @Flag(help: "Also write files that were imported before.")
     var again = false
 
+    @Flag(help: "Assume that the rows of earlier imports are still in the table.")
+    var resume = false
+
     @Flag(help: "Check the files and show their first rows, without writing.")
     var preview = false
 
     @OptionGroup(title: "TLS and credentials") var access: ClientAccess
+
+    func validate() throws {
+        guard !again || !resume else {
+            throw ValidationError("--again and --resume exclude each other; specify only one")
+        }
+    }
 
     func run() async throws {
         let options = try ImportOptions(
@@ -95,7 +104,7 @@ struct ImportCommand: AsyncParsableCommand {
             if preview {
                 for file in plan.files { try await showFirstRows(of: file) }
             } else {
-                try await target.write(plan, again: again)
+                try await target.write(plan, again: again, resume: resume)
             }
         }
     }
