@@ -18,22 +18,6 @@ extension Database: RaftFileStateMachine {
             configuration: configuration, fileSystem: PosixFileSystem(), directory: directory)
     }
 
-    /// Says what all members can do. Without this, everything is used that this version knows.
-    package func setMemberFeatures(_ features: @escaping @Sendable () -> RaftFeatures) {
-        memberFeatures.withLock { $0.read = features }
-    }
-
-    /// Whether all members have a feature.
-    package func membersHave(_ feature: RaftFeatures) -> Bool {
-        memberFeatures.withLock { $0 }.read().contains(feature)
-    }
-
-    /// A closure has to lie in a lock as part of a struct: one that is the lock's whole value gets slower each time that it
-    /// is read, as the compiler then wraps it anew and puts it back like that.
-    struct FeatureSource: Sendable {
-        var read: @Sendable () -> RaftFeatures
-    }
-
     /// Runs the jobs that write files, in a database without threads of its own. True if there were any.
     ///
     /// - Parameter merges: false for those that write sealed memory alone.
@@ -43,17 +27,21 @@ extension Database: RaftFileStateMachine {
     }
 
     package var snapshotByteCount: Int? {
-        files != nil && membersHave(.stateFiles) ? unsealedByteCount.withLock { $0 } : nil
+        files != nil && membersHave(.stateFiles) ? storage.memtableByteCount : nil
     }
 
-    package var unstoredByteCount: Int {
-        unsealedByteCount.withLock { $0 } + (files?.jobs.sealedByteCount ?? 0)
-            + maintenance.withLock { $0.livenessByteCount }
-    }
+    package var unstoredByteCount: Int { storage.unstoredByteCount }
 
-    package var isWritingFiles: Bool {
-        guard let jobs = files?.jobs else { return false }
-        return jobs.sealedByteCount + jobs.mergedByteCount > 0 && jobs.currentFailure == nil
+    package var isWritingFiles: Bool { storage.isWritingFiles }
+
+    package func maintain() -> Bool { storage.maintain(at: lastApplied, pins: pins) }
+
+    /// Changes about how many bytes of rows may be in memory before they are in files; nil for a quarter of the
+    /// machine's memory.
+    package func setMemoryLimit(byteCount: Int?) {
+        var limits = configuration
+        limits.memoryByteCountMax = byteCount
+        files?.jobs.setMemoryLimit(byteCount: limits.sealedByteCountMax)
     }
 
     package static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect {
@@ -115,57 +103,7 @@ extension Database: RaftFileStateMachine {
     package func close() { files?.jobs.close() }
 
     package var failure: (any Error)? {
-        storageFailure.withLock { $0 } ?? files?.directory.lookups.failure
+        storage.failure ?? files?.directory.lookups.failure
     }
 
-    // MARK: Jobs
-
-    /// How many bytes may be in memory of all tables together before some are sealed. The same on all nodes.
-    static let unsealedByteCountMax = 256 << 20
-
-    /// Notes what a change has done to a table's memory, of which there were so many bytes before.
-    func changed(_ table: Table, unsealedByteCount before: Int) {
-        guard files != nil else { return }
-        handOverJobs(of: table)
-        let sum = unsealedByteCount.withLock { sum in
-            sum += table.store.changes.memoryByteCount - before
-            return sum
-        }
-        guard sum > Self.unsealedByteCountMax else { return }
-        // Many tables that are each small enough.
-        let tables = catalog.withLock { $0.sortedByID }
-        guard
-            let largest = tables.max(by: {
-                $0.store.changes.memoryByteCount < $1.store.changes.memoryByteCount
-            })
-        else { return }
-        let largestByteCount = largest.store.changes.memoryByteCount
-        largest.store.seal()
-        unsealedByteCount.withLock {
-            $0 += largest.store.changes.memoryByteCount - largestByteCount
-        }
-        handOverJobs(of: largest)
-    }
-
-    /// Hands over the jobs that changes have made, and notes whether the table can still be used.
-    func handOverJobs(of table: Table) {
-        guard let files else { return }
-        let jobs = table.store.takeJobs()
-        if !jobs.isEmpty {
-            files.jobs.run(jobs, of: table.name, id: table.id)
-            tablesWithJobs.withLock { $0[table.writeID] = table }
-        }
-        if let failure = table.store.failure { storageFailure.withLock { $0 = failure } }
-    }
-
-    /// Reads rows from the files that are there by now.
-    func placeFiles() {
-        let tables = tablesWithJobs.withLock { $0 }
-        if tables.isEmpty { return }
-        for (id, table) in tables {
-            table.store.placeFiles()
-            if !table.store.hasOpenJobs { tablesWithJobs.withLock { $0[id] = nil } }
-            if let failure = table.store.failure { storageFailure.withLock { $0 = failure } }
-        }
-    }
 }

@@ -23,7 +23,7 @@ extension Database {
         _ request: ScanRequest, of state: DatabaseState
     ) throws(DatabaseError) -> TableScan {
         guard let (table, capture) = state.tables[request.table] else {
-            throw Self.noTable(JSONValue.quoted(request.table))
+            throw Catalog.noTable(JSONValue.quoted(request.table))
         }
         return try scan(request, source: (table, capture, state.index))
     }
@@ -52,7 +52,7 @@ extension Database {
             scan = try StoreScan(
                 source.capture, schema: table.schema, columns: columns, order: order,
                 offset: request.offset, rowCountMax: request.limit,
-                limit: scanLimit(columnCount: schema.nestedColumnCount),
+                limit: configuration.scanLimit(columnCount: schema.nestedColumnCount),
                 keyColumns: table.keyPositions, condition: condition,
                 isConditionLoose: request.isConditionLoose, part: request.part)
         } catch {
@@ -67,8 +67,8 @@ extension Database {
         of request: ScanRequest
     ) throws(DatabaseError) -> (table: Table, capture: TableCapture, index: RaftIndex) {
         if let index = request.pinnedIndex {
-            let pin = try pinned(index)
-            let table = try find(request.table, in: pin.catalog)
+            let pin = try pins.pinned(index)
+            let table = try pin.catalog.find(request.table)
             guard let capture = pin.captures[table.id] else {
                 throw DatabaseError(.internalError, "table \"\(table.name)\" wasn't pinned")
             }
@@ -90,7 +90,7 @@ extension Database {
     ) throws(DatabaseError) -> (table: Table, capture: TableCapture, index: RaftIndex) {
         // Before the table is found: what it has then is at least what this index says.
         let applied = lastApplied
-        let table = try find(request.table)
+        let table = try catalog.find(request.table)
         if let id = request.tableID, !catalog.withLock({ $0.isSame(table, asTableWithID: id) }) {
             throw DatabaseError(
                 .notFound,
@@ -137,14 +137,6 @@ extension Database {
         let columns = try Self.positions(of: request.columns, in: table)
         _ = try condition(of: request, in: table)
         return columns.map { table.schema.select($0) } ?? table.schema
-    }
-
-    /// The limit of a scan's batches, less what Arrow's metadata and padding take.
-    func scanLimit(columnCount: Int) -> ScanBatchLimit {
-        let perColumn = 512
-        let byteCount = configuration.scanBatchByteCountMax - 512 - columnCount * perColumn
-        return ScanBatchLimit(
-            rowCount: max(configuration.scanBatchRowCountMax, 1), byteCount: max(byteCount, 1))
     }
 
     private func condition(

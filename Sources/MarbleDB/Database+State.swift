@@ -41,7 +41,7 @@ package struct DatabaseState: Sendable {
     package func outline(of name: String) throws(DatabaseError) -> TableOutline {
         guard
             let captured = tables[name] ?? Self.alike(name, in: tables.keys).flatMap({ tables[$0] })
-        else { throw Database.noTable(JSONValue.quoted(name)) }
+        else { throw Catalog.noTable(JSONValue.quoted(name)) }
         return TableOutline(captured, askedName: name)
     }
 
@@ -104,7 +104,7 @@ extension Database {
     package func outline(of name: String) throws(DatabaseError) -> DatabaseState.TableOutline {
         guard
             let table = try DatabaseState.select([name], from: catalog.withLock { $0.byName })[name]
-        else { throw Self.noTable(JSONValue.quoted(name)) }
+        else { throw Catalog.noTable(JSONValue.quoted(name)) }
         return DatabaseState.TableOutline((table, table.store.capture()), askedName: name)
     }
 
@@ -114,7 +114,9 @@ extension Database {
     package func rows(
         withKeys keys: ArrowRecordBatch, of name: String, in state: DatabaseState
     ) throws(DatabaseError) -> (rows: ArrowRecordBatch, found: [Int]) {
-        guard let (table, capture) = state.tables[name] else { throw Self.noTable("\"\(name)\"") }
+        guard let (table, capture) = state.tables[name] else {
+            throw Catalog.noTable("\"\(name)\"")
+        }
         do throws(StoreError) {
             return try capture.rows(withKeys: keys, schema: table.schema)
         } catch {

@@ -26,7 +26,7 @@ extension Database {
             hash.combine(capture.version)
             hash.combine(capture.contentHash(isKeyed: table.isKeyed))
         }
-        for (name, session) in sessions.withLock({ $0.sortedByName }) {
+        for (name, session) in sequencer.state.sessions.sortedByName {
             hash.combine(name)
             hash.combine(session.usedIndex)
             hash.combine(session.forgottenBelow)
@@ -38,11 +38,11 @@ extension Database {
                 hash.combine(remembered.outcome.failure?.message ?? "")
             }
         }
-        for (streamID, index) in refusedStreams.withLock({ $0.sorted }) {
+        for (streamID, index) in sequencer.state.refusedStreams.sorted {
             hash.combine(streamID)
             hash.combine(index)
         }
-        if let staged = stagedBatch.withLock({ $0 }) {
+        if let staged = rows.staged {
             hash.combine(staged.streamID)
             hash.combine(staged.term)
             for part in staged.parts { hash.combine(UInt64(part.rowCount)) }

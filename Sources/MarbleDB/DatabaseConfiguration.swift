@@ -1,4 +1,5 @@
 import MarbleEnvironment
+import MarbleStore
 
 /// The limits of a database. Limits that affect the result of `apply` must be the same on all
 /// nodes.
@@ -42,5 +43,13 @@ public struct DatabaseConfiguration: Sendable {
     }
 
     /// What of the memory sealed rows may take that wait for their files.
-    var sealedByteCountMax: Int { memoryByteCount - Database.unsealedByteCountMax }
+    var sealedByteCountMax: Int { memoryByteCount - TableStorage.unsealedByteCountMax }
+
+    /// The limit of a scan's batches, less what Arrow's metadata and padding take.
+    func scanLimit(columnCount: Int) -> ScanBatchLimit {
+        let perColumn = 512
+        let byteCount = scanBatchByteCountMax - 512 - columnCount * perColumn
+        return ScanBatchLimit(
+            rowCount: max(scanBatchRowCountMax, 1), byteCount: max(byteCount, 1))
+    }
 }

@@ -65,9 +65,9 @@ extension CatalogChange {
                 name: table, schemaMessage: ByteBuffer(encapsulating: schema),
                 primaryKey: primaryKey)
         case .rename(let table, let name):
-            _ = try database.renameTableCommand(name: table, to: name)
+            _ = try database.commands.renameTableCommand(name: table, to: name)
         case .alter(let table, let schema, let renamed, let defaults):
-            _ = try database.redefineTableCommand(
+            _ = try database.commands.redefineTableCommand(
                 name: table, schemaMessage: ByteBuffer(encapsulating: schema), renamed: renamed,
                 defaults: defaults)
         case .drop, .truncate: break

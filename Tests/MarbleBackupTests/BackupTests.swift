@@ -38,7 +38,7 @@ import Testing
     }
 
     static func pin(_ log: LoggedDatabase) throws -> RaftIndex {
-        try log.commit(log.database.pinCommand(for: .seconds(600))).index
+        try log.commit(log.database.commands.pinCommand(for: .seconds(600))).index
     }
 
     static func backups(
@@ -140,7 +140,7 @@ import Testing
         let second = try Self.backUp(log, at: Self.pin(log), on: disk)
         #expect(second.newByteCount < first.newByteCount / 2)
         let expected = try Self.rows(log.database)
-        try log.commit(log.database.compactTableCommand(name: "t"))
+        try log.commit(log.database.commands.compactTableCommand(name: "t"))
         log.database.runFileJobs()
         try log.write([Row(id: 1)])
         let third = try Self.backUp(log, at: Self.pin(log), on: disk)
@@ -162,7 +162,7 @@ import Testing
         let disk = VirtualFileSystem()
         let first = try Self.backUp(log, at: Self.pin(log), on: disk)
         let old = Set(try disk.list("backups/tables"))
-        try log.commit(log.database.compactTableCommand(name: "t"))
+        try log.commit(log.database.commands.compactTableCommand(name: "t"))
         log.database.runFileJobs()
         try log.write([Row(id: 1)])
         let index = try Self.pin(log)
@@ -180,7 +180,7 @@ import Testing
         let log = try Self.filled(seed: 2)
         let old = VirtualFileSystem()
         try Self.backUp(log, at: Self.pin(log), on: old)
-        try log.commit(log.database.compactTableCommand(name: "t"))
+        try log.commit(log.database.commands.compactTableCommand(name: "t"))
         log.database.runFileJobs()
         try log.write([Row(id: 1)])
         let index = try Self.pin(log)
@@ -228,7 +228,7 @@ import Testing
                 guard file.hasPrefix("backups/tables") else { continue }
                 let index = try Self.pin(log)
                 try Self.backUp(log, at: index, on: disk)
-                try log.commit(log.database.unpinCommand(index: index))
+                try log.commit(log.database.commands.unpinCommand(index: index))
                 #expect(try directory.verify(directory.backups()) { _ in }.flaws.isEmpty)
             }
         }

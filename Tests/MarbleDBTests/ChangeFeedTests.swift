@@ -89,7 +89,7 @@ import Testing
             ),
         ]
         try log.commit(
-            log.database.transactionCommand(writes, unchangedSince: nil, tables: []))
+            log.database.commands.transactionCommand(writes, unchangedSince: nil, tables: []))
         #expect(
             texts(try subscription.next(after: 0).batches) == ["insert 3 3 3.0", "upsert 3 1 1.0"])
     }
@@ -121,7 +121,7 @@ import Testing
         try log.create(primaryKey: ["id"])
         let subscription = try log.database.subscribe(to: "t", columns: nil, after: 0)
         try log.write([Row(id: 1, price: 1)])
-        try log.commit(log.database.truncateTableCommand(name: "t"))
+        try log.commit(log.database.commands.truncateTableCommand(name: "t"))
         try log.write([Row(id: 2, price: 2)])
         #expect(
             texts(try subscription.next(after: 0).batches)
@@ -135,7 +135,7 @@ import Testing
         let schema = ArrowSchema(
             old.fields + [ArrowField(column, .utf8)], metadata: old.metadata)
         try log.commit(
-            log.database.redefineTableCommand(
+            log.database.commands.redefineTableCommand(
                 name: "t", schemaMessage: DatabaseFixtures.schemaMessage(schema), renamed: [:],
                 defaults: nil))
     }
@@ -250,8 +250,8 @@ import Testing
         try log.create("new", primaryKey: ["id"])
         try log.write([Row(id: 1, price: 1)])
         let subscription = try log.database.subscribe(to: "t", columns: nil, after: 3)
-        try log.commit(log.database.renameTableCommand(name: "t", to: "old"))
-        try log.commit(log.database.renameTableCommand(name: "new", to: "t"))
+        try log.commit(log.database.commands.renameTableCommand(name: "t", to: "old"))
+        try log.commit(log.database.commands.renameTableCommand(name: "new", to: "t"))
         #expect(throws: ChangeFeedError.renamed(4)) { try subscription.next(after: 3) }
         let next = try log.database.subscribe(to: "t", columns: nil, after: 3)
         #expect(throws: ChangeFeedError.forgotten(after: 3, begin: 5)) { try next.next(after: 3) }

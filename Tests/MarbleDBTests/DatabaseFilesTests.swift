@@ -22,7 +22,7 @@ import Testing
     }
 
     private static func waitForFiles(of database: Database) {
-        while database.compactions.contains(where: { $0.state != .done }) {
+        while database.storage.compactions.contains(where: { $0.state != .done }) {
             Thread.sleep(forTimeInterval: 0.001)
         }
     }
@@ -222,7 +222,7 @@ import Testing
         let log = LoggedDatabase(Self.database(disk, hasThreads: false))
         try log.create(primaryKey: ["id"])
         var model: [Int64: Row] = [:]
-        while !log.database.compactions.contains(where: { !$0.mergedRunIDs.isEmpty }) {
+        while !log.database.storage.compactions.contains(where: { !$0.mergedRunIDs.isEmpty }) {
             try change(log, &model, count: 1, &random)
             log.database.runFileJobs(merges: false)
         }
@@ -230,7 +230,7 @@ import Testing
         try change(log, &model, count: 3, &random)
         log.database.runFileJobs(merges: false)
         let snapshot = try SnapshotChunks(of: log.database)
-        #expect(log.database.compactions.contains { $0.state == .waiting })
+        #expect(log.database.storage.compactions.contains { $0.state == .waiting })
         let index = log.database.lastApplied
 
         let restarted = Self.database(disk, hasThreads: false)
@@ -239,7 +239,9 @@ import Testing
         for database in [log.database, restarted] { #expect(database.runFileJobs()) }
         try change(log, &model, count: 2, &random)
         _ = restarted.apply(log.entries.filter { $0.index > index })
-        let names = [log.database, restarted].map { $0.tableFiles.map(\.file.name).sorted() }
+        let names = [log.database, restarted].map {
+            $0.storage.tableFiles.map(\.file.name).sorted()
+        }
         #expect(names[0] == names[1])
         #expect(restarted.stateHash() == log.database.stateHash())
         #expect(try LoggedDatabase.rows(restarted) == sorted(model))
@@ -253,7 +255,7 @@ import Testing
         let log = LoggedDatabase(Self.database(disk, hasThreads: false))
         try log.create(primaryKey: ["id"])
         var model: [Int64: Row] = [:]
-        while !log.database.compactions.contains(where: { !$0.mergedRunIDs.isEmpty }) {
+        while !log.database.storage.compactions.contains(where: { !$0.mergedRunIDs.isEmpty }) {
             try change(log, &model, count: 1, &random)
             log.database.runFileJobs(merges: false)
         }
@@ -285,14 +287,14 @@ import Testing
         try log.create(primaryKey: ["id"])
         var model: [Int64: Row] = [:]
         try change(log, &model, count: 50, &random)
-        try log.commit(log.database.compactTableCommand(name: "t"))
+        try log.commit(log.database.commands.compactTableCommand(name: "t"))
         let replica = Self.database()
         _ = replica.apply(log.entries)
         let names = try [log.database, replica].map { database in
             Self.waitForFiles(of: database)
             // Reads from them.
             _ = try database.snapshot()
-            return database.tableFiles
+            return database.storage.tableFiles
         }
         #expect(names[0].map(\.file.name) == names[1].map(\.file.name))
         #expect(Set(names[0].map(\.file.runID)).count == 1)
@@ -318,7 +320,7 @@ import Testing
             try log.write(new)
             rows += new
             if Int.random(in: 0..<8, using: &random) == 0 {
-                try log.commit(log.database.compactTableCommand(name: "t"))
+                try log.commit(log.database.commands.compactTableCommand(name: "t"))
             }
             switch Int.random(in: 0..<4, using: &random) {
             case 0: log.database.runFileJobs(merges: false)
@@ -328,7 +330,7 @@ import Testing
             guard restarted == nil, rows.count > 3000 else { continue }
             log.database.runFileJobs(merges: false)
             // A snapshot waits for merges that are merged themselves.
-            let merges = log.database.compactions.filter {
+            let merges = log.database.storage.compactions.filter {
                 $0.state != .done && !$0.mergedRunIDs.isEmpty
             }
             if merges.count > 1 { while log.database.runFileJobs() {} }
@@ -340,17 +342,18 @@ import Testing
         }
         let copy = try #require(restarted)
         _ = copy.database.apply(log.entries.filter { $0.index > copy.index })
-        try log.commit(log.database.compactTableCommand(name: "t"))
+        try log.commit(log.database.commands.compactTableCommand(name: "t"))
         _ = copy.database.apply(log.entries.suffix(1))
         for database in [log.database, copy.database] {
             while database.runFileJobs() {}
             // Reads from the files.
             _ = database.maintain()
             #expect(try LoggedDatabase.rows(database) == rows)
-            #expect(database.tableFiles.map(\.file.rowCount) == [rows.count])
+            #expect(database.storage.tableFiles.map(\.file.rowCount) == [rows.count])
         }
         #expect(
-            log.database.tableFiles.map(\.file.name) == copy.database.tableFiles.map(\.file.name))
+            log.database.storage.tableFiles.map(\.file.name)
+                == copy.database.storage.tableFiles.map(\.file.name))
         #expect(log.database.stateHash() == copy.database.stateHash())
     }
 
@@ -364,11 +367,11 @@ import Testing
         try log.create()
         for _ in 0..<2 {
             try log.write([Row(id: 1)])
-            try log.commit(log.database.compactTableCommand(name: "t"))
+            try log.commit(log.database.commands.compactTableCommand(name: "t"))
         }
         while log.database.runFileJobs() {}
         _ = log.database.maintain()
-        #expect(log.database.tableFiles.count == 2)
+        #expect(log.database.storage.tableFiles.count == 2)
     }
 
     @Test func `while a member can't fetch files, snapshots hold all rows`() throws {
@@ -518,13 +521,13 @@ import Testing
             try damage.withUnsafeBytes { try file.write($0, at: 4000) }
             file.close()
         }
-        let names = Set(log.database.tableFiles.map(\.file.name))
-        try log.commit(log.database.compactTableCommand(name: "t"))
+        let names = Set(log.database.storage.tableFiles.map(\.file.name))
+        try log.commit(log.database.commands.compactTableCommand(name: "t"))
         log.database.runFileJobs()
-        #expect(log.database.compactions.last?.state != .done)
-        #expect(log.database.storageLoad.damagedFileCount > 0)
+        #expect(log.database.storage.compactions.last?.state != .done)
+        #expect(log.database.storage.load.damagedFileCount > 0)
         _ = log.database.maintain()
-        #expect(Set(log.database.tableFiles.map(\.file.name)) == names)
+        #expect(Set(log.database.storage.tableFiles.map(\.file.name)) == names)
         #expect(throws: DatabaseError.self) { try log.rows() == rows }
     }
 
@@ -544,7 +547,7 @@ import Testing
         try log.write([Row(id: 1001)])
         _ = try SnapshotChunks(of: log.database)
 
-        let path = try "\(directory)/\(#require(log.database.tableFiles.first).file.name)"
+        let path = try "\(directory)/\(#require(log.database.storage.tableFiles.first).file.name)"
         let key = withUnsafeBytes(of: Int64(500_500)) { Array($0) }
         let place = try #require(try PosixFileSystem().readAll(path).firstRange(of: key))
         let file = try PosixFileSystem().open(path, .readWrite)
@@ -590,10 +593,10 @@ import Testing
             file.close()
         }
         try write("whole")
-        try log.commit(log.database.compactTableCommand(name: "damaged"))
-        try log.commit(log.database.compactTableCommand(name: "whole"))
+        try log.commit(log.database.commands.compactTableCommand(name: "damaged"))
+        try log.commit(log.database.commands.compactTableCommand(name: "whole"))
         log.database.runFileJobs()
-        let open = log.database.compactions.filter { $0.state != .done }
+        let open = log.database.storage.compactions.filter { $0.state != .done }
         #expect(open.map(\.table) == ["damaged"])
     }
 
@@ -601,15 +604,16 @@ import Testing
         let disk = VirtualFileSystem()
         let log = LoggedDatabase(Self.database(disk, hasThreads: false))
         let told = Mutex<[StoreError.Code?]>([])
-        log.database.onFilesFailure { failure in told.withLock { $0.append(failure?.code) } }
+        log.database.storage.onFilesFailure { failure in told.withLock { $0.append(failure?.code) }
+        }
         try log.create(primaryKey: ["id"])
         try log.write((0..<2000).map { Row(id: Int64($0)) })
         disk.fill(leaving: 100)
         for _ in 0..<3 { log.database.runFileJobs() }
-        #expect(log.database.filesFailure?.code == .noSpace)
+        #expect(log.database.storage.filesFailure?.code == .noSpace)
         disk.fill(leaving: 1 << 30)
         log.database.runFileJobs()
-        #expect(log.database.filesFailure == nil)
+        #expect(log.database.storage.filesFailure == nil)
         #expect(told.withLock { $0 } == [.noSpace, nil])
     }
 
@@ -660,7 +664,7 @@ import Testing
         try log.write((0..<2000).map { Row(id: Int64($0)) })
         Self.waitForFiles(of: log.database)
         #expect(!log.database.maintain())
-        #expect(!log.database.tableFiles.isEmpty)
+        #expect(!log.database.storage.tableFiles.isEmpty)
         _ = try SnapshotChunks(of: log.database)
         #expect(!log.database.maintain())
         try log.commit(log.database.dropTableCommand(name: "t"))

@@ -31,7 +31,7 @@ import Testing
             log.database.runFileJobs()
         }
         let before = try log.rows()
-        let index = try log.commit(log.database.pinCommand(for: .seconds(60))).index
+        let index = try log.commit(log.database.commands.pinCommand(for: .seconds(60))).index
         try log.write((0..<5000).map { Row(id: Int64($0), price: 2) })
         try log.commit(
             log.payload(
@@ -47,7 +47,7 @@ import Testing
         _ = replica.apply(log.entries)
         #expect(try LoggedDatabase.rows(replica, request(at: index)) == before)
 
-        try log.commit(log.database.unpinCommand(index: index))
+        try log.commit(log.database.commands.unpinCommand(index: index))
         let error = #expect(throws: DatabaseError.self) { try log.rows(request(at: index)) }
         #expect(error?.code == .notFound)
     }
@@ -55,23 +55,23 @@ import Testing
     @Test func `a pin ends by itself, unless its time is extended`() throws {
         let log = LoggedDatabase(database())
         try log.create()
-        let short = try log.commit(log.database.pinCommand(for: .nanoseconds(1))).index
-        let long = try log.commit(log.database.pinCommand(for: .seconds(60))).index
-        try log.commit(log.database.pinCommand(for: .seconds(600), extending: long))
+        let short = try log.commit(log.database.commands.pinCommand(for: .nanoseconds(1))).index
+        let long = try log.commit(log.database.commands.pinCommand(for: .seconds(60))).index
+        try log.commit(log.database.commands.pinCommand(for: .seconds(600), extending: long))
         #expect(throws: DatabaseError.self) { try log.rows(request(at: short)) }
         #expect(try log.rows(request(at: long)).isEmpty)
         #expect(throws: DatabaseError.self) {
-            try log.database.pinCommand(for: .seconds(1), extending: short)
+            try log.database.commands.pinCommand(for: .seconds(1), extending: short)
         }
-        #expect(throws: DatabaseError.self) { try log.database.pinCommand(for: .zero) }
-        for _ in 1..<Database.pinCountMax {
-            try log.commit(log.database.pinCommand(for: .seconds(60)))
+        #expect(throws: DatabaseError.self) { try log.database.commands.pinCommand(for: .zero) }
+        for _ in 1..<PinRegistry.countMax {
+            try log.commit(log.database.commands.pinCommand(for: .seconds(60)))
         }
         let error = #expect(throws: DatabaseError.self) {
-            try log.database.pinCommand(for: .seconds(1))
+            try log.database.commands.pinCommand(for: .seconds(1))
         }
         #expect(error?.code == .resourceExhausted)
-        _ = try log.database.pinCommand(for: .seconds(1), extending: long)
+        _ = try log.database.commands.pinCommand(for: .seconds(1), extending: long)
     }
 
     @Test func `a backup fails with the cause when sealed rows can't be written to files`() throws {
@@ -86,7 +86,7 @@ import Testing
         for table in ["second", "first"] {
             try log.write((0..<1000).map { Row(id: $0) }, table: table)
         }
-        let index = try log.commit(log.database.pinCommand(for: .seconds(60))).index
+        let index = try log.commit(log.database.commands.pinCommand(for: .seconds(60))).index
         disk.setCapacity(byteCount: 0)
         log.database.runFileJobs()
         let snapshot = try log.database.pinnedSnapshot(at: index)
@@ -100,7 +100,9 @@ import Testing
     @Test func `while a member doesn't know pins, nobody pins`() throws {
         let log = LoggedDatabase(database())
         log.database.setMemberFeatures { .writeStreams }
-        #expect(throws: DatabaseError.self) { try log.database.pinCommand(for: .seconds(1)) }
+        #expect(throws: DatabaseError.self) {
+            try log.database.commands.pinCommand(for: .seconds(1))
+        }
     }
 
     @Test(arguments: [[], ["id"]])
@@ -113,7 +115,7 @@ import Testing
                 (0..<3000).map { _ in Row(id: .random(in: -200_000...200_000, using: &random)) })
             log.database.runFileJobs()
         }
-        let index = try log.commit(log.database.pinCommand(for: .seconds(60))).index
+        let index = try log.commit(log.database.commands.pinCommand(for: .seconds(60))).index
         let expected = try log.rows()
         let replica = database(sealedRowCount: 7000)
         _ = replica.apply(log.entries)

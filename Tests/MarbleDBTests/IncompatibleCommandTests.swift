@@ -32,11 +32,11 @@ import Testing
     @Test func `what came later is marked`() throws {
         try log.create(primaryKey: ["id"])
         #expect(try isMarked(log.payload(rows, appMetadata: #"{"unchanged_since": 1}"#)))
-        #expect(try isMarked(log.database.truncateTableCommand(name: "t")))
-        #expect(try isMarked(log.database.renameTableCommand(name: "t", to: "u")))
+        #expect(try isMarked(log.database.commands.truncateTableCommand(name: "t")))
+        #expect(try isMarked(log.database.commands.renameTableCommand(name: "t", to: "u")))
         let write = TableWrite(table: "t", operation: .upsert, rows: rows)
         #expect(
             try isMarked(
-                log.database.transactionCommand([write], unchangedSince: nil, tables: [])))
+                log.database.commands.transactionCommand([write], unchangedSince: nil, tables: [])))
     }
 }

@@ -15,7 +15,7 @@ extension Database {
         // Nothing is applied meanwhile: a table that went before the feed knows of the subscription would never end it.
         let result = applying.withLock { _ in
             Result { () throws(DatabaseError) in
-                let table = try find(name)
+                let table = try catalog.find(name)
                 let former = index.flatMap { changeFeed.former(of: table.writeID, after: $0) }
                 let schema = former?.columns ?? table.schema
                 let positions = try Self.positions(of: columns, in: table, schema: schema)
@@ -23,7 +23,7 @@ extension Database {
                     to: table, id: former?.id ?? table.writeID,
                     columns: positions.map { schema.select($0) } ?? schema, after: index,
                     feed: changeFeed,
-                    limit: scanLimit(columnCount: table.schema.fields.count + 2))
+                    limit: configuration.scanLimit(columnCount: table.schema.fields.count + 2))
             }
         }
         return try result.get()
@@ -42,20 +42,4 @@ extension Database {
         changeFeed.endAll(.interrupted(reason))
     }
 
-    /// Keeps a write that took effect for those who follow the table.
-    func noteChange(
-        _ batches: [ArrowRecordBatch], _ operation: CommandOperation, _ table: Table,
-        at index: RaftIndex
-    ) {
-        // What the objects around the values take.
-        let overhead = 256 * (1 + batches.count * table.schema.fields.count)
-        changeFeed.add(
-            TableChange(
-                index: index,
-                operation: operation == .delete
-                    ? .delete : operation == .insert ? .insert : .upsert,
-                batches: batches,
-                byteCount: batches.reduce(overhead) { $0 + $1.byteCount }),
-            to: table.writeID)
-    }
 }

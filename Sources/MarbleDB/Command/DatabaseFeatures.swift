@@ -1,4 +1,5 @@
 package import MarbleReplication
+import Synchronization
 
 /// What the database has learned since its first release. It uses a feature once all members have it.
 ///
@@ -36,4 +37,32 @@ extension RaftFeatures {
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
         .tableReplacement, .ticketTableIDs, .resumedStreams,
     ]
+}
+
+/// The features that all members have. Until it is told otherwise, it assumes those of this release.
+final class MemberFeatures: Sendable {
+    /// A closure that is a lock's whole value gets slower each time that it is read, because the compiler wraps it again.
+    private struct Source: Sendable {
+        var read: @Sendable () -> RaftFeatures
+    }
+
+    private let source = Mutex(Source(read: { [.replication, .database] }))
+
+    func setSource(_ read: @escaping @Sendable () -> RaftFeatures) {
+        source.withLock { $0.read = read }
+    }
+
+    func contains(_ feature: RaftFeatures) -> Bool {
+        source.withLock { $0 }.read().contains(feature)
+    }
+
+    /// Throws `failedPrecondition` unless all members have a feature.
+    func require(_ feature: RaftFeatures, for operation: String = "this") throws(DatabaseError) {
+        guard contains(feature) else {
+            throw DatabaseError(
+                .failedPrecondition,
+                "\(operation) needs all nodes to run this version; upgrade the others",
+                reason: .upgradeRequired)
+        }
+    }
 }

@@ -47,7 +47,7 @@ package struct StoredDatabase: Sendable {
             configuration: DatabaseConfiguration(), fileSystem: fileSystem, directory: directory,
             hasThreads: false)
         try database.restore(from: WithoutStagedBatch(source: source), index: index)
-        let files = Dictionary(grouping: database.tableFiles, by: \.table)
+        let files = Dictionary(grouping: database.storage.tableFiles, by: \.table)
         self.index = index
         self.tables = database.tablesIncludingStaged.map { table in
             Table(

@@ -3,7 +3,6 @@ package import MarbleRaft
 package import MarbleReplication
 import MarbleStore
 package import NIOCore
-import Synchronization
 
 /// Applies an archived log to the snapshot of a backup, for point-in-time recovery. All calls block.
 ///
@@ -56,7 +55,7 @@ package final class LogReplay {
         }
         _ = database.apply([entry])
         if let failure = database.failure { throw failure }
-        if let failure = database.filesFailure { throw failure }
+        if let failure = database.storage.filesFailure { throw failure }
     }
 
     /// The state after the last applied entry.
@@ -70,12 +69,11 @@ package final class LogReplay {
 
     /// Also true for a part that the cluster rejected regardless of the earlier ones.
     private func hasEarlierParts(of command: WriteCommand, term: RaftTerm) -> Bool {
-        guard let part = command.part, part.number > 0, (try? database.table(for: command)) != nil
+        guard let part = command.part, part.number > 0,
+            (try? database.rows.table(for: command)) != nil
         else { return true }
-        let refusal = database.refusedStreams.withLock {
-            $0.refusedIndex(of: command.streamID, term: term)
-        }
-        return refusal != nil
-            || database.stagedBatch.withLock { $0?.isContinued(by: command, part) == true }
+        var refusedStreams = database.sequencer.state.refusedStreams
+        return refusedStreams.refusedIndex(of: command.streamID, term: term) != nil
+            || database.rows.staged?.isContinued(by: command, part) == true
     }
 }

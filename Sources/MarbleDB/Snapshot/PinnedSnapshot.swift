@@ -28,7 +28,7 @@ package struct PinnedSnapshot: Sendable {
         capture = DatabaseCapture(
             index: index, tables: captured, sessions: pin.sessions,
             refusedStreams: pin.refusedStreams, stagedBatch: pin.stagedBatch,
-            scanLimit: database.scanLimit(columnCount: 0), files: database.files,
+            scanLimit: database.configuration.scanLimit(columnCount: 0), files: database.files,
             keepsFiles: false, patience: .untilFailure)
     }
 
@@ -52,6 +52,6 @@ package struct PinnedSnapshot: Sendable {
 extension Database {
     /// The state at an index that is pinned, for a backup. Throws `notFound` if it isn't kept here.
     package func pinnedSnapshot(at index: RaftIndex) throws(DatabaseError) -> PinnedSnapshot {
-        PinnedSnapshot(try pinned(index), index: index, of: self)
+        PinnedSnapshot(try pins.pinned(index), index: index, of: self)
     }
 }

@@ -71,7 +71,7 @@ package struct DatabaseTransaction: Sendable {
     /// - Throws: a conflict if this node has already applied another write of one of the rows.
     package mutating func write(_ write: TableWrite) throws(DatabaseError) -> Int {
         guard let captured = state.tables[write.table] else {
-            throw Database.noTable(JSONValue.quoted(write.table))
+            throw Catalog.noTable(JSONValue.quoted(write.table))
         }
         let (table, outline) = (captured.table, try state.outline(of: write.table))
         var capture = captured.capture
@@ -121,7 +121,7 @@ package struct DatabaseTransaction: Sendable {
     /// Removes all rows of a table without a primary key, and returns how many there were. Any concurrent write to the table
     /// is then a conflict, because the commit would remove its rows too.
     package mutating func empty(_ name: String) throws(DatabaseError) -> Int {
-        try database.require(.tableReplacement, for: "emptying a table in a transaction")
+        try database.features.require(.tableReplacement, for: "emptying a table in a transaction")
         let outline = try state.outline(of: name)
         precondition(outline.primaryKey.isEmpty, "rows with a key are deleted by key")
         var written = ReadSet(index: snapshot.index)

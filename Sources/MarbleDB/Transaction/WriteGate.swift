@@ -54,7 +54,7 @@ package final class WriteGate: Sendable {
             decoded.withLock { decoded in
                 let footprint =
                     decoded
-                    ?? WriteFootprint(proposal.payloads, in: database.catalog.withLock { $0 })
+                    ?? WriteFootprint(proposal.payloads, in: database.catalog.current)
                 decoded = footprint
                 return footprint
             }

@@ -22,7 +22,7 @@ struct StreamColumns {
         if isNew, table.primaryKey.isEmpty || schema.fields.count == table.primaryKey.count {
             // Whoever deletes by key doesn't say what else the table will have.
             rows = .success(try Self.way(schema, to: table, .allColumns))
-            keys = .failure(Database.noTable(JSONValue.quoted(table.name)))
+            keys = .failure(Catalog.noTable(JSONValue.quoted(table.name)))
             return
         }
         if Self.hasSameBytes(schema, as: table.schema) {

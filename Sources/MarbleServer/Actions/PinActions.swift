@@ -21,7 +21,7 @@ struct PinActions: Sendable {
         let extended = try reader.count("index").map(UInt64.init)
         let isFlight = try reader.bool("flight") ?? false
         try reader.finish()
-        let command = try database.pinCommand(
+        let command = try database.commands.pinCommand(
             for: .seconds(min(seconds, Int64(UInt32.max))), extending: extended,
             purpose: isFlight ? .flight : purpose)
         let result = try await writes.commit(command)
@@ -42,9 +42,10 @@ struct PinActions: Sendable {
         try reader.finish()
         guard let index = given else { throw reader.missing("index") }
         if let read {
-            if database.noteRead(read, ofFlightAt: index) { releaseAfterGracePeriod(index) }
+            if database.pins.noteRead(read, ofFlightAt: index) { releaseAfterGracePeriod(index) }
         } else {
-            try await writes.commit(try database.unpinCommand(index: index, purpose: purpose))
+            try await writes.commit(
+                try database.commands.unpinCommand(index: index, purpose: purpose))
         }
         return JSONWriter.object { $0.member("index", index) }
     }
@@ -52,9 +53,9 @@ struct PinActions: Sendable {
     private func releaseAfterGracePeriod(_ index: UInt64) {
         Task { [weak writes] in
             try? await Task.sleep(for: Self.flightGracePeriod)
-            guard let writes, writes.database.isReleasedWhenRead(index) else { return }
+            guard let writes, writes.database.pins.isReleasedWhenRead(index) else { return }
             // If this fails, the pin expires.
-            _ = try? await writes.commit(try writes.database.unpinCommand(index: index))
+            _ = try? await writes.commit(try writes.database.commands.unpinCommand(index: index))
         }
     }
 

@@ -71,7 +71,8 @@ struct TableActions: Sendable {
         let givenName = try reader.string("table")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("table") }
-        let receipt = try await writes.commit(try database.truncateTableCommand(name: name))
+        let receipt = try await writes.commit(
+            try database.commands.truncateTableCommand(name: name))
         return JSONWriter.object { writer in
             writer.member("table", name)
             writer.member("index", receipt.index)
@@ -95,7 +96,7 @@ struct TableActions: Sendable {
                     .invalidArgument,
                     "\"rename_to\" can't be combined with column changes; use a separate call")
             }
-            let command = try database.renameTableCommand(name: name, to: other)
+            let command = try database.commands.renameTableCommand(name: name, to: other)
             return Self.answer(table: other, index: try await writes.commit(command).index)
         }
         guard let schemaText else { throw reader.missing("schema") }
@@ -111,7 +112,7 @@ struct TableActions: Sendable {
             throw FlightError(.invalidArgument, "\"defaults\" must have one row")
         }
         let message = try Self.schemaMessage(schemaText)
-        let command = try database.redefineTableCommand(
+        let command = try database.commands.redefineTableCommand(
             name: name, schemaMessage: message, renamed: formerNames, defaults: defaults)
         return Self.answer(table: name, index: try await writes.commit(command).index)
     }
@@ -141,7 +142,7 @@ struct TableActions: Sendable {
         guard tables == nil || index != nil else {
             throw FlightError(.invalidArgument, "\"unchanged_tables\" needs \"unchanged_since\"")
         }
-        let command = try database.transactionCommand(
+        let command = try database.commands.transactionCommand(
             parts, unchangedSince: index.map { UInt64($0) },
             tables: tables ?? Set(parts.map(\.table)).sorted())
         let receipt = try await writes.commit(command)
@@ -172,7 +173,7 @@ struct TableActions: Sendable {
         let givenName = try reader.string("table")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("table") }
-        let result = try await writes.commit(try database.compactTableCommand(name: name))
+        let result = try await writes.commit(try database.commands.compactTableCommand(name: name))
         return JSONWriter.object { writer in
             writer.member("table", name)
             writer.member("index", result.index)

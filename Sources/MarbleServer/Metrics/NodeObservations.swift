@@ -73,7 +73,7 @@ struct NodeObservations: Sendable {
         ) -> MetricObservation {
             MetricObservation(label, value, dimensions: dimensions, isCounter: true)
         }
-        let load = database.storageLoad
+        let load = database.storage.load
         let reads = tableReads.rowCounts
         var observations = [
             MetricObservation("table_sealed_bytes", Double(load.sealedByteCount)),
@@ -93,7 +93,7 @@ struct NodeObservations: Sendable {
         ] {
             observations.append(counter("table_key_lookups", Double(count), [("result", result)]))
         }
-        let files = database.tableFiles.map(\.file)
+        let files = database.storage.tableFiles.map(\.file)
         for (level, files) in Dictionary(grouping: files, by: \.level) {
             let dimensions = [("level", String(level))]
             func observe(_ label: String, _ value: Int) {

@@ -108,7 +108,7 @@ public final class MarbleNode: Service {
         services.router.attach(raft, localClient: makeLocalClient())
         database.setMemberFeatures { [weak raft] in raft?.memberFeatures ?? RaftFeatures() }
         let logger = logging.logger(.node)
-        database.onFilesFailure { failure in
+        database.storage.onFilesFailure { failure in
             if let failure {
                 logger.error(
                     "failed to write table files; new rows stay in memory",

@@ -55,7 +55,7 @@ struct FlightPins: Sendable {
     /// Reports to the leader that a request has been answered, if it is for an endpoint of a flight. Doesn't wait.
     func reportRead(_ request: ScanRequest, _ context: FlightCallContext) {
         guard let index = request.pinnedIndex, request.part != nil, !request.isExplained,
-            database.isReleasedWhenRead(index)
+            database.pins.isReleasedWhenRead(index)
         else { return }
         var read = ScanRequest(table: request.table)
         read.part = request.part

@@ -31,7 +31,8 @@ final class NodeReadiness: Sendable {
     /// The health of the node now.
     var nodeHealth: NodeHealth {
         stage.withLockedValue { $0 == .stopping }
-            ? .stopping : NodeHealth(try? router.raft(), filesFailure: database.filesFailure)
+            ? .stopping
+            : NodeHealth(try? router.raft(), filesFailure: database.storage.filesFailure)
     }
 
     /// Tries linearizable reads until one works: from then on the node is ready.

@@ -173,7 +173,7 @@ struct SystemFlightRows {
     private func pins() -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.pins.schema)
         let columns = builder.columns
-        for pin in sources.database.pinDescriptions {
+        for pin in sources.database.pins.descriptions {
             columns[0].append(pin.index)
             columns[1].append("\(pin.purpose)")
             columns[2].append(pin.remainingTime / .seconds(1))
@@ -184,7 +184,7 @@ struct SystemFlightRows {
     private func files() -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.sstables.schema)
         let columns = builder.columns
-        for (table, file) in sources.database.tableFiles {
+        for (table, file) in sources.database.storage.tableFiles {
             columns[0].append(table)
             columns[1].append(file.name)
             columns[2].append(file.runID)
@@ -199,7 +199,7 @@ struct SystemFlightRows {
     private func compactions() -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.compactions.schema)
         let columns = builder.columns
-        for compaction in sources.database.compactions {
+        for compaction in sources.database.storage.compactions {
             columns[0].append(compaction.table)
             columns[1].append(compaction.runID)
             columns[2].append(

@@ -67,10 +67,10 @@ struct LeaderWrites: Sendable {
         for _ in commit.emptiedTables.dropFirst() {
             try database.checkApplied(against: commit.reads)
             // There is no pin at index 0, so this entry changes nothing.
-            spareIndexes.append(try await propose(database.unpinCommand(index: 0)).index)
+            spareIndexes.append(try await propose(database.commands.unpinCommand(index: 0)).index)
         }
         do {
-            return try database.commands(
+            return try database.commands.entries(
                 for: commit, streamID: .random(in: .min ... .max), spareIndexes: spareIndexes)
         } catch {
             // Rows that were made for a table's former columns are a conflict, not the client's mistake.
@@ -88,7 +88,7 @@ struct LeaderWrites: Sendable {
 
     /// The command that gives a table's columns of the type null the types of a write's; nil if it needs none.
     private func typingCommand(for write: TableWrite) -> ByteBuffer? {
-        let writer = try? database.openWriter(
+        let writer = try? database.commands.openWriter(
             table: write.table, schemaMessage: ByteBuffer(encapsulating: write.rows.schema),
             canAlter: raft.memberFeatures.contains(.writeStreams))
         guard let preparation = writer?.preparation, !preparation.createsTable else { return nil }

@@ -104,7 +104,7 @@ final class WriteService: Sendable {
         _ raft: RaftServer, table: String, schema: ByteBuffer, isValid: Bool
     ) async throws -> TableWriter {
         while true {
-            let writer = try database.openWriter(
+            let writer = try database.commands.openWriter(
                 table: table, schemaMessage: schema,
                 canAlter: raft.memberFeatures.contains(.writeStreams))
             guard isValid, let preparation = writer.preparation else { return writer }

@@ -338,7 +338,8 @@ package final class CommitSimulation {
     }
 
     private func command(for commit: Commit) throws -> ByteBuffer {
-        guard case .one(let command) = try database.commands(for: commit, streamID: 0) else {
+        guard case .one(let command) = try database.commands.entries(for: commit, streamID: 0)
+        else {
             throw Violation(description: "a small commit was cut into parts")
         }
         return command

@@ -85,11 +85,11 @@ final class ModelledDatabase: Sendable {
         case 0:
             model.keyed = nil
             return (try production.dropTableCommand(name: Self.keyedTable), false)
-        case 1: return (try production.compactTableCommand(name: Self.keyedTable), false)
+        case 1: return (try production.commands.compactTableCommand(name: Self.keyedTable), false)
         // Pins are never given back, and a database keeps a hundred.
         case 2...3 where index < 1500:
             model.pinned = (index, rows)
-            return (try production.pinCommand(for: .seconds(3600)), false)
+            return (try production.commands.pinCommand(for: .seconds(3600)), false)
         case 4..<12:
             for key in keys { rows[key] = nil }
             model.keyed = rows

@@ -166,10 +166,10 @@ final class NodeProcess {
     private func finishFiles() -> Bool {
         guard let database = machine.database?.production else { return true }
         database.runFileJobs(merges: false)
-        let open = database.compactions.filter { $0.state != .done }
+        let open = database.storage.compactions.filter { $0.state != .done }
         // A merge of what another one is yet to write waits for that one.
         if open.count > 1 { database.runFileJobs() }
-        let left = database.compactions.filter { $0.state != .done }
+        let left = database.storage.compactions.filter { $0.state != .done }
         return left.allSatisfy { !$0.mergedRunIDs.isEmpty } && left.count < 2
     }
 

@@ -167,7 +167,7 @@ extension Simulation {
 
     func scheduleFileJobs(_ node: SimulatedNode, _ process: NodeProcess) {
         guard !process.isFileJobScheduled, let database = process.machine.database?.production,
-            database.compactions.contains(where: { $0.state != .done })
+            database.storage.compactions.contains(where: { $0.state != .done })
         else { return }
         process.isFileJobScheduled = true
         schedule(

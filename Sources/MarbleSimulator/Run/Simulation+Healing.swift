@@ -153,7 +153,7 @@ extension Simulation {
             _ = try? database.production.snapshot()
             database.check(&random)
             checkDatabase(node)
-            let names = database.production.tableFiles.map(\.file.name).sorted()
+            let names = database.production.storage.tableFiles.map(\.file.name).sorted()
             if let files, files != names {
                 checker.fail(
                     .sameState, "node \(node.id) has the files \(names), others \(files)")

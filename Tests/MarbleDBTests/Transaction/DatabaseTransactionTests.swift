@@ -23,7 +23,8 @@ import Testing
     private func commit(_ transaction: DatabaseTransaction) throws {
         let commit = try transaction.commit()
         try log.database.checkApplied(against: commit.reads)
-        guard case .one(let command) = try log.database.commands(for: commit, streamID: 1) else {
+        guard case .one(let command) = try log.database.commands.entries(for: commit, streamID: 1)
+        else {
             return #expect(Bool(false))
         }
         try log.commit(command)
@@ -82,7 +83,7 @@ import Testing
         _ = try transaction.write(write([Row(id: 4)]))
         #expect(try Set(contents().keys) == [1, 2])
         guard
-            case .one(let command) = try log.database.commands(
+            case .one(let command) = try log.database.commands.entries(
                 for: transaction.commit(), streamID: 1)
         else { return #expect(Bool(false)) }
         // The release before this one must stop at the entry.
@@ -99,7 +100,7 @@ import Testing
         #expect(log.database.tables.map(\.name) == ["t"])
         func publish(replacing: Bool) throws {
             try log.commit(
-                log.database.publishTableCommand(
+                log.database.commands.publishTableCommand(
                     .init(stagingTable: staged, name: "t", isReplacing: replacing)))
         }
         let error = #expect(throws: DatabaseError.self) { try publish(replacing: false) }
@@ -153,7 +154,7 @@ import Testing
 
     @Test func `a command can't hide a write that isn't plain`() throws {
         try log.create(primaryKey: ["id"])
-        let inner = try log.database.transactionCommand(
+        let inner = try log.database.commands.transactionCommand(
             [write([Row(id: 1)])], unchangedSince: nil, tables: [])
         let outer = CommandEncoder.transaction([inner], rowCount: 1, condition: nil)
         #expect(throws: DatabaseError.self) { try log.commit(outer) }
@@ -230,7 +231,7 @@ import Testing
         _ schema: ArrowSchema, renamed: [String: String] = [:], defaults: ArrowRecordBatch? = nil
     ) throws {
         try log.commit(
-            log.database.redefineTableCommand(
+            log.database.commands.redefineTableCommand(
                 name: "t", schemaMessage: DatabaseFixtures.schemaMessage(schema), renamed: renamed,
                 defaults: defaults))
     }
@@ -239,13 +240,13 @@ import Testing
         try log.create(primaryKey: ["id"])
         let payload = try log.payload(DatabaseFixtures.batch([Row(id: 2)]))
         try log.write([Row(id: 1)])
-        try log.commit(log.database.renameTableCommand(name: "t", to: "other"))
+        try log.commit(log.database.commands.renameTableCommand(name: "t", to: "other"))
         try log.commit(payload)
         #expect(try batches("other").rowCount == 2)
         #expect(throws: DatabaseError.self) { try batches() }
         try log.create("t")
         let error = #expect(throws: DatabaseError.self) {
-            try log.commit(log.database.renameTableCommand(name: "other", to: "t"))
+            try log.commit(log.database.commands.renameTableCommand(name: "other", to: "t"))
         }
         #expect(error?.code == .alreadyExists)
     }

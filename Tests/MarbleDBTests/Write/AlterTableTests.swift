@@ -24,7 +24,7 @@ import Testing
 
     /// What a stream's first batch does.
     private func write(_ batch: ArrowRecordBatch, to log: LoggedDatabase) throws {
-        let writer = try log.database.openWriter(
+        let writer = try log.database.commands.openWriter(
             table: "t", schemaMessage: DatabaseFixtures.schemaMessage(batch.schema),
             canAlter: true)
         if let preparation = writer.preparation { try log.commit(preparation.command) }
@@ -80,7 +80,7 @@ import Testing
         try write(batch(schema(.null, .null), [[.int(1), .null, .null]]), to: log)
         let commands = try [ArrowType.int64, .utf8].map { type in
             try #require(
-                log.database.openWriter(
+                log.database.commands.openWriter(
                     table: "t",
                     schemaMessage: DatabaseFixtures.schemaMessage(schema(type, .null)),
                     canAlter: true
@@ -100,7 +100,7 @@ import Testing
         try write(batch(schema(.null, .null), [[.int(1), .null, .null]]), to: log)
         func payload(_ note: ArrowValue) throws -> ByteBuffer? {
             let batch = batch(schema(.utf8, .null), [[.int(2), note, .null]])
-            let writer = try log.database.openWriter(
+            let writer = try log.database.commands.openWriter(
                 table: "t", schemaMessage: DatabaseFixtures.schemaMessage(batch.schema),
                 canAlter: false)
             #expect(writer.preparation == nil)
@@ -119,7 +119,7 @@ import Testing
         let log = LoggedDatabase()
         try write(batch(schema(.null, .null), [[.int(1), .null, .null]]), to: log)
         let huge = schema(.fixedSizeList(of: .int64, size: Int(Int32.max)), .null)
-        let preparation = try log.database.openWriter(
+        let preparation = try log.database.commands.openWriter(
             table: "t", schemaMessage: DatabaseFixtures.schemaMessage(huge), canAlter: true
         ).preparation
         let command = try #require(preparation).command

@@ -267,7 +267,7 @@ import Testing
         let log = LoggedDatabase()
         let batch = DatabaseFixtures.batch([Row(id: 1)])
         func open(_ schema: ArrowSchema) throws -> TableWriter {
-            try log.database.openWriter(
+            try log.database.commands.openWriter(
                 table: "t", schemaMessage: DatabaseFixtures.schemaMessage(schema), canAlter: true)
         }
         func encode(_ batch: ArrowRecordBatch, _ writer: TableWriter, _ metadata: String = "")

@@ -1,7 +1,6 @@
 package import MarbleRaft
 import MarbleReplication
 import MarbleStore
-package import NIOCore
 import Synchronization
 
 /// Who has pinned a snapshot. Each purpose has its own limit, so that readers can't prevent a backup.
@@ -14,7 +13,7 @@ package enum PinPurpose: UInt8, Sendable {
     case flight = 1
     case backup = 2
 
-    var countMax: Int { self == .backup ? 16 : Database.pinCountMax }
+    var countMax: Int { self == .backup ? 16 : PinRegistry.countMax }
 }
 
 /// A pinned snapshot, for the system flight `pins`.
@@ -73,25 +72,25 @@ struct DatabasePin: Sendable {
 ///
 /// A pin isn't part of the state that snapshots have: after a restart a node has only those that the log behind its
 /// snapshot makes anew.
-extension Database {
+package final class PinRegistry: Sendable {
     /// How many snapshots clients may pin at a time, and how many flights may.
-    package static let pinCountMax = 100
+    package static let countMax = 100
     /// How long a state may be kept.
-    package static let pinDurationMax = Duration.seconds(24 * 60 * 60)
+    package static let durationMax = Duration.seconds(24 * 60 * 60)
 
-    /// A proposal that has every replica keep the state that it is applied to; its log index names that state.
-    ///
-    /// - Parameter index: of a state that is kept already, and is to be kept longer.
-    /// - Throws: `resourceExhausted` if too many are kept, `notFound` if the one at `index` isn't,
-    ///   `invalidArgument` for a duration that can't be.
-    package func pinCommand(
-        for duration: Duration, extending index: RaftIndex? = nil, purpose: PinPurpose = .client
-    ) throws(DatabaseError) -> ByteBuffer {
-        try checkPins()
-        guard duration > .zero, duration <= Self.pinDurationMax else {
+    private let pins = Mutex<[RaftIndex: DatabasePin]>([:])
+
+    /// The catalogs of all pinned snapshots.
+    var catalogs: [Catalog] { pins.withLock { $0.values.map(\.catalog) } }
+
+    /// Throws unless a snapshot can be pinned, or the pin at `index` be extended.
+    func checkPin(
+        for duration: Duration, extending index: RaftIndex?, purpose: PinPurpose
+    ) throws(DatabaseError) {
+        guard duration > .zero, duration <= Self.durationMax else {
             throw DatabaseError(
                 .invalidArgument,
-                "a snapshot can be pinned for 1 to \(Int(Self.pinDurationMax / .seconds(1))) seconds"
+                "a snapshot can be pinned for 1 to \(Int(Self.durationMax / .seconds(1))) seconds"
             )
         }
         if let index {
@@ -107,16 +106,11 @@ extension Database {
                 )
             }
         }
-        return CommandEncoder.pin(PinCommand(index: index, duration: duration, purpose: purpose))
     }
 
-    /// A proposal that ends a pin. If there is none, nothing happens.
-    package func unpinCommand(
-        index: RaftIndex, purpose: PinPurpose = .client
-    ) throws(DatabaseError) -> ByteBuffer {
-        try checkPins()
+    /// Throws if the pin at `index` may not be released for this purpose.
+    func checkUnpin(_ index: RaftIndex, purpose: PinPurpose) throws(DatabaseError) {
         if let pin = try? pinned(index) { try checkOwner(of: pin, at: index, purpose) }
-        return CommandEncoder.unpin(index)
     }
 
     private func checkOwner(
@@ -130,7 +124,7 @@ extension Database {
     }
 
     /// This node's pins, by index.
-    package var pinDescriptions: [PinDescription] {
+    package var descriptions: [PinDescription] {
         let now = ContinuousClock.now
         return pins.withLock { pins in
             pins.map {
@@ -157,25 +151,11 @@ extension Database {
         }
     }
 
-    /// A proposal that merges a table's files into one run without overwritten and deleted rows.
-    package func compactTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
-        try checkPins()
-        let table = try find(name)
-        return !table.isKeyed && membersHave(.unkeyedCompaction)
-            ? CommandEncoder.compactUnkeyedTable(id: table.writeID)
-            : CommandEncoder.compactTable(id: table.writeID)
-    }
-
-    private func checkPins() throws(DatabaseError) {
-        guard membersHave(.pins) else {
-            throw DatabaseError(
-                .failedPrecondition, "this needs all nodes to run this version; upgrade the others",
-                reason: .upgradeRequired)
-        }
-    }
-
-    func pin(_ command: PinCommand, _ entry: RaftEntry) -> AppliedOutcome {
-        let end = ContinuousClock.now + min(command.duration, Self.pinDurationMax)
+    func pin(
+        _ command: PinCommand, _ entry: RaftEntry, catalog: Catalog,
+        writes: (sessions: SessionTable, refusedStreams: RefusedStreams), stagedBatch: StagedBatch?
+    ) -> AppliedOutcome {
+        let end = ContinuousClock.now + min(command.duration, Self.durationMax)
         if let index = command.index {
             // Another program may need it for longer.
             pins.withLock { pins in
@@ -184,15 +164,14 @@ extension Database {
                 pins[index]?.progress = nil
             }
         } else {
-            let catalog = catalog.withLock { $0 }
             let tables = catalog.sortedByID
             let pin = DatabasePin(
                 term: entry.term, catalog: catalog,
                 captures: Dictionary(
                     uniqueKeysWithValues: tables.map { ($0.id, $0.store.capture()) }),
                 changes: Dictionary(uniqueKeysWithValues: tables.map { ($0.id, $0.store.changes) }),
-                sessions: sessions.withLock { $0 }, refusedStreams: refusedStreams.withLock { $0 },
-                stagedBatch: stagedBatch.withLock { $0 }, end: end, purpose: command.purpose,
+                sessions: writes.sessions, refusedStreams: writes.refusedStreams,
+                stagedBatch: stagedBatch, end: end, purpose: command.purpose,
                 progress: command.purpose == .flight ? FlightProgress() : nil)
             pins.withLock { $0[entry.index] = pin }
         }
@@ -206,7 +185,7 @@ extension Database {
 
     /// Lets go of the states whose time is over. True if there were any.
     @discardableResult
-    func releasePins() -> Bool {
+    func releaseExpired() -> Bool {
         let ended = pins.withLock { pins -> [DatabasePin] in
             if pins.isEmpty { return [] }
             let now = ContinuousClock.now

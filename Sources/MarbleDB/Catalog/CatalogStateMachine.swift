@@ -1,0 +1,225 @@
+import MarbleArrow
+import MarbleRaft
+import MarbleReplication
+import MarbleStore
+
+/// Applies the commands that create, alter, empty, replace and drop tables.
+struct CatalogStateMachine: Sendable {
+    let configuration: DatabaseConfiguration
+    let catalog: SharedCatalog
+    let storage: TableStorage
+    let rows: RowStateMachine
+    let changeFeed: ChangeFeed
+
+    func create(
+        _ command: CreateTableCommand, _ entry: RaftEntry
+    ) throws(DatabaseError) -> AppliedOutcome {
+        let definition = try TableDefinition(
+            name: command.name, schemaMessage: command.schemaMessage,
+            primaryKey: command.primaryKey)
+        let (existing, count) = catalog.withLock { ($0.byName[command.name], $0.count) }
+        if let existing {
+            let isSame =
+                existing.primaryKey == definition.primaryKey
+                && existing.schema.hasSameFields(as: definition.schema)
+            if command.ifNotExists && isSame {
+                return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
+            }
+            throw DatabaseError(
+                .alreadyExists,
+                "table \"\(command.name)\" exists already"
+                    + (isSame ? "" : ", with different columns or a different primary key")
+                    + "; drop it first, or choose another name", reason: .tableExists)
+        }
+        guard count < configuration.tableCountMax else {
+            throw DatabaseError(
+                .resourceExhausted,
+                """
+                table "\(command.name)" would exceed the limit of \
+                \(configuration.tableCountMax) tables; drop a table that isn't needed
+                """)
+        }
+        let table = Table(
+            id: entry.index, definition: definition, store: storage.storeConfiguration)
+        catalog.withLock { $0.add(table) }
+        changeFeed.begin(table.writeID, at: entry.index, isNew: true)
+        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
+    }
+
+    func alter(
+        _ command: AlterTableCommand, _ entry: RaftEntry
+    ) throws(DatabaseError) -> AppliedOutcome {
+        guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
+            throw DatabaseError(
+                .notFound,
+                "the table was dropped before its columns were assigned types; write again",
+                reason: .tableAltered)
+        }
+        // Where another stream was faster, the leader looks again what is missing.
+        if table.writeID == command.tableID {
+            let altered = try table.altered(
+                command.schemaMessage, at: entry.index,
+                limit: configuration.scanLimit(columnCount: 0),
+                store: storage.storeConfiguration)
+            if let staged = rows.staged, staged.table.id == table.id {
+                rows.staged = try staged.moved(to: altered)
+            }
+            catalog.withLock { $0.add(altered) }
+            changeFeed.redefine(
+                table.writeID, table.schema, to: altered.writeID, at: entry.index)
+            storage.release(table)
+            storage.changed(altered, unsealedByteCount: 0)
+        }
+        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
+    }
+
+    /// An empty table takes the place of the full one; whoever reads that isn't disturbed.
+    func truncate(
+        _ id: UInt64, _ entry: RaftEntry
+    ) throws(DatabaseError) -> AppliedOutcome {
+        guard let table = catalog.withLock({ $0.byID[id] }) else {
+            throw DatabaseError(
+                .notFound, "the table was dropped before it was emptied", reason: .tableAltered)
+        }
+        _ = try empty(table, as: entry.index, at: entry.index)
+        return AppliedOutcome(
+            index: entry.index, term: entry.term, rowCount: table.store.capture().rowCount)
+    }
+
+    /// Replaces a table by an empty one with the same definition and another ID, and returns that.
+    func empty(_ table: Table, as id: UInt64, at index: RaftIndex) throws(DatabaseError) -> Table {
+        let definition = try TableDefinition(
+            name: table.name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
+        catalog.withLock { $0.noteTruncation(of: table, newID: id) }
+        changeFeed.truncate(table.writeID, to: id, at: index)
+        let empty = Table(id: id, definition: definition, store: storage.storeConfiguration)
+        if id < index { empty.markChanged(at: index) }
+        replace(table, with: empty)
+        changeFeed.end(table.writeID, .dropped)
+        return empty
+    }
+
+    func drop(
+        _ name: String, _ entry: RaftEntry
+    ) throws(DatabaseError) -> AppliedOutcome {
+        let table = try catalog.find(name)
+        replace(table, with: nil)
+        changeFeed.end(table.writeID, .dropped)
+        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
+    }
+
+    /// Takes a table out of the catalog. Its successor appears in the same step, because scans look tables up while entries are
+    /// applied.
+    private func replace(_ table: Table, with successor: Table?) {
+        catalog.withLock { catalog in
+            catalog.remove(table)
+            if let successor { catalog.add(successor) }
+        }
+        release(table)
+    }
+
+    func publish(
+        _ command: PublishTableCommand, _ entry: RaftEntry
+    ) throws(DatabaseError) -> AppliedOutcome {
+        guard let staged = catalog.withLock({ $0.byID[command.tableID] }),
+            staged.name != command.name
+        else { throw StagingTable.gone(command.name) }
+        let published = try staged.renamed(command.name)
+        let old = catalog.withLock { $0.byName[command.name] }
+        guard old == nil || command.isReplacing else {
+            throw DatabaseError(
+                .alreadyExists,
+                "table \"\(command.name)\" exists already; drop it first, or choose another name",
+                reason: .tableExists)
+        }
+        published.markChanged(at: entry.index)
+        // One step, because scans look tables up while entries are applied.
+        catalog.withLock { catalog in
+            if let old { catalog.remove(old) }
+            catalog.remove(staged)
+            catalog.add(published)
+        }
+        if let old {
+            release(old)
+            changeFeed.end(old.writeID, .dropped)
+        }
+        storage.rename(staged, to: published)
+        return AppliedOutcome(
+            index: entry.index, term: entry.term, rowCount: published.store.capture().rowCount)
+    }
+
+    func redefine(
+        _ command: RedefineTableCommand, _ entry: RaftEntry
+    ) throws(DatabaseError) -> AppliedOutcome {
+        guard let table = catalog.withLock({ $0.byID[command.tableID] }),
+            table.writeID == command.tableID
+        else {
+            throw DatabaseError(
+                .notFound,
+                "the table was dropped or altered before its columns could be changed; try again",
+                reason: .tableAltered
+            )
+        }
+        guard command.name == table.name || catalog.withLock({ $0.byName[command.name] == nil })
+        else {
+            throw DatabaseError(
+                .alreadyExists, "table \"\(command.name)\" exists already; choose another name",
+                reason: .tableExists)
+        }
+        if command.sources.isEmpty {
+            let renamed = try table.renamed(command.name)
+            catalog.withLock {
+                $0.remove(table)
+                $0.add(renamed)
+            }
+            // Whoever goes on by the name may mean another table.
+            changeFeed.end(table.writeID, .renamed(entry.index))
+            changeFeed.begin(table.writeID, at: entry.index, isNew: false)
+            storage.rename(table, to: renamed)
+        } else {
+            let redefined = try table.redefined(
+                by: command, at: entry.index, limit: configuration.scanLimit(columnCount: 0),
+                store: storage.storeConfiguration)
+            replace(table, with: redefined)
+            changeFeed.redefine(
+                table.writeID, table.schema, to: redefined.writeID, at: entry.index)
+            if command.name != table.name {
+                changeFeed.end(redefined.writeID, .renamed(entry.index))
+                changeFeed.begin(redefined.writeID, at: entry.index, isNew: false)
+            }
+            storage.changed(redefined, unsealedByteCount: 0)
+        }
+        return AppliedOutcome(
+            index: entry.index, term: entry.term, rowCount: table.store.capture().rowCount)
+    }
+
+    /// The tables that a transaction empties, with the IDs of their successors.
+    func tables(
+        truncatedBy command: TransactionCommand, at index: RaftIndex
+    ) throws(DatabaseError) -> [(table: Table, newID: UInt64)] {
+        var tables: [(table: Table, newID: UInt64)] = []
+        for truncation in command.truncations {
+            let newID = truncation.newID ?? index
+            let catalog = catalog.current
+            guard let table = catalog.byID[truncation.tableID] else {
+                throw DatabaseError(
+                    .notFound, "the table was dropped before it was emptied", reason: .tableAltered)
+            }
+            guard !table.isKeyed, newID <= index, catalog.byID[newID] == nil,
+                !tables.contains(where: { $0.table === table || $0.newID == newID })
+            else {
+                throw DatabaseError(
+                    .invalidArgument, "table \"\(table.name)\" can't be emptied by this transaction"
+                )
+            }
+            tables.append((table, newID))
+        }
+        return tables
+    }
+
+    /// Stops accounting for a table that has left the catalog.
+    private func release(_ table: Table) {
+        rows.dropStagedBatch { $0.table.id == table.id }
+        storage.release(table)
+    }
+}

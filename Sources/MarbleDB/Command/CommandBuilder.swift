@@ -1,0 +1,323 @@
+package import MarbleArrow
+import MarbleArrowNIO
+package import MarbleRaft
+import MarbleReplication
+import MarbleStore
+package import NIOCore
+
+/// The log entries of a commit.
+package enum CommitCommands: Sendable {
+    case one(ByteBuffer)
+    /// A large write. Its last part makes all rows visible.
+    case parts(BatchParts)
+}
+
+/// Validates requests against the current state, and encodes them as proposals. It changes nothing.
+package final class CommandBuilder: Sendable {
+    private let configuration: DatabaseConfiguration
+    private let storeConfiguration: StoreConfiguration
+    private let catalog: SharedCatalog
+    private let sequencer: WriteSequencer
+    private let pins: PinRegistry
+    private let features: MemberFeatures
+
+    init(
+        _ configuration: DatabaseConfiguration, storeConfiguration: StoreConfiguration,
+        catalog: SharedCatalog, sequencer: WriteSequencer, pins: PinRegistry,
+        features: MemberFeatures
+    ) {
+        self.configuration = configuration
+        self.storeConfiguration = storeConfiguration
+        self.catalog = catalog
+        self.sequencer = sequencer
+        self.pins = pins
+        self.features = features
+    }
+
+    func createTableCommand(
+        name: String, schemaMessage: ByteBuffer, primaryKey: [String]?, ifNotExists: Bool = false
+    ) throws(DatabaseError) -> ByteBuffer {
+        _ = try catalog.current.table(named: name)
+        let definition = try TableDefinition(
+            proposed: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
+            hasAllKeys: features.contains(.pins))
+        return CommandEncoder.createTable(definition, ifNotExists: ifNotExists)
+    }
+
+    func dropTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
+        try TableDefinition.check(name: name)
+        _ = try catalog.current.table(named: name)
+        return CommandEncoder.dropTable(name: name)
+    }
+
+    func writer(
+        table name: String, schemaMessage: ByteBuffer
+    ) throws(DatabaseError) -> TableWriter {
+        let table = try catalog.find(name)
+        let (schema, _) = try TableDefinition.decodeSchema(
+            schemaMessage, subject: "the stream to table \"\(name)\"")
+        return try TableWriter(
+            table: table, schema: schema, configuration: configuration, isRefused: isRefused,
+            tableIDs: tableIDs)
+    }
+
+    /// Whether a session's sequence was refused, and all members can try it again.
+    private func isRefused(session: String, sequence: UInt64) -> Bool {
+        sequencer.hasRefused(session: session, sequence: sequence)
+            && features.contains(.retriedWrites)
+    }
+
+    /// The IDs of tables that a write depends on.
+    private func tableIDs(_ names: [String]) throws(DatabaseError) -> [UInt64] {
+        try features.require(.conditionalWrites, for: "\"unchanged_since\"")
+        return try writeIDs(of: names)
+    }
+
+    /// A proposal that removes all rows of a table.
+    package func truncateTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
+        try features.require(.conditionalWrites)
+        return CommandEncoder.truncateTable(id: try catalog.find(name).writeID)
+    }
+
+    /// A writer for a stream whose table may be missing, or have columns without a type: that changes with the
+    /// stream's first batch, once it is known to be valid. See `TableWriter.preparation`.
+    ///
+    /// - Parameter canAlter: all nodes know the command that gives columns a type.
+    package func openWriter(
+        table name: String, schemaMessage: ByteBuffer, canAlter: Bool
+    ) throws(DatabaseError) -> TableWriter {
+        let (schema, _) = try TableDefinition.decodeSchema(
+            schemaMessage, subject: "the stream to table \"\(name)\"")
+        let definition: TableDefinition
+        let preparation: TablePreparation
+        if let table = try catalog.current.table(named: name) {
+            guard canAlter, let typed = table.schema(typedAs: schema) else {
+                return try writer(table: name, schemaMessage: schemaMessage)
+            }
+            definition = try TableDefinition(
+                name: name, schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(typed)),
+                primaryKey: table.primaryKey)
+            preparation = .alter(table, definition)
+        } else {
+            definition = try TableDefinition(
+                proposed: name, schemaMessage: schemaMessage, primaryKey: nil,
+                hasAllKeys: features.contains(.pins))
+            preparation = .create(definition)
+        }
+        return try TableWriter(
+            table: Table(id: 0, definition: definition, store: storeConfiguration), schema: schema,
+            configuration: configuration, preparation: preparation, isRefused: isRefused,
+            tableIDs: tableIDs)
+    }
+
+    /// A proposal that gives a table another name, and leaves its rows where they are.
+    package func renameTableCommand(name: String, to other: String) throws(DatabaseError)
+        -> ByteBuffer
+    {
+        try features.require(.transactions)
+        let table = try catalog.find(name)
+        let definition = try TableDefinition(
+            name: other, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
+        return CommandEncoder.redefineTable(
+            id: table.writeID, definition, sources: [], defaults: ByteBuffer())
+    }
+
+    /// A proposal that gives a table other columns, also in the rows that it has.
+    ///
+    /// - Parameters:
+    ///   - schemaMessage: all columns, in order.
+    ///   - renamed: the former names of columns, by their new ones.
+    ///   - defaults: one row with what columns get that are new, where that isn't null.
+    /// - Throws: `failedPrecondition` if a column of the primary key would be missing, or if the table is too large.
+    package func redefineTableCommand(
+        name: String, schemaMessage: ByteBuffer, renamed: [String: String],
+        defaults: ArrowRecordBatch?
+    ) throws(DatabaseError) -> ByteBuffer {
+        try features.require(.transactions)
+        let table = try catalog.find(name)
+        let (schema, _) = try TableDefinition.decodeSchema(
+            schemaMessage, subject: "table \"\(name)\"")
+        let byteCount = table.store.capture().byteCount
+        guard byteCount <= Table.redefinedByteCountMax else {
+            throw DatabaseError(
+                .failedPrecondition,
+                """
+                table "\(name)" has \(byteCount) bytes, and columns can be changed only in \
+                tables of up to \(Table.redefinedByteCountMax) bytes; copy its rows into a \
+                new table instead
+                """
+            )
+        }
+        try TableDefinition.checkNames(
+            of: schema.fields.filter { table.schema.index(of: $0.name) == nil }, table: name)
+        let sources = schema.fields.map { table.schema.index(of: renamed[$0.name] ?? $0.name) }
+        var primaryKey: [String] = []
+        for column in table.keyPositions {
+            guard let position = sources.firstIndex(of: column) else {
+                throw DatabaseError(
+                    .failedPrecondition,
+                    "column \"\(table.schema.fields[column].name)\" belongs to the primary key of table \"\(name)\", and can't be dropped"
+                )
+            }
+            primaryKey.append(schema.fields[position].name)
+        }
+        var metadata = schema.metadata
+        if metadata[Table.primaryKeyMetadataKey] != nil {
+            metadata[Table.primaryKeyMetadataKey] = primaryKey.joined(separator: ",")
+        }
+        let message = ByteBuffer(
+            bytes: ArrowIPC.encodeSchema(ArrowSchema(schema.fields, metadata: metadata)))
+        let definition = try TableDefinition(
+            proposed: name, schemaMessage: message, primaryKey: primaryKey, hasAllKeys: true)
+        do throws(ArrowError) {
+            return CommandEncoder.redefineTable(
+                id: table.writeID, definition, sources: sources,
+                defaults: try defaults?.stream() ?? ByteBuffer())
+        } catch {
+            throw DatabaseError(error, in: "table \"\(name)\"")
+        }
+    }
+
+    /// A proposal that publishes a staging table.
+    ///
+    /// - Throws: `notFound` if the staging table is gone; `failedPrecondition` while a member doesn't know the command.
+    package func publishTableCommand(
+        _ publication: Commit.Publication
+    ) throws(DatabaseError) -> ByteBuffer {
+        try features.require(.tableReplacement, for: "replacing a table atomically")
+        try TableDefinition.check(name: publication.name)
+        _ = try catalog.current.table(named: publication.name)
+        guard StagingTable.isName(publication.stagingTable),
+            let staged = catalog.withLock({ $0.byName[publication.stagingTable] })
+        else { throw StagingTable.gone(publication.name) }
+        return CommandEncoder.publishTable(
+            PublishTableCommand(
+                tableID: staged.writeID, name: publication.name,
+                isReplacing: publication.isReplacing))
+    }
+
+    /// A proposal that merges a table's files into one run without overwritten and deleted rows.
+    package func compactTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
+        try features.require(.pins)
+        let table = try catalog.find(name)
+        return !table.isKeyed && features.contains(.unkeyedCompaction)
+            ? CommandEncoder.compactUnkeyedTable(id: table.writeID)
+            : CommandEncoder.compactTable(id: table.writeID)
+    }
+
+    /// A proposal that has every replica keep the state that it is applied to; its log index names that state.
+    ///
+    /// - Parameter index: of a state that is kept already, and is to be kept longer.
+    /// - Throws: `resourceExhausted` if too many are kept, `notFound` if the one at `index` isn't,
+    ///   `invalidArgument` for a duration that can't be.
+    package func pinCommand(
+        for duration: Duration, extending index: RaftIndex? = nil, purpose: PinPurpose = .client
+    ) throws(DatabaseError) -> ByteBuffer {
+        try features.require(.pins)
+        try pins.checkPin(for: duration, extending: index, purpose: purpose)
+        return CommandEncoder.pin(PinCommand(index: index, duration: duration, purpose: purpose))
+    }
+
+    /// A proposal that ends a pin. If there is none, nothing happens.
+    package func unpinCommand(
+        index: RaftIndex, purpose: PinPurpose = .client
+    ) throws(DatabaseError) -> ByteBuffer {
+        try features.require(.pins)
+        try pins.checkUnpin(index, purpose: purpose)
+        return CommandEncoder.unpin(index)
+    }
+
+    /// A proposal of writes that take effect together, or not at all.
+    ///
+    /// - Parameters:
+    ///   - index: refuses them if one of `tables` has changed since this entry of the log; nil for no such condition.
+    /// - Throws: as `TableWriter` for rows that a table can't take; `resourceExhausted` if they don't fit into one entry.
+    package func transactionCommand(
+        _ writes: [TableWrite], unchangedSince index: RaftIndex?, tables: [String]
+    ) throws(DatabaseError) -> ByteBuffer {
+        var condition: WriteCondition?
+        if let index {
+            condition = WriteCondition(index: index, tableIDs: try writeIDs(of: tables))
+        }
+        return try transactionCommand(writes, condition: condition, truncations: [])
+    }
+
+    private func transactionCommand(
+        _ writes: [TableWrite], condition: WriteCondition?,
+        truncations: [TransactionCommand.Truncation]
+    ) throws(DatabaseError) -> ByteBuffer {
+        try features.require(.transactions)
+        var payloads: [ByteBuffer] = []
+        var insertedTables: Set<String> = []
+        var (rowCount, byteCount) = (0, 0)
+        for write in writes {
+            guard write.operation != .insert || insertedTables.insert(write.table).inserted else {
+                throw DatabaseError(
+                    .invalidArgument,
+                    "table \"\(write.table)\": combine all inserts into this table in one write"
+                )
+            }
+            let writer = try writer(for: write)
+            guard write.rows.rowCount > 0, let payload = try writer.encode(write) else { continue }
+            payloads.append(payload)
+            rowCount += write.rows.rowCount
+            byteCount += payload.readableBytes
+        }
+        let byteCountMax = configuration.entryByteCountMax ?? .max
+        guard byteCount <= byteCountMax else {
+            throw DatabaseError(
+                .resourceExhausted,
+                "the writes have \(byteCount) bytes together, the limit is \(byteCountMax); write fewer rows at once"
+            )
+        }
+        return CommandEncoder.transaction(
+            payloads, rowCount: rowCount, condition: condition, truncations: truncations)
+    }
+
+    /// The log entries that apply a commit. They have no condition: the leader validates the commit's reads with `WriteGate`.
+    ///
+    /// - Parameters:
+    ///   - streamID: unique in the term; identifies the parts of a large write.
+    ///   - spareIndexes: indexes of entries that created no table, one for each emptied table after the first. A table's ID is
+    ///     a log index, and the commit's own entry provides only one.
+    package func entries(
+        for commit: Commit, streamID: UInt64, spareIndexes: [RaftIndex] = []
+    ) throws(DatabaseError) -> CommitCommands {
+        if let publication = commit.publication {
+            return .one(try publishTableCommand(publication))
+        }
+        if commit.emptiedTables.isEmpty, commit.writes.count == 1, let write = commit.writes.first {
+            let partsThreshold = min((configuration.entryByteCountMax ?? .max) / 2, 16 << 20)
+            if write.rows.byteCount > partsThreshold, features.contains(.writeStreams),
+                let parts = try writer(for: write).parts(write, streamID: streamID)
+            {
+                return .parts(parts)
+            }
+            // Every release can read a plain write, so an INSERT doesn't prevent a downgrade.
+            if commit.reads.tablesWithRows.isEmpty,
+                let payload = try writer(for: write).encode(write)
+            {
+                return .one(payload)
+            }
+        }
+        var truncations: [TransactionCommand.Truncation] = []
+        for (name, newID) in zip(commit.emptiedTables, [nil] + spareIndexes.map { Optional($0) }) {
+            try features.require(.tableReplacement, for: "emptying a table in a transaction")
+            truncations.append(.init(tableID: try catalog.find(name).writeID, newID: newID))
+        }
+        precondition(truncations.count == commit.emptiedTables.count, "too few spare indexes")
+        return .one(try transactionCommand(commit.writes, condition: nil, truncations: truncations))
+    }
+
+    private func writer(for write: TableWrite) throws(DatabaseError) -> TableWriter {
+        try writer(
+            table: write.table,
+            schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(write.rows.schema)))
+    }
+
+    private func writeIDs(of tables: [String]) throws(DatabaseError) -> [UInt64] {
+        var ids: [UInt64] = []
+        for name in tables { ids.append(try catalog.find(name).writeID) }
+        return ids
+    }
+}

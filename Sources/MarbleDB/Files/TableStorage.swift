@@ -1,0 +1,216 @@
+import MarbleRaft
+package import MarbleStore
+import Synchronization
+
+/// Accounts for the memory of a group's tables, and has their rows flushed to files and compacted.
+package final class TableStorage: Sendable {
+    /// Nil if all tables stay in memory.
+    let files: DatabaseFiles?
+    let storeConfiguration: StoreConfiguration
+    private let catalog: SharedCatalog
+    /// Tables whose rows are being written to files, by write ID.
+    private let tablesWithJobs = Mutex<[UInt64: Table]>([:])
+    /// Of all tables together.
+    private let unsealedByteCount = Mutex(0)
+    private let storageFailure = Mutex<StoreError?>(nil)
+    private let maintenance = Mutex(Maintenance())
+
+    init(_ catalog: SharedCatalog, files: DatabaseFiles?, storeConfiguration: StoreConfiguration) {
+        self.catalog = catalog
+        self.files = files
+        self.storeConfiguration = storeConfiguration
+    }
+
+    /// Why the tables' state is no longer known; nil while it is.
+    var failure: StoreError? { storageFailure.withLock { $0 } }
+
+    func fail(_ error: StoreError) { storageFailure.withLock { $0 = error } }
+
+    // MARK: Memory
+
+    /// The size of the rows that aren't sealed yet.
+    var memtableByteCount: Int { unsealedByteCount.withLock { $0 } }
+
+    var unstoredByteCount: Int {
+        unsealedByteCount.withLock { $0 } + (files?.jobs.sealedByteCount ?? 0)
+            + maintenance.withLock { $0.livenessByteCount }
+    }
+
+    var isWritingFiles: Bool {
+        guard let jobs = files?.jobs else { return false }
+        return jobs.sealedByteCount + jobs.mergedByteCount > 0 && jobs.currentFailure == nil
+    }
+
+    /// How many bytes may be in memory of all tables together before some are sealed. The same on all nodes.
+    static let unsealedByteCountMax = 256 << 20
+
+    /// Notes what a change has done to a table's memory, of which there were so many bytes before.
+    func changed(_ table: Table, unsealedByteCount before: Int) {
+        guard files != nil else { return }
+        handOverJobs(of: table)
+        let sum = unsealedByteCount.withLock { sum in
+            sum += table.store.changes.memoryByteCount - before
+            return sum
+        }
+        guard sum > Self.unsealedByteCountMax else { return }
+        // Many tables that are each small enough.
+        let tables = catalog.withLock { $0.sortedByID }
+        guard
+            let largest = tables.max(by: {
+                $0.store.changes.memoryByteCount < $1.store.changes.memoryByteCount
+            })
+        else { return }
+        let largestByteCount = largest.store.changes.memoryByteCount
+        largest.store.seal()
+        unsealedByteCount.withLock {
+            $0 += largest.store.changes.memoryByteCount - largestByteCount
+        }
+        handOverJobs(of: largest)
+    }
+
+    /// Hands over the jobs that changes have made, and notes whether the table can still be used.
+    private func handOverJobs(of table: Table) {
+        guard let files else { return }
+        let jobs = table.store.takeJobs()
+        if !jobs.isEmpty {
+            files.jobs.run(jobs, of: table.name, id: table.id)
+            tablesWithJobs.withLock { $0[table.writeID] = table }
+        }
+        if let failure = table.store.failure { storageFailure.withLock { $0 = failure } }
+    }
+
+    /// Reads rows from the files that are there by now.
+    func placeFiles() {
+        let tables = tablesWithJobs.withLock { $0 }
+        if tables.isEmpty { return }
+        for (id, table) in tables {
+            table.store.placeFiles()
+            if !table.store.hasOpenJobs { tablesWithJobs.withLock { $0[id] = nil } }
+            if let failure = table.store.failure { storageFailure.withLock { $0 = failure } }
+        }
+    }
+
+    /// Records that a table continues as another one with the same store.
+    func rename(_ table: Table, to renamed: Table) {
+        tablesWithJobs.withLock { if $0[table.writeID] != nil { $0[table.writeID] = renamed } }
+    }
+
+    /// Stops accounting for a table that has left the catalog.
+    func release(_ table: Table) {
+        unsealedByteCount.withLock { $0 -= table.store.changes.memoryByteCount }
+        tablesWithJobs.withLock { $0[table.writeID] = nil }
+    }
+
+    /// Begins again with the tables of a restored snapshot, which are in the catalog.
+    func restart() {
+        tablesWithJobs.withLock { $0 = [:] }
+        storageFailure.withLock { $0 = nil }
+        let tables = catalog.current.sortedByID
+        unsealedByteCount.withLock { sum in
+            sum = tables.reduce(0) { $0 + $1.store.changes.memoryByteCount }
+        }
+        for table in tables { handOverJobs(of: table) }
+        files?.expect(nil)
+    }
+
+    // MARK: Maintenance
+
+    /// Does what is due once a second, and returns whether a snapshot would free files.
+    ///
+    /// - Parameter index: the last applied entry.
+    func maintain(at index: RaftIndex, pins: PinRegistry) -> Bool {
+        guard let files else { return false }
+        let hasJobs = !tablesWithJobs.withLock { $0.isEmpty }
+        placeFiles()
+        let hasEndedPins = pins.releaseExpired()
+        let (count, isQuiet) = maintenance.withLock { maintenance in
+            if hasJobs { maintenance.tidyIndex = nil }
+            let isQuiet =
+                !hasJobs && maintenance.appliedIndex == index && maintenance.tidyIndex != index
+            maintenance.appliedIndex = index
+            maintenance.count += 1
+            return (maintenance.count, isQuiet)
+        }
+        if files.jobs.currentFailure != nil { cancelJobsOfDroppedTables(pins) }
+        if count % Maintenance.removalInterval == 0 {
+            let rowCount = tableFiles.reduce(0) { $0 + $1.file.rowCount }
+            maintenance.withLock { $0.livenessByteCount = rowCount / 8 }
+        }
+        // Disks can damage what they gave before.
+        let isCheckDue = count % Maintenance.checkInterval == 0
+        if isCheckDue { files.directory.beginCheckRound() }
+        if isCheckDue || isQuiet { files.confirmLookups() }
+        // What fails is tried again the next time.
+        if count % Maintenance.removalInterval == 0 {
+            try? files.directory.restoreRemoved()
+        }
+        if hasEndedPins || count % Maintenance.removalInterval == 0 { files.removeUnused() }
+        guard isQuiet else { return false }
+        let isTidy = files.namedFiles.isSubset(of: tableFiles.map(\.file.name))
+        if isTidy { maintenance.withLock { $0.tidyIndex = index } }
+        return !isTidy
+    }
+
+    /// On a full disk, their files would use the space that the next snapshot needs.
+    private func cancelJobsOfDroppedTables(_ pins: PinRegistry) {
+        let catalogs = [catalog.current] + pins.catalogs
+        files?.jobs.cancel { id in catalogs.allSatisfy { $0.byID[id] == nil } }
+    }
+
+    // MARK: Monitoring
+
+    /// The files of all tables, by the tables' names.
+    package var tableFiles: [(table: String, file: StoredFileDescription)] {
+        catalog.withLock { $0.sortedByName }.flatMap { table in
+            table.store.capture().files.map { (table: table.name, file: $0) }
+        }
+    }
+
+    /// What is written to files, what waits for it, and what was done last.
+    package var compactions: [CompactionDescription] { files?.jobs.descriptions ?? [] }
+
+    /// What keeps sealed rows from being written to files now, such as a full disk; nil if nothing does.
+    package var filesFailure: StoreError? { files?.jobs.currentFailure }
+
+    /// Calls `body` when files can't be written any more, with the reason, and with nil once they are again.
+    package func onFilesFailure(_ body: @escaping @Sendable (StoreError?) -> Void) {
+        files?.jobs.onFailure(body)
+    }
+
+    /// Sums since the process started, and what waits now.
+    package var load: StorageLoad {
+        StorageLoad(
+            counters: files?.directory.counters.current ?? StorageCounters.Values(),
+            sealedByteCount: files?.jobs.sealedByteCount ?? 0,
+            mergedByteCount: files?.jobs.mergedByteCount ?? 0,
+            writePauses: files?.jobs.writePauses ?? .zero,
+            damagedFileCount: files?.directory.damagedFileCount ?? 0)
+    }
+}
+
+/// What is known from one maintenance to the next.
+private struct Maintenance: Sendable {
+    /// In seconds, as maintenance comes once in each.
+    static let removalInterval = 10
+    static let checkInterval = 60
+
+    var count = 0
+    var appliedIndex: RaftIndex = 0
+    /// The state whose files all are needed.
+    var tidyIndex: RaftIndex?
+    /// About how many bytes a snapshot needs to record which rows of the files are live.
+    var livenessByteCount = 0
+}
+
+/// How much a database's storage has done, and has to do.
+package struct StorageLoad: Sendable {
+    package var counters: StorageCounters.Values
+    /// Rows in memory that wait for their files.
+    package var sealedByteCount: Int
+    /// Files that wait to be merged.
+    package var mergedByteCount: Int
+    /// How long writers were held up, so that files keep up with them.
+    package var writePauses: Duration
+    /// Files that are damaged on this node's disk, and weren't replaced by another node's yet.
+    package var damagedFileCount: Int
+}

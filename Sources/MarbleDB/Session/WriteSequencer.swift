@@ -1,0 +1,103 @@
+import MarbleRaft
+import MarbleReplication
+import Synchronization
+
+/// Decides whether a write is applied: once for each sequence number of a session, and never after a refused batch of its stream.
+final class WriteSequencer: Sendable {
+    private let rows: RowStateMachine
+    private let sessions: Mutex<SessionTable>
+    private let refusedStreams = Mutex(RefusedStreams())
+
+    init(_ configuration: DatabaseConfiguration, rows: RowStateMachine) {
+        self.rows = rows
+        sessions = Mutex(SessionTable(configuration))
+    }
+
+    /// The replicated state.
+    var state: (sessions: SessionTable, refusedStreams: RefusedStreams) {
+        (sessions.withLock { $0 }, refusedStreams.withLock { $0 })
+    }
+
+    func restore(sessions restored: SessionTable, refusedStreams refused: RefusedStreams) {
+        sessions.withLock { $0 = restored }
+        refusedStreams.withLock { $0 = refused }
+    }
+
+    func lastWrite(ofSession name: String) -> (sequence: UInt64, index: RaftIndex)? {
+        sessions.withLock { $0.last(of: name) }
+    }
+
+    func hasRefused(session: String, sequence: UInt64) -> Bool {
+        sessions.withLock { $0.hasRefused(session: session, sequence: sequence) }
+    }
+
+    /// What comes behind a refused batch in a client's stream has no effect, nor is it remembered for its
+    /// session: the client will send it again.
+    func apply(_ command: WriteCommand, _ entry: RaftEntry) -> AppliedOutcome {
+        let refused = refusedStreams.withLock {
+            $0.refusedIndex(of: command.streamID, term: entry.term)
+        }
+        if let refused {
+            return AppliedOutcome(
+                index: entry.index, term: entry.term,
+                error: DatabaseError(
+                    .failedPrecondition,
+                    """
+                    not written, because an earlier batch in the same stream was refused (entry \
+                    \(refused) of the log); send it again
+                    """))
+        }
+        let outcome: AppliedOutcome
+        do throws(DatabaseError) {
+            // A session's write is known by the whole batch.
+            if let session = command.session, command.part?.role != .goesOn {
+                outcome = try apply(command, entry, session: session)
+            } else {
+                outcome = write(command, entry)
+            }
+        } catch {
+            outcome = AppliedOutcome(index: entry.index, term: entry.term, error: error)
+        }
+        if outcome.failure != nil, let streamID = command.streamID {
+            refusedStreams.withLock {
+                $0.refuse(streamID, at: entry.index, term: entry.term)
+            }
+        }
+        // Also if the session's outcome was known.
+        if let part = command.part, part.role == .last || outcome.failure != nil {
+            rows.dropStagedBatch { $0.streamID == command.streamID }
+        }
+        return outcome
+    }
+
+    /// A session's write takes effect once: a repeated one has the first one's outcome.
+    private func apply(
+        _ command: WriteCommand, _ entry: RaftEntry, session: String
+    ) throws(DatabaseError) -> AppliedOutcome {
+        let known: Result<AppliedOutcome?, DatabaseError> = sessions.withLock { sessions in
+            do throws(DatabaseError) {
+                return .success(
+                    try sessions.outcome(session: session, sequence: command.sequence))
+            } catch {
+                return .failure(error)
+            }
+        }
+        if let first = try known.get(), first.failure == nil || !command.retriesRefused {
+            return first
+        }
+        let outcome = write(command, entry)
+        sessions.withLock {
+            $0.remember(outcome, session: session, sequence: command.sequence, at: entry.index)
+        }
+        return outcome
+    }
+
+    private func write(_ command: WriteCommand, _ entry: RaftEntry) -> AppliedOutcome {
+        do throws(DatabaseError) {
+            let rowCount = try rows.write(command, entry.term, version: entry.index)
+            return AppliedOutcome(index: entry.index, term: entry.term, rowCount: rowCount)
+        } catch {
+            return AppliedOutcome(index: entry.index, term: entry.term, error: error)
+        }
+    }
+}

@@ -1,0 +1,216 @@
+import MarbleArrow
+import MarbleArrowNIO
+import MarbleRaft
+import MarbleReplication
+import MarbleStore
+import NIOCore
+import Synchronization
+
+/// Applies the commands that change a table's rows. It knows nothing of sessions, streams or changes of the catalog.
+final class RowStateMachine: Sendable {
+    private let catalog: SharedCatalog
+    private let storage: TableStorage
+    private let changeFeed: ChangeFeed
+    private let stagedBatch = Mutex<StagedBatch?>(nil)
+
+    init(_ catalog: SharedCatalog, storage: TableStorage, changeFeed: ChangeFeed) {
+        self.catalog = catalog
+        self.storage = storage
+        self.changeFeed = changeFeed
+    }
+
+    /// The batch whose last part hasn't been applied yet.
+    var staged: StagedBatch? {
+        get { stagedBatch.withLock { $0 } }
+        set { stagedBatch.withLock { $0 = newValue } }
+    }
+
+    /// Applies a write, and returns how many rows it changed.
+    func write(
+        _ command: WriteCommand, _ term: RaftTerm, version: RaftIndex
+    ) throws(DatabaseError) -> Int {
+        let table = try table(for: command)
+        if let condition = command.condition { try check(condition) }
+        return try write(
+            table.batch(command), of: command, to: table, term, version: version)
+    }
+
+    /// The table that a write is for. Throws if it can't take the batch's columns.
+    func table(for command: WriteCommand) throws(DatabaseError) -> Table {
+        guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
+            throw DatabaseError(
+                .notFound,
+                """
+                the table was dropped, or got other columns, before the batch was applied; \
+                check its columns, then write again
+                """,
+                reason: .tableAltered
+            )
+        }
+        let isDelete = command.operation == .delete
+        guard isDelete ? table.isKeyed : command.layout == .allColumns else {
+            throw DatabaseError(
+                .failedPrecondition,
+                "table \"\(table.name)\": the batch's columns don't match its operation")
+        }
+        return table
+    }
+
+    func write(
+        _ batch: ArrowRecordBatch, of command: WriteCommand, to table: Table, _ term: RaftTerm,
+        version: RaftIndex
+    ) throws(DatabaseError) -> Int {
+        let unsealedByteCount = table.store.changes.memoryByteCount
+        defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
+        if let part = command.part {
+            return try write(part, of: command, batch, to: table, term, version: version)
+        }
+        var rowCount = batch.rowCount
+        do throws(StoreError) {
+            switch command.operation {
+            case .delete:
+                rowCount = try table.store.delete(
+                    batch, keyColumns: table.keyPositions(in: command.layout), version: version)
+            case .insert: try table.store.insert(batch, version: version)
+            default: table.store.upsert(batch, version: version)
+            }
+        } catch {
+            throw DatabaseError(error, table: table.name)
+        }
+        if rowCount > 0 { noteChange([batch], command.operation, table, at: version) }
+        return rowCount
+    }
+
+    /// Throws if one of the tables has changed, or is another one.
+    func check(_ condition: WriteCondition) throws(DatabaseError) {
+        for id in condition.tableIDs {
+            let table = catalog.withLock { $0.byID[id] }
+            let changedIndex = table?.description.changedIndex ?? .max
+            guard changedIndex <= condition.index else {
+                let name = table.map { "\"\($0.name)\"" } ?? "\(id), which has been dropped,"
+                throw .conflict(
+                    "\(name) has changed since index \(condition.index); read it again and retry the write"
+                )
+            }
+        }
+    }
+
+    // MARK: Batches in parts
+
+    /// Adds a part to the staged batch; with the last one all of it is written.
+    private func write(
+        _ part: BatchPart, of command: WriteCommand, _ batch: ArrowRecordBatch, to table: Table,
+        _ term: RaftTerm, version: RaftIndex
+    ) throws(DatabaseError) -> Int {
+        var staged = stagedBatch.withLock { $0.take() }
+        if part.number == 0, let streamID = command.streamID {
+            staged?.discard()
+            staged = StagedBatch(
+                streamID: streamID, term: term, table: table, writeID: command.tableID,
+                operation: command.operation, layout: command.layout)
+        }
+        guard staged?.isContinued(by: command, part) == true else {
+            staged?.discard()
+            throw DatabaseError(
+                .failedPrecondition,
+                """
+                table "\(table.name)": part \(part.number) of a batch arrived without the \
+                preceding parts, so nothing of the batch was written; send it again
+                """)
+        }
+        staged?.append(batch)
+        guard part.role == .last else {
+            stagedBatch.withLock { $0 = staged }
+            return batch.rowCount
+        }
+        guard let staged else { return 0 }
+        do throws(StoreError) {
+            let rowCount = try staged.finish(version: version)
+            if rowCount > 0 { noteChange(staged.parts, command.operation, table, at: version) }
+            return rowCount
+        } catch {
+            throw DatabaseError(error, table: table.name)
+        }
+    }
+
+    /// Forgets the staged batch if the condition holds.
+    func dropStagedBatch(where isOver: (StagedBatch) -> Bool) {
+        let dropped = stagedBatch.withLock { staged -> StagedBatch? in
+            guard let batch = staged, isOver(batch) else { return nil }
+            staged = nil
+            return batch
+        }
+        dropped?.discard()
+    }
+
+    /// - Parameter mergesUnkeyed: whether to merge also the files of a table without a key, as all members do.
+    func compact(
+        _ id: UInt64, _ entry: RaftEntry, mergesUnkeyed: Bool
+    ) throws(DatabaseError) -> AppliedOutcome {
+        guard let table = catalog.withLock({ $0.byID[id] }) else {
+            throw DatabaseError(
+                .notFound, "the table was dropped before it was compacted", reason: .tableNotFound)
+        }
+        let unsealedByteCount = table.store.changes.memoryByteCount
+        if table.isKeyed || mergesUnkeyed { table.store.compact() } else { table.store.seal() }
+        storage.changed(table, unsealedByteCount: unsealedByteCount)
+        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
+    }
+
+    /// Keeps a write that took effect for those who follow the table.
+    private func noteChange(
+        _ batches: [ArrowRecordBatch], _ operation: CommandOperation, _ table: Table,
+        at index: RaftIndex
+    ) {
+        // What the objects around the values take.
+        let overhead = 256 * (1 + batches.count * table.schema.fields.count)
+        changeFeed.add(
+            TableChange(
+                index: index,
+                operation: operation == .delete
+                    ? .delete : operation == .insert ? .insert : .upsert,
+                batches: batches,
+                byteCount: batches.reduce(overhead) { $0 + $1.byteCount }),
+            to: table.writeID)
+    }
+
+    private static let promptByteCountMax = 64 << 10
+
+    /// A few small batches for tables that needn't merge for them.
+    func isPrompt(_ entries: [RaftEntry]) -> Bool {
+        // To give up a large batch takes a while.
+        if let term = stagedBatch.withLock({ $0?.term }),
+            entries.contains(where: { $0.term != term })
+        {
+            return false
+        }
+        guard storage.files?.jobs.isKeepingUp ?? true else { return false }
+        var byteCount = 0
+        var (batchCount, rowCount) = (0, 0)
+        var tableIDs: [UInt64] = []
+        func count(_ batchRowCount: Int, for tableID: UInt64) {
+            batchCount += 1
+            rowCount += batchRowCount
+            if !tableIDs.contains(tableID) { tableIDs.append(tableID) }
+        }
+        for entry in entries {
+            byteCount += entry.payload.readableBytes
+            guard byteCount <= Self.promptByteCountMax,
+                let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(entry.payload))
+            else { return false }
+            if prefix.operation.isWrite, prefix.part == nil {
+                count(prefix.rowCount, for: prefix.tableID)
+                continue
+            }
+            guard prefix.operation == .transaction,
+                case .transaction(let transaction)? = try? CommandDecoder.decode(entry.payload),
+                transaction.truncations.isEmpty
+            else { return false }
+            for write in transaction.writes { count(write.rowCount, for: write.tableID) }
+        }
+        return tableIDs.allSatisfy { id in
+            catalog.withLock { $0.byID[id] }?.store.takesPromptly(
+                batchCount: batchCount, rowCount: rowCount, byteCount: byteCount) ?? true
+        }
+    }
+}
