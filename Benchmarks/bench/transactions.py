@@ -27,12 +27,30 @@ from rig.cluster import Cluster
 from rig.processes import ROOT, free_ports
 
 ACCOUNTS = 10_000
+UPDATE = "update accounts set balance = balance + $1 where id = $2"
 #: The stream appends unrelated rows to the same table.
 STREAM_BATCHES_PER_S, STREAM_BATCH_ROWS = 100, 100
-#: Name, clients, and whether a stream runs beside them.
-ROWS = [("1 client", 1, False), ("16 clients", 16, False), ("16 clients beside a stream", 16, True)]
 RATIO_GOAL, ABORT_SHARE_GOAL = 0.5, 0.02
 WARM_UP_S = 1.0
+
+
+@dataclass(frozen=True)
+class Load:
+    name: str
+    clients: int
+    has_stream: bool = False
+    #: `executemany` is ADBC's call for statements without a result. `execute` also opens a result
+    #: stream, which is expensive in the Flight SQL driver.
+    uses_execute: bool = False
+
+
+LOADS = [
+    Load("1 client", 1),
+    Load("16 clients", 16),
+    Load("16 clients beside a stream", 16, has_stream=True),
+    Load("1 client, with `execute`", 1, uses_execute=True),
+    Load("16 clients, with `execute`", 16, uses_execute=True),
+]
 
 
 @dataclass(frozen=True)
@@ -101,7 +119,7 @@ SIDES: dict[str, Callable[[Path], AbstractContextManager[Server]]] = {
 }
 
 
-def transfer(server: Server, seed: int, begin: float, end: float) -> tuple[int, int]:
+def transfer(server: Server, load: Load, seed: int, begin: float, end: float) -> tuple[int, int]:
     """Transfers until `end`, and returns the commits and aborts from `begin` on."""
     choices = random.Random(seed)
     commits = aborts = 0
@@ -114,7 +132,10 @@ def transfer(server: Server, seed: int, begin: float, end: float) -> tuple[int, 
                 is_committing = False
                 try:
                     for change in ((-amount, first), (amount, second)):
-                        cursor.execute("update accounts set balance = balance + $1 where id = $2", change)
+                        if load.uses_execute:
+                            cursor.execute(UPDATE, change)
+                        else:
+                            cursor.executemany(UPDATE, [change])
                     is_committing = True
                     connection.commit()
                     commits += begin <= time.monotonic() < end
@@ -151,7 +172,8 @@ def load_driver(server: Server) -> None:
     time.sleep(1)
 
 
-def measure(server: Server, clients: int, has_stream: bool, seconds: float) -> dict[str, float]:
+def measure(server: Server, load: Load, seconds: float) -> dict[str, float]:
+    clients = load.clients
     server.execute("drop table if exists accounts")
     server.execute("create table accounts (id bigint primary key, balance bigint)")
     server.execute(f"insert into accounts select i, 0 from generate_series(0, {ACCOUNTS - 1}) t(i)")
@@ -159,8 +181,8 @@ def measure(server: Server, clients: int, has_stream: bool, seconds: float) -> d
         list(pool.map(load_driver, [server] * (clients + 1)))
         begin = time.monotonic() + WARM_UP_S
         end = begin + seconds
-        streaming = pool.submit(stream, server, begin, end) if has_stream else None
-        workers = [pool.submit(transfer, server, seed, begin, end) for seed in range(clients)]
+        streaming = pool.submit(stream, server, begin, end) if load.has_stream else None
+        workers = [pool.submit(transfer, server, load, seed, begin, end) for seed in range(clients)]
         commits, aborts = (sum(each) for each in zip(*(w.result() for w in workers), strict=True))
         batches = streaming.result() if streaming else 0
     [(total,)] = server.execute("select cast(sum(balance) as bigint) from accounts")
@@ -173,7 +195,7 @@ def measure(server: Server, clients: int, has_stream: bool, seconds: float) -> d
     }
 
 
-def run(rounds: int, seconds: float = 10) -> list[dict[str, Any]]:
+def run(rounds: int, seconds: float = 5) -> list[dict[str, Any]]:
     """Prints a table, and returns its rows with all measurements."""
     runs: dict[tuple[str, str], list[dict[str, float]]] = {}
     results = ROOT / "bench-results"
@@ -181,13 +203,14 @@ def run(rounds: int, seconds: float = 10) -> list[dict[str, Any]]:
     for number in range(rounds):
         for side in list(SIDES)[:: 1 if number % 2 == 0 else -1]:
             with tempfile.TemporaryDirectory(dir=results) as path, SIDES[side](Path(path)) as server:
-                for name, clients, has_stream in ROWS:
-                    measured = measure(server, clients, has_stream, seconds)
-                    runs.setdefault((name, side), []).append(measured)
-                    print(f"  round {number + 1}: {side}: {name}: {measured}", file=sys.stderr)
+                for load in LOADS:
+                    measured = measure(server, load, seconds)
+                    runs.setdefault((load.name, side), []).append(measured)
+                    print(f"  round {number + 1}: {side}: {load.name}: {measured}", file=sys.stderr)
     print("| transfers | MarbleDB, commits/s | aborts | PostgreSQL, commits/s | aborts | ratio | goal |")
     print("|---|---|---|---|---|---|---|")
-    return [report(name, runs[name, "MarbleDB"], runs[name, "PostgreSQL"]) for name, _, _ in ROWS]
+    names = [load.name for load in LOADS]
+    return [report(name, runs[name, "MarbleDB"], runs[name, "PostgreSQL"]) for name in names]
 
 
 def report(name: str, ours: list[dict[str, float]], peer: list[dict[str, float]]) -> dict[str, Any]:
