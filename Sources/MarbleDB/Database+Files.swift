@@ -41,8 +41,12 @@ extension Database: RaftFileStateMachine {
     package func setMemoryLimit(byteCount: Int?) {
         var limits = configuration
         limits.memoryByteCountMax = byteCount
+        memoryBudget.store(limits.memoryByteCount, ordering: .relaxed)
         files?.jobs.setMemoryLimit(byteCount: limits.sealedByteCountMax)
     }
+
+    /// The limit that ``setMemoryLimit(byteCount:)`` or the configuration has set, in bytes.
+    package var memoryLimit: Int { memoryBudget.load(ordering: .relaxed) }
 
     package static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect {
         let code = command.getInteger(

@@ -33,6 +33,8 @@ public final class Database: RaftStateMachine {
     let applying = Mutex(())
     /// Odd while a transaction is applied in several steps, and incremented before and after.
     let transactionEpoch = Atomic<UInt64>(0)
+    /// The memory budget in effect, in bytes. Determining the default reads several system files.
+    let memoryBudget: Atomic<Int>
     private let applied = Atomic<UInt64>(0)
 
     /// Creates an empty database that keeps its tables in memory.
@@ -62,6 +64,7 @@ public final class Database: RaftStateMachine {
         _ configuration: DatabaseConfiguration, files: DatabaseFiles?, store: StoreConfiguration
     ) {
         self.configuration = configuration
+        memoryBudget = Atomic(configuration.memoryByteCount)
         changeFeed = ChangeFeed(byteCountMax: configuration.changesByteCountMax)
         storage = TableStorage(catalog, files: files, storeConfiguration: store)
         rows = RowStateMachine(catalog, storage: storage, changeFeed: changeFeed)

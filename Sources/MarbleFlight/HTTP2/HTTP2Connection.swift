@@ -26,6 +26,8 @@ final class HTTP2Connection: ChannelDuplexHandler {
     private let counter: (any NIOHTTP2StreamDelegate)?
     private(set) var context: ChannelHandlerContext?
     private var hasBegun = false
+    /// Stored, because the context makes a system call each time that it is asked.
+    private(set) var remoteAddress: SocketAddress?
     /// Nothing more is read after an error of the connection.
     private(set) var hasFailed = false
 
@@ -122,8 +124,6 @@ final class HTTP2Connection: ChannelDuplexHandler {
         return connection
     }
 
-    var remoteAddress: SocketAddress? { context?.remoteAddress }
-
     // MARK: Begin and end
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -141,6 +141,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
     private func begin() {
         guard !hasBegun else { return }
         hasBegun = true
+        remoteAddress = context?.remoteAddress
         turnBegan = .now()
         keepAlive()
         if let channel = context?.channel { UnpacedSocket.apply(to: channel) }

@@ -19,7 +19,7 @@ struct TablePublication: Sendable {
         do {
             return try await Autocommit(host: host, context: context).run { scope in
                 if let earlier = stagingTable { await discard(earlier) }
-                let staged = StagingTable.name(UUID().uuidString)
+                let staged = StagingTable.name(RandomID.make())
                 stagingTable = staged
                 let rowCount = try await fill(staged, scope)
                 try Task.checkCancellation()

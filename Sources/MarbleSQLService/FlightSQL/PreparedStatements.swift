@@ -37,7 +37,7 @@ final class PreparedStatements: Sendable {
 
     /// Keeps a statement, and returns the handle that it is known by.
     func add(_ ticket: SQLTicket) -> ByteBuffer {
-        let id = UUID().uuidString
+        let id = RandomID.make()
         keep(ticket, as: id[...])
         let isPortable =
             ticket.transaction == nil && ticket.sql.utf8.count <= Self.textByteCountMax

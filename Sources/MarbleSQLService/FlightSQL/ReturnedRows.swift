@@ -32,7 +32,7 @@ final class ReturnedRows: Sendable {
             handle.writeImmutableBuffer(try rows.stream())
             return handle
         }
-        let id = UUID().uuidString
+        let id = RandomID.make()
         stored.withLockedValue { stored in
             var byteCount = stored.reduce(rows.byteCount) { $0 + $1.rows.byteCount }
             while byteCount > Self.storedByteCountMax, !stored.isEmpty {

@@ -30,7 +30,7 @@ final class SQLSessions: Sendable {
             identity = context.identity
             hasCookie = !parts.isEmpty
             isADBC = context.metadata.first("user-agent")?.utf8.starts(with: "ADBC ".utf8) ?? false
-            id = parts.first ?? UUID().uuidString
+            id = parts.first ?? RandomID.make()
             cookieTransaction = parts.dropFirst().first
             let isProxied = SQLSessions.proxyHeaders.contains { context.metadata.first($0) != nil }
             connection = isProxied ? nil : context.connection

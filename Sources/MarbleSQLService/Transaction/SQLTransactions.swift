@@ -49,7 +49,7 @@ final class SQLTransactions: Sendable {
         _ ownership: Ownership = .named
     ) throws(FlightError) -> String {
         let now = ContinuousClock.now
-        let name = UUID().uuidString
+        let name = RandomID.make()
         let isOfReader = identity?.role == .reader
         let (ended, isBegun) = entries.withLockedValue { entries in
             let count = entries.values.count { $0.isOfReader == isOfReader }

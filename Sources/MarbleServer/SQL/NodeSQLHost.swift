@@ -28,9 +28,7 @@ final class NodeSQLHost: SQLHost {
 
     /// A statement's rows are in memory several times on their way to the log, so they get a quarter of the budget for rows.
     var statementByteCountMax: Int {
-        var limits = DatabaseConfiguration()
-        limits.memoryByteCountMax = settings.read { $0.memoryByteCountMax }
-        return min(settings.read { $0.messageByteCountMax }, limits.memoryByteCount / 4)
+        min(settings.read { $0.messageByteCountMax }, database.memoryLimit / 4)
     }
 
     func linearize() async throws(FlightError) { try await router.writes.barrier.linearize() }

@@ -2,6 +2,7 @@ internal import MarbleFlight
 internal import MarbleSQL
 internal import MarbleSQLService
 internal import NIOCore
+internal import Synchronization
 
 /// The messages of a `do_put` stream, as they are taken one by one. Throws if the call ends before its input does.
 private struct FlightPutMessages: AsyncSequence, Sendable {
@@ -36,7 +37,8 @@ final class SQLPut: @unchecked Sendable {
     private let stream: FlightStream
     private let input: AsyncThrowingStream<FlightData, any Error>.Continuation
     private var task: Task<Void, Never>?
-    private var waitingByteCount = 0
+    /// The task also changes it, so that it wakes the loop only when reading may resume.
+    private let waitingByteCount = Atomic(0)
     private var isPaused = false
     private var isClosed = false
 
@@ -62,20 +64,24 @@ final class SQLPut: @unchecked Sendable {
 
     func received(_ messages: inout [FlightData]) {
         for message in messages {
-            waitingByteCount += message.byteCount
+            waitingByteCount.add(message.byteCount, ordering: .sequentiallyConsistent)
             input.yield(message)
         }
-        guard waitingByteCount > Self.waitingByteCountMax, !isPaused, !isClosed else { return }
+        let waiting = waitingByteCount.load(ordering: .sequentiallyConsistent)
+        guard waiting > Self.waitingByteCountMax, !isPaused, !isClosed else { return }
         isPaused = true
         stream.pauseReading()
     }
 
     fileprivate func taken(_ byteCount: Int) {
+        let (before, after) = waitingByteCount.subtract(
+            byteCount, ordering: .sequentiallyConsistent)
+        let threshold = Self.waitingByteCountMax / 2
+        guard before > threshold, after <= threshold else { return }
         stream.eventLoop.execute {
-            self.waitingByteCount -= byteCount
-            guard self.isPaused, self.waitingByteCount <= Self.waitingByteCountMax / 2 else {
-                return
-            }
+            // If more has arrived meanwhile, the count falls below the threshold again later.
+            let waiting = self.waitingByteCount.load(ordering: .sequentiallyConsistent)
+            guard self.isPaused, waiting <= threshold else { return }
             self.isPaused = false
             if !self.isClosed { self.stream.resumeReading() }
         }

@@ -70,7 +70,7 @@ struct DatabaseFlightService: FlightService {
                 try await perform(action, context)
             }
         }
-        try await writer.write(contentsOf: results)
+        for result in results { try await writer.gather(result) }
     }
 
     private func perform(
@@ -116,5 +116,4 @@ struct DatabaseFlightService: FlightService {
             .unimplemented,
             "do_exchange is reserved for cluster nodes; write with do_put, read with do_get")
     }
-
 }
