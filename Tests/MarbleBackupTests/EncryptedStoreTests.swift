@@ -141,7 +141,7 @@ import Testing
         try disk.writeFileAtomically("short", Array("c2hvcnQ=".utf8))
         #expect(
             refusal { _ = try BackupKey(file: "short", fileSystem: disk) }?.contains(
-                "short has no key")
+                "short does not contain a key")
                 == true)
     }
 }

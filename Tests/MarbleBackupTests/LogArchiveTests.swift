@@ -1,4 +1,5 @@
 import Foundation
+import MarbleArrow
 import MarbleDB
 import MarbleEnvironment
 import MarbleRaft
