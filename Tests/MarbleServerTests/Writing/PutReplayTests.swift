@@ -9,7 +9,7 @@ import Testing
     private static let schema = ArrowSchema([ArrowField("n", .int64)])
 
     private func batch(_ number: Int64, rowCount: Int = 1) throws -> FlightData {
-        let column = ArrowArray([Int64](repeating: number, count: rowCount))
+        let column = try ArrowArray([Int64](repeating: number, count: rowCount))
         var message = FlightData(
             batch: try ArrowRecordBatch(schema: Self.schema, columns: [column]))
         message.appMetadata = ByteBuffer(string: "\(number)")
