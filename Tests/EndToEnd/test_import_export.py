@@ -4,6 +4,7 @@ import datetime as dt
 import gzip
 import json
 import os
+import random
 import subprocess
 from decimal import Decimal
 
@@ -431,6 +432,40 @@ def test_a_value_that_the_table_would_change_is_refused(files, kind, name, conte
     files.sql(f"create table TABLE (x {kind})")
     place = "row 2" if name.endswith("parquet") else "line 2"
     assert f'{name}, {place}: column "x" has' in files.refuse(files.add(name, content))
+
+
+def test_numbers_and_timestamps_of_every_length_are_exact(files):
+    generator = random.Random(1)
+    rows = {"i": [], "f": [], "t": []}
+    for _ in range(3000):
+        rows["i"].append(generator.randrange(-(2**63), 2**63) >> generator.randrange(64))
+        rows["f"].append(round(generator.uniform(-1, 1) * 10.0 ** generator.randint(-4, 15), generator.randint(0, 22)))
+        step = 10 ** generator.randint(0, 6)
+        rows["t"].append(dt.datetime.min + dt.timedelta(microseconds=generator.randrange(3 * 10**17) // step * step))
+    lines = [f"{i},{f!r},{t}".rstrip("0" if t.microsecond else "") for i, f, t in zip(*rows.values(), strict=True)]
+    files.load(files.add("a.csv", "\n".join(["i,f,t", *lines])))
+    assert files.rows().to_pydict() == rows
+
+
+@pytest.mark.parametrize(
+    ("usual", "last", "kind"),
+    [
+        ("1", "9007199254740993", "int64"),
+        ("1", "9223372036854775808", "decimal128(38, 0)"),
+        ("1", "-0.5", "double"),
+        ("1", "01", "string"),
+        ("1.5", "9007199254740993", "decimal128(38, 1)"),
+        ("1.5", "1.5.", "string"),
+        ("0.25", "1234567890123456.789", "decimal128(38, 3)"),
+        ("2024-01-31 10:00:00", "2024-01-31T10:00:00Z", "timestamp[us, tz=UTC]"),
+        ("2024-01-31 10:00:00", "2024-01-31 10:00:00.0000001", "timestamp[ns]"),
+        ("2024-01-31 10:00:00", "2023-02-29 10:00:00", "string"),
+        ("2024-01-31 10:00:00", "2024-01-31 24:00:00", "string"),
+    ],
+)
+def test_a_value_after_many_usual_ones_decides_the_type(files, usual, last, kind):
+    files.load(files.add("a.csv", "x\n" + f"{usual}\n" * 30 + last))
+    assert str(files.rows()["x"].type) == kind
 
 
 def test_floats_are_rounded_on_request(files):

@@ -67,7 +67,21 @@ struct NumberProfile: Sendable {
     private(set) var magnitudeMax = 0
     private(set) var scaleMax = 0
 
+    /// False, without any effect, if only `WrittenNumber` can decide whether a double preserves the number.
     @inline(__always)
+    mutating func add(_ number: PlainNumber) -> Bool {
+        guard number.digitCount <= 15 || !fitsDouble || number.double != nil else { return false }
+        tally.match()
+        wholeCountMin = min(wholeCountMin, Int(number.wholeCount))
+        wholeCountMax = max(wholeCountMax, Int(number.wholeCount))
+        magnitudeMax = max(magnitudeMax, Int(number.digitCount) &- Int(number.scale))
+        if number.scale > 0 {
+            (hasFraction, hasProvenFraction) = (true, true)
+            scaleMax = max(scaleMax, Int(number.scale))
+        }
+        return true
+    }
+
     mutating func add(_ number: WrittenNumber) {
         tally.match()
         if number.isPadded || number.hasPlus && number.isInteger { hasCodes = true }
@@ -149,6 +163,15 @@ struct DateProfile: Sendable {
         return true
     }
 
+    @inline(__always)
+    mutating func add(_ timestamp: PlainTimestamp) {
+        tally.match()
+        hasTimes = true
+        if timestamp.isUTC { hasOffsets = true } else { lacksOffsets = true }
+        if timestamp.year < 1678 || timestamp.year > 2261 { fitsNanoseconds = false }
+        if timestamp.time % 1000 != 0 { hasNanoseconds = true }
+    }
+
     mutating func merge(_ other: DateProfile) {
         tally.merge(other.tally)
         ambiguousSeparator = max(ambiguousSeparator, other.ambiguousSeparator)
@@ -172,6 +195,14 @@ struct DateProfile: Sendable {
 ///
 /// The profiles of chunks and of files merge, so they are computed in parallel and decide together.
 struct ColumnProfile: Sendable {
+    /// The kinds of values that are still tested.
+    private enum Candidates {
+        case several, none, timestamps
+        /// With a decimal point, and with either mark.
+        case pointNumbers, numbers
+    }
+
+    private var candidates = Candidates.several
     /// The values that are neither null nor blank.
     private(set) var valueCount = 0
     private(set) var firstPlace: Place?
@@ -185,17 +216,51 @@ struct ColumnProfile: Sendable {
     private(set) var markers = Tally()
 
     /// False once the column can only hold strings.
-    @inline(__always)
-    var isOpen: Bool {
-        point.tally.isOpen || comma.tally.isOpen || dates.tally.isOpen || times.isOpen
-            || bools.isOpen
-    }
+    var isOpen: Bool { candidates != .none }
 
     @inline(__always)
     mutating func add(_ bytes: Bytes, at place: Place, datePatterns: [DatePattern]) {
-        if valueCount == 0 { firstPlace = place }
         valueCount &+= 1
-        guard isOpen else { return }
+        guard isOpen, !addPlain(bytes) else { return }
+        addWritten(bytes, at: place, datePatterns)
+    }
+
+    /// False, without any effect, unless the value is in the usual form of the only remaining kind.
+    private mutating func addPlain(_ bytes: Bytes) -> Bool {
+        switch candidates {
+        case .several, .none: return false
+        case .timestamps:
+            guard let timestamp = PlainTimestamp(bytes) else { return false }
+            dates.add(timestamp)
+            return true
+        case .pointNumbers, .numbers:
+            guard let number = PlainNumber(bytes) else { return false }
+            guard candidates == .numbers else { return point.add(number) }
+            // Only an integer has the same value with either mark. Both profiles must accept it, or neither.
+            guard number.scale == 0,
+                number.digitCount <= 15 || !point.fitsDouble && !comma.fitsDouble
+            else { return false }
+            return point.add(number) && comma.add(number)
+        }
+    }
+
+    private mutating func updateCandidates(hasPatterns: Bool) {
+        guard !times.isOpen, !bools.isOpen else { return }
+        candidates =
+            switch (point.tally.isOpen, comma.tally.isOpen, dates.tally.isOpen) {
+            case (false, false, false): .none
+            case (true, false, false): .pointNumbers
+            case (true, true, false): .numbers
+            case (false, false, true) where !hasPatterns: .timestamps
+            default: .several
+            }
+    }
+
+    @inline(never)
+    private mutating func addWritten(_ bytes: Bytes, at place: Place, _ datePatterns: [DatePattern])
+    {
+        if firstPlace == nil { firstPlace = place }
+        defer { updateCandidates(hasPatterns: !datePatterns.isEmpty) }
         if !bytes[0].isDigit, NullMarkers.contains(bytes) { return markers.miss(bytes, at: place) }
         var isPlainInteger = false
         if point.tally.isOpen {

@@ -5,6 +5,10 @@ internal import MarbleArrow
 /// Strings and 64-bit values, which make up most files, are stored in plain arrays: `ArrowColumnBuilder` is a class,
 /// whose checks of exclusive access cost about as much as parsing a value. Other types go to a builder.
 struct ColumnBuffer {
+    /// The values of a `PlainNumber` or `PlainTimestamp`.
+    enum PlainForm { case integer, double, timestamp }
+
+    private let plainForm: PlainForm?
     private let type: ArrowType
     private let isString: Bool
     /// Nil for strings and 64-bit values.
@@ -16,6 +20,7 @@ struct ColumnBuffer {
     private var nullRows: [Int32] = []
 
     init(_ reader: ValueReader, expectedCount: Int) {
+        plainForm = reader.plainForm
         type = reader.type
         isString = type == .utf8
         builder =
@@ -38,11 +43,24 @@ struct ColumnBuffer {
         if isString {
             text.append(contentsOf: value.assumingMemoryBound(to: UInt8.self))
             offsets.append(Int32(text.count).littleEndian)
-        } else if let builder {
-            try reader.append(value, to: builder)
+        } else if let plainForm, let word = Self.word(value, plainForm) {
+            words.append(word.littleEndian)
         } else {
-            words.append(try reader.word(value.withoutBlanks).littleEndian)
+            try appendWritten(value, reader)
         }
+    }
+
+    private static func word(_ value: Bytes, _ form: PlainForm) -> Int64? {
+        guard form != .timestamp else { return PlainTimestamp(value)?.microseconds }
+        guard let number = PlainNumber(value) else { return nil }
+        return form == .integer
+            ? number.int64 : number.double.map { Int64(bitPattern: $0.bitPattern) }
+    }
+
+    @inline(never)
+    private mutating func appendWritten(_ value: Bytes, _ reader: ValueReader) throws(ValueFlaw) {
+        if let builder { return try reader.append(value, to: builder) }
+        words.append(try reader.word(value.withoutBlanks).littleEndian)
     }
 
     mutating func appendNull() {

@@ -146,6 +146,18 @@ final class ValueReader: Sendable {
         if case .timestamp = kind { true } else { type == .int64 || type == .float64 }
     }
 
+    /// The form of values that `ColumnBuffer` may convert itself, because no convention affects them.
+    var plainForm: ColumnBuffer.PlainForm? {
+        switch kind {
+        case .integer where type == .int64: .integer
+        case .float64 where conventions.decimalMark == .point: .double
+        case .timestamp(.microsecond, _)
+        where conventions.datePatterns.isEmpty && conventions.timeZone == nil:
+            .timestamp
+        default: nil
+        }
+    }
+
     /// The bits of the value that text without surrounding blanks represents. Requires `readsWords`.
     func word(_ bytes: Bytes) throws(ValueFlaw) -> Int64 {
         switch kind {

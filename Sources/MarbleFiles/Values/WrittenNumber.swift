@@ -75,35 +75,11 @@ struct WrittenNumber {
         var (value, end) = (digits, position)
         if digitCount == 0 { while end < bytes.count, bytes[end] == 0x30 { end &+= 1 } }
         let first = end
-        while end &+ 8 <= bytes.count, let eight = Self.eightDigits(bytes, at: end) {
-            value = value &* 100_000_000 &+ eight
-            end &+= 8
-        }
-        while end < bytes.count {
-            let digit = bytes[end] &- 0x30
-            guard digit < 10 else { break }
-            value = value &* 10 &+ UInt64(digit)
-            end &+= 1
-        }
+        PlainNumber.takeDigits(bytes, &end, &value)
         digits = value
         digitCount &+= end &- first
         position = end
         return end &- start
-    }
-
-    /// Nil unless all eight bytes are digits. Source: D. Lemire, "Number Parsing at a Gigabyte per Second", 2021.
-    @inline(__always)
-    private static func eightDigits(_ bytes: Bytes, at position: Int) -> UInt64? {
-        let word = bytes.loadUnaligned(fromByteOffset: position, as: UInt64.self).littleEndian
-        let digits = word &- 0x3030_3030_3030_3030
-        guard ((word &+ 0x4646_4646_4646_4646) | digits) & 0x8080_8080_8080_8080 == 0 else {
-            return nil
-        }
-        let pairs: UInt64 = digits &* 10 &+ (digits &>> 8)
-        let mask: UInt64 = 0x0000_00FF_0000_00FF
-        let even: UInt64 = (pairs & mask) &* 0x000F_4240_0000_0064
-        let odd: UInt64 = ((pairs &>> 16) & mask) &* 0x0000_2710_0000_0001
-        return (even &+ odd) &>> 32
     }
 
     /// Takes groups of three digits, or of two before the last as in India. False if the groups are malformed.
@@ -184,48 +160,22 @@ struct WrittenNumber {
 
     /// The nearest `Double`, and whether it preserves the number: whether printing it with as many significant digits
     /// gives the same number. `0.1` is preserved, and so is any output of `printf("%.17g")`; `9007199254740993` is not.
-    @inline(__always)
     var double: (value: Double, isExact: Bool) {
-        guard digitCount <= 15, exponent <= 0, exponent >= -22, special == nil else {
-            return longDouble
-        }
-        // Both operands are exact, so the quotient is correctly rounded (Clinger, 1990).
-        let value = Double(digits) / Self.powersOfTen[0 &- exponent]
-        return (isNegative ? -value : value, true)
-    }
-
-    /// `double.isExact`, without computing the value if it has few digits.
-    @inline(__always)
-    var isExactDouble: Bool { digitCount <= 15 && abs(exponent) < 290 || longDouble.isExact }
-
-    private var longDouble: (value: Double, isExact: Bool) {
         if let special { return (special, true) }
         guard digitCount > 0 else { return (isNegative ? -0.0 : 0, true) }
-        if digitCount <= 19, exponent <= 0, exponent >= -27 {
-            let (value, isExact) = quotient
-            if isExact { return (isNegative ? -value : value, true) }
+        if digitCount <= 19, exponent <= 0,
+            let value = PlainNumber.double(digits, digitCount: digitCount, scale: -exponent)
+        {
+            return (isNegative ? -value : value, true)
         }
         guard let exact else { return (.nan, false) }
         let value = exact.double
         return (value, exact.digits.count <= 15 && value.isNormal || Self.prints(value, as: exact))
     }
 
-    /// Divides by a power of five in 128 bits, which leaves the rounding error available for comparison.
-    private var quotient: (value: Double, isExact: Bool) {
-        let five = Self.powersOfFive[-exponent]
-        let (shift, divisorShift) = (digits.leadingZeroBitCount, five.leadingZeroBitCount)
-        let (dividend, divisor) = (digits &<< shift, five &<< divisorShift)
-        let (bits, rest) = divisor.dividingFullWidth((dividend >> 1, dividend << 63))
-        // The lowest of the 63 or 64 bits records a remainder, so that a tie is not assumed.
-        let rounded = Double(bits | (rest == 0 ? 0 : 1))
-        guard rounded < 0x1p64 else { return (0, false) }
-        let difference = Double(Int64(truncatingIfNeeded: UInt64(rounded) &- bits))
-        let error = abs(difference - Double(rest) / Double(divisor))
-        let power = UInt64(1023 + divisorShift - shift - 63 + exponent)
-        return (
-            rounded * Double(bitPattern: power << 52), error * Double(digits) < 0.499 * rounded
-        )
-    }
+    /// `double.isExact`, without computing the value if it has few digits.
+    @inline(__always)
+    var isExactDouble: Bool { digitCount <= 15 && abs(exponent) < 290 || double.isExact }
 
     /// The nearest `Float`, and whether it preserves the number.
     var float: (value: Float, isExact: Bool) {
@@ -251,10 +201,5 @@ struct WrittenNumber {
         value.isFinite && number.digits.count <= 800
             && (ExactNumber(value.description) == number
                 || ExactNumber(String(format: "%.\(number.digits.count - 1)e", value)) == number)
-    }
-
-    private static let powersOfTen: [Double] = (0...22).map { Double("1e\($0)") ?? .nan }
-    private static let powersOfFive: [UInt64] = (0...27).map { (count: Int) in
-        (0..<count).reduce(UInt64(1)) { value, _ in value * 5 }
     }
 }
