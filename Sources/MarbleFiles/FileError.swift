@@ -27,7 +27,7 @@ struct ValueFlaw: Error {
         case integer
     }
 
-    /// The rest of a sentence that begins with the column: `has 2.5, which is no int64; …`.
+    /// The rest of a sentence that begins with the column: `has 2.5, which is not a valid int64; …`.
     var message: String
     var csvRemedy: CSVRemedy?
 }

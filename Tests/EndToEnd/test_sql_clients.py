@@ -196,10 +196,10 @@ def test_dates_with_the_day_first_are_noted(cluster, table, tmp_path):
 @pytest.mark.parametrize(
     ("column", "value", "said"),
     [
-        ("n", "2.5", "has 2.5, which is no int64"),
+        ("n", "2.5", "has 2.5, which is not a valid int64"),
         ("n", "abc", "abc"),
-        ("n", "0123", "has 0123, which is no int64"),
-        ("price", "9.999", "has 9.999, which is no decimal128"),
+        ("n", "0123", "has 0123, which is not a valid int64"),
+        ("price", "9.999", "has 9.999, which is not a valid decimal128"),
         ("day", "2024-01-31 23:59", 'column "day"'),
         ("moment", "2024-01-31T12:30:00+02:00", 'column "moment"'),
     ],

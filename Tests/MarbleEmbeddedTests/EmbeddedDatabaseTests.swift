@@ -158,7 +158,7 @@ private final class ForgetfulCalls: DatabaseCalls {
         do {
             let node = try #require(Mirror(reflecting: db.calls).descendant("node"))
             parts.append(Part(name: "node", object: node as AnyObject))
-            for name in ["server", "raft", "service"] {
+            for name in ["server", "raft", "services"] {
                 let part = try #require(Mirror(reflecting: node).descendant(name))
                 parts.append(Part(name: name, object: part as AnyObject))
             }

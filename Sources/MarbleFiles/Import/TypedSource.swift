@@ -119,7 +119,9 @@ extension ColumnPlan {
                 let value = array.shownValue(at: row) ?? "a long value"
                 let remedy = "correct the value, or change the column's type"
                 throw failure(
-                    row, ValueFlaw(message: "has \(value), which is no \(reader.type); \(remedy)"))
+                    row,
+                    ValueFlaw(
+                        message: "has \(value), which is not a valid \(reader.type); \(remedy)"))
             }
         }
         let builder = ArrowColumnBuilder(reader.type, expectedCount: array.length)

@@ -174,7 +174,7 @@ final class ValueReader: Sendable {
         csv csvRemedy: ValueFlaw.CSVRemedy? = nil
     ) -> ValueFlaw {
         ValueFlaw(
-            message: "has \(text.shown), which is no \(type); \(remedy)",
+            message: "has \(text.shown), which is not a valid \(type); \(remedy)",
             csvRemedy: NullMarkers.contains(text) ? .null(text.string) : csvRemedy)
     }
 

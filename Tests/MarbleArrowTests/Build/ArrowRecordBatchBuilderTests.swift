@@ -78,7 +78,7 @@ import Testing
             (.fixedSizeList(of: .int8, size: 2), "a list received 1 items instead of 2"),
             (
                 .struct([ArrowField("a", .int8), ArrowField("b", .int8)]),
-                "field \"b\" gets 0 values instead of one"
+                "field \"b\" received 0 values instead of one"
             ),
             (.map(key: .utf8, value: .int8), "a map received 1 keys, but 0 values"),
             (.dictionary(of: .int8, index: .int8), "can't be appended"),
