@@ -357,7 +357,7 @@ def test_certificates_and_tokens_are_exchanged_under_load(cluster, table):
             def reloaded(wanted=number + 1):
                 texts = [node.process.output() for node in cluster.nodes]
                 return all(
-                    text.count("TLS certificate: the changed files") >= wanted for text in texts
+                    text.count("TLS certificate: reloaded the changed files") >= wanted for text in texts
                 )
 
             wait_until(reloaded, 60, "all nodes use the new certificate")
