@@ -51,6 +51,8 @@ LOADS = [
     Load("1 client, with `execute`", 1, uses_execute=True),
     Load("16 clients, with `execute`", 16, uses_execute=True),
 ]
+#: One for each client, and one for the stream.
+PROCESSES = max(load.clients for load in LOADS) + 1
 
 
 @dataclass(frozen=True)
@@ -166,25 +168,24 @@ def stream(server: Server, begin: float, end: float) -> int:
     return batches
 
 
-def load_driver(server: Server) -> None:
-    server.connect().close()
-    # Long enough that every process of the pool gets one of these calls.
-    time.sleep(1)
+def warm_up(server: Server, barrier: Any) -> None:
+    """Loads the driver and what it imports on first use. The barrier gives each process one call."""
+    with server.connect(autocommit=True) as connection, connection.cursor() as cursor:
+        cursor.execute("select cast($1 as bigint)", (1,))
+        cursor.fetchall()
+    barrier.wait()
 
 
-def measure(server: Server, load: Load, seconds: float) -> dict[str, float]:
-    clients = load.clients
+def measure(server: Server, load: Load, pool: ProcessPoolExecutor, seconds: float) -> dict[str, float]:
     server.execute("drop table if exists accounts")
     server.execute("create table accounts (id bigint primary key, balance bigint)")
     server.execute(f"insert into accounts select i, 0 from generate_series(0, {ACCOUNTS - 1}) t(i)")
-    with ProcessPoolExecutor(clients + 1, multiprocessing.get_context("spawn")) as pool:
-        list(pool.map(load_driver, [server] * (clients + 1)))
-        begin = time.monotonic() + WARM_UP_S
-        end = begin + seconds
-        streaming = pool.submit(stream, server, begin, end) if load.has_stream else None
-        workers = [pool.submit(transfer, server, load, seed, begin, end) for seed in range(clients)]
-        commits, aborts = (sum(each) for each in zip(*(w.result() for w in workers), strict=True))
-        batches = streaming.result() if streaming else 0
+    begin = time.monotonic() + WARM_UP_S
+    end = begin + seconds
+    streaming = pool.submit(stream, server, begin, end) if load.has_stream else None
+    workers = [pool.submit(transfer, server, load, seed, begin, end) for seed in range(load.clients)]
+    commits, aborts = (sum(each) for each in zip(*(w.result() for w in workers), strict=True))
+    batches = streaming.result() if streaming else 0
     [(total,)] = server.execute("select cast(sum(balance) as bigint) from accounts")
     if total != 0:
         raise AssertionError(f"the balances add up to {total}, not 0")
@@ -200,13 +201,17 @@ def run(rounds: int, seconds: float = 5) -> list[dict[str, Any]]:
     runs: dict[tuple[str, str], list[dict[str, float]]] = {}
     results = ROOT / "bench-results"
     results.mkdir(exist_ok=True)
-    for number in range(rounds):
-        for side in list(SIDES)[:: 1 if number % 2 == 0 else -1]:
-            with tempfile.TemporaryDirectory(dir=results) as path, SIDES[side](Path(path)) as server:
-                for load in LOADS:
-                    measured = measure(server, load, seconds)
-                    runs.setdefault((load.name, side), []).append(measured)
-                    print(f"  round {number + 1}: {side}: {load.name}: {measured}", file=sys.stderr)
+    context = multiprocessing.get_context("spawn")
+    with ProcessPoolExecutor(PROCESSES, context) as pool, context.Manager() as manager:
+        barrier = manager.Barrier(PROCESSES)
+        for number in range(rounds):
+            for side in list(SIDES)[:: 1 if number % 2 == 0 else -1]:
+                with tempfile.TemporaryDirectory(dir=results) as path, SIDES[side](Path(path)) as server:
+                    list(pool.map(warm_up, [server] * PROCESSES, [barrier] * PROCESSES))
+                    for load in LOADS:
+                        measured = measure(server, load, pool, seconds)
+                        runs.setdefault((load.name, side), []).append(measured)
+                        print(f"  round {number + 1}: {side}: {load.name}: {measured}", file=sys.stderr)
     print("| transfers | MarbleDB, commits/s | aborts | PostgreSQL, commits/s | aborts | ratio | goal |")
     print("|---|---|---|---|---|---|---|")
     names = [load.name for load in LOADS]
