@@ -12,6 +12,8 @@ package protocol SQLHost: Sendable {
     var version: String { get }
     /// How many bytes of rows one statement may change.
     var statementByteCountMax: Int { get }
+    /// How many rows one `UPDATE` or `DELETE` may change, however small they are.
+    var statementRowCountMax: Int { get }
 
     /// Waits until the replica has every write that was acknowledged before the call.
     func linearize() async throws(FlightError)

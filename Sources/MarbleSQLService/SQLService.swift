@@ -183,7 +183,9 @@ package struct SQLService: Sendable {
         try await read(request, in: scope) { data in
             guard let batch = try decoder.decode(data), batch.rowCount > 0 else { return }
             byteCount += batch.byteCount
-            guard byteCount <= byteCountMax else { throw statementTooLarge }
+            guard byteCount <= byteCountMax else {
+                throw Self.statementTooLarge(limit: "\(byteCountMax) bytes of rows")
+            }
             batches.append(batch)
         }
         guard let schema = decoder.schema else {
@@ -192,10 +194,10 @@ package struct SQLService: Sendable {
         return batches.isEmpty ? .empty(schema) : try .concatenate(batches)
     }
 
-    var statementTooLarge: FlightError {
+    static func statementTooLarge(limit: String) -> FlightError {
         FlightError(
             .resourceExhausted,
-            "the statement changes more than \(host.statementByteCountMax) bytes of rows, the limit for one statement; nothing was changed. Run it for one range of the primary key at a time, or write the rows to a new table with CREATE TABLE … AS, which has no limit"
+            "the statement changes more than \(limit), the limit for one statement; nothing was changed. Run it for one range of the primary key at a time, or write the rows to a new table with CREATE TABLE … AS, which has no limit"
         )
     }
 

@@ -55,11 +55,18 @@ struct RowChangeRun: Sendable {
         }
         if hasSeveralRuns { return try await performEach() }
         // DuckDB stops at the first row that certainly exceeds the limit, instead of finding all rows first.
-        let rowCountMax = sql.host.statementByteCountMax / table.byteCountMin(of: rows.columns)
+        let (byteCountMax, keyCountMax) = (
+            sql.host.statementByteCountMax, sql.host.statementRowCountMax
+        )
+        let rowCountMax = min(byteCountMax / table.byteCountMin(of: rows.columns), keyCountMax)
         let search = SQLRowSearch(
             rows, of: table, rowCountMax: table.rowCount > rowCountMax ? rowCountMax : nil)
         let found = try await sql.findRows(search.text, search.change, parameters, in: scope)
-        guard found.rowCount <= rowCountMax else { throw sql.statementTooLarge }
+        guard found.rowCount <= rowCountMax else {
+            throw SQLService.statementTooLarge(
+                limit: rowCountMax == keyCountMax
+                    ? "\(keyCountMax) rows" : "\(byteCountMax) bytes of rows")
+        }
         var (written, returned) = Self.split(found, at: table, returns: rows.returning != nil)
         if operation == .delete, returned != nil {
             written = written.select(table.primaryKey.compactMap { table.schema.index(of: $0) })

@@ -31,6 +31,9 @@ final class NodeSQLHost: SQLHost {
         min(settings.read { $0.messageByteCountMax }, database.memoryLimit / 4)
     }
 
+    /// Until a statement is applied, each replica needs about 70 bytes for each of its keys.
+    var statementRowCountMax: Int { database.memoryLimit / 128 }
+
     func linearize() async throws(FlightError) { try await router.writes.barrier.linearize() }
 
     func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
