@@ -4,10 +4,20 @@ internal import MarbleMetrics
 internal import NIOCore
 
 /// What a node serves besides Flight: the web page, health checks and metrics.
-struct NodeResources: Sendable {
-    let router: LeaderRouter
-    let readiness: NodeReadiness
-    let observations: NodeObservations
+///
+/// The handlers hold it weakly: the Raft transport keeps them, and the router keeps the Raft server.
+final class NodeResources: Sendable {
+    private static let stopped = FlightHTTPResponse(status: 503, body: ByteBuffer())
+
+    private let router: LeaderRouter
+    private let readiness: NodeReadiness
+    private let observations: NodeObservations
+
+    init(router: LeaderRouter, readiness: NodeReadiness, observations: NodeObservations) {
+        self.router = router
+        self.readiness = readiness
+        self.observations = observations
+    }
 
     /// What the node shows to `GET` requests.
     var pages: [FlightHTTPResource] {
@@ -15,11 +25,13 @@ struct NodeResources: Sendable {
             FlightHTTPResource(path: "/health/live") {
                 FlightHTTPResponse(body: JSONWriter.object { $0.member("live", true) })
             },
-            FlightHTTPResource(path: "/health/ready") {
-                readinessResponse()
+            FlightHTTPResource(path: "/health/ready") { [weak self] in
+                self?.readinessResponse() ?? Self.stopped
             },
-            FlightHTTPResource(path: "/metrics", requiredRole: .reader) {
-                let families = await observations.metricFamilies()
+            FlightHTTPResource(path: "/metrics", requiredRole: .reader) { [weak self] in
+                guard let families = await self?.observations.metricFamilies() else {
+                    return Self.stopped
+                }
                 return FlightHTTPResponse(
                     contentType: MetricsRegistry.prometheusContentType,
                     body: ByteBuffer(string: MetricsRegistry.prometheusText(of: families)))
@@ -29,8 +41,8 @@ struct NodeResources: Sendable {
 
     /// What the gRPC health service tells: serving while the node is ready.
     var flightHealth: FlightHealth {
-        FlightHealth {
-            readiness.nodeHealth.isReady ? .serving : .notServing
+        FlightHealth { [weak self] in
+            self?.readiness.nodeHealth.isReady == true ? .serving : .notServing
         }
     }
 
