@@ -38,11 +38,24 @@ def numbers(*values, schema=SCHEMA):
 
 
 def beside_transfers(cluster, work):
-    """Runs `work(node, is_done)` for each node, while every node becomes the leader twice."""
+    """Runs `work(node, rounds)` for each node, while every node becomes the leader twice.
+
+    Each worker completes a round before the first transfer, and begins one after the last.
+    """
     is_done = threading.Event()
+    started = threading.Barrier(len(cluster.nodes) + 1, timeout=60)
+
+    def rounds():
+        yield
+        started.wait()
+        while not is_done.is_set():
+            yield
+        yield
+
     with ThreadPoolExecutor(len(cluster.nodes)) as pool:
-        workers = [pool.submit(work, node, is_done) for node in cluster.nodes]
+        workers = [pool.submit(work, node, rounds()) for node in cluster.nodes]
         try:
+            started.wait()
             transfer(cluster, 2 * len(cluster.nodes))
         finally:
             is_done.set()
@@ -50,10 +63,10 @@ def beside_transfers(cluster, work):
 
 
 def test_pipelined_streams_write_every_batch_once_and_in_order(cluster, table):
-    def work(node, is_done):
+    def work(node, rounds):
         terms, count = set(), 0
         with stream(node, f"{table}_{node.number}") as (writer, results):
-            while not is_done.is_set():
+            for _ in rounds:
                 for _ in range(20):
                     writer.write_batch(numbers(count))
                     count += 1
@@ -62,16 +75,16 @@ def test_pipelined_streams_write_every_batch_once_and_in_order(cluster, table):
 
     for node, (count, _) in zip(cluster.nodes, outcomes := beside_transfers(cluster, work), strict=True):
         assert read(node, f"{table}_{node.number}")["n"].to_pylist() == list(range(count))
-    assert any(len(terms) > 1 for _, terms in outcomes)
+    assert all(len(terms) > 1 for _, terms in outcomes)
 
 
 def test_statements_and_actions_wait_for_the_next_leader(cluster, table):
     write(cluster.nodes[0], table, pa.record_batch({"id": [1], "n": [0]}, metadata={"marble.primary_key": "id"}))
 
-    def work(node, is_done):
+    def work(node, rounds):
         count = 0
         with connected(node) as client:
-            while not is_done.is_set():
+            for _ in rounds:
                 transactions.execute(client, f"update {table} set n = n + 1 where id = 1", (), None)
                 act(node, "compact", {"table": table})
                 count += 1
