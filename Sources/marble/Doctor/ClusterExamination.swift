@@ -32,6 +32,10 @@ struct ClusterExamination: Sendable {
 
     var findings: [Finding] {
         var findings = members + agreement
+        if let shards = overview.shards {
+            findings +=
+                ShardExamination(overview: overview, shards: shards, metrics: metrics).findings
+        }
         for node in overview.nodes {
             findings += health(node)
             if let metrics = metrics[node.member.nodeID] { findings += machine(node, metrics) }
@@ -42,7 +46,7 @@ struct ClusterExamination: Sendable {
     // MARK: The cluster
 
     private var members: [Finding] {
-        var findings = overview.problems.map { Finding.problem("cluster", $0, nil) }
+        var findings = overview.rootProblems.map { Finding.problem("cluster", $0, nil) }
         let voterCount = overview.nodes.count(where: \.member.isVoter)
         if let leader = overview.leader {
             findings.insert(

@@ -31,8 +31,25 @@ extension ClusterOverview {
                     health(status),
                 ])
         }
-        return (["cluster \(clusterID)"] + TextTable(rows: rows).lines + [spareText] + problems)
-            .joined(separator: "\n")
+        let lines = TextTable(rows: addingShardColumns(to: rows, after: "LAG")).lines
+        let summaries = [spareText, shards?.summary].compactMap(\.self)
+        return (["cluster \(clusterID)"] + lines + summaries + problems).joined(separator: "\n")
+    }
+
+    /// Inserts each node's number of shard leaders and its shard lag, if the cluster has shards.
+    /// - Parameter rows: a header, and one row for each of `nodes`.
+    func addingShardColumns(to rows: [[String]], after header: String) -> [[String]] {
+        guard let shards, let position = rows.first?.firstIndex(of: header) else { return rows }
+        let cells = nodes.map { node in
+            guard let status = ownStatus(node) else { return ["-", "-"] }
+            return [
+                String(shards.leaderCount(of: status.nodeID)),
+                String(shards.lag(status).entryCount),
+            ]
+        }
+        return zip(rows, [["SHARDS LED", "SHARD LAG"]] + cells).map { row, cells in
+            row[...position] + cells + row[(position + 1)...]
+        }
     }
 
     private func health(_ status: NodeStatus) -> String {
@@ -54,11 +71,15 @@ extension ClusterOverview {
             writer.key("problems")
             writer.array(problems) { $0.value($1) }
             writer.key("nodes")
-            writer.array(nodes) { Self.write($1, lag: $1.status.map(lag), to: &$0) }
+            writer.array(nodes) { write($1, to: &$0) }
+            if let shards {
+                writer.key("shards")
+                shards.write(to: &writer)
+            }
         }
     }
 
-    private static func write(_ leader: NodeStatus.Leader?, to writer: inout JSONWriter) {
+    static func write(_ leader: NodeStatus.Leader?, to writer: inout JSONWriter) {
         guard let leader else { return writer.null() }
         writer.object { writer in
             writer.member("node_id", leader.nodeID)
@@ -66,23 +87,24 @@ extension ClusterOverview {
         }
     }
 
-    private static func write(_ node: Node, lag: Int64?, to writer: inout JSONWriter) {
+    private func write(_ node: Node, to writer: inout JSONWriter) {
         writer.object { writer in
             writer.member("node_id", node.member.nodeID)
             writer.member("endpoint", node.member.endpoint)
             writer.member("kind", node.kind)
             if node.member.isWitness { writer.member("witness", true) }
             writer.member("reachable", node.status != nil)
-            if let status = node.status, let lag {
+            if let status = node.status {
                 writer.member("cluster_id", status.clusterID)
                 writer.member("role", status.role)
                 writer.member("term", status.term)
                 writer.key("leader")
-                write(status.leader, to: &writer)
+                Self.write(status.leader, to: &writer)
                 writer.member("commit_index", status.commitIndex)
                 writer.member("applied_index", status.appliedIndex)
                 writer.member("last_index", status.lastIndex)
-                writer.member("lag", lag)
+                writer.member("lag", lag(status))
+                if isOwn(status, node.member) { shards?.writeMembers(of: status, to: &writer) }
                 writer.member("ready", status.isReady)
                 writer.key("reasons")
                 writer.object { writer in

@@ -27,9 +27,31 @@ struct ClusterOverview: Sendable {
     /// The cluster ID that the node which was asked first gives.
     let clusterID: String
     let nodes: [Node]
+    /// Nil until the cluster has a partitioned table.
+    private(set) var shards: ShardOverview?
+
+    /// Long enough for a leadership transfer to complete.
+    private static let transferTime = Duration.milliseconds(300)
+
+    private init(clusterID: String, nodes: [Node]) {
+        self.clusterID = clusterID
+        self.nodes = nodes
+        shards = ShardOverview(
+            nodes.compactMap { node in ownStatus(node).map { (node.member, $0) } })
+    }
 
     /// - Parameter configuration: TLS and credentials, if the nodes want any.
     static func fetch(
+        from endpoint: String, _ configuration: FlightClientConfiguration
+    ) async throws(ServerError) -> ClusterOverview {
+        let overview = try await sample(from: endpoint, configuration)
+        guard overview.leader != nil, !overview.haveShardsLeaders else { return overview }
+        // Shard leaders move routinely, and a sample taken during a transfer shows none.
+        try? await Task.sleep(for: transferTime)
+        return (try? await sample(from: endpoint, configuration)) ?? overview
+    }
+
+    private static func sample(
         from endpoint: String, _ configuration: FlightClientConfiguration
     ) async throws(ServerError) -> ClusterOverview {
         let first = try await NodeStatus.fetch(from: endpoint, configuration)
@@ -53,11 +75,11 @@ struct ClusterOverview: Sendable {
     }
 
     /// The answers of the nodes that have the cluster ID and the node ID that are expected of them.
-    private var ownStatuses: [NodeStatus] {
-        nodes.compactMap { node in
-            guard let status = node.status, isOwn(status, node.member) else { return nil }
-            return status
-        }
+    var ownStatuses: [NodeStatus] { nodes.compactMap(ownStatus) }
+
+    /// A node's answer, if it has the cluster ID and the node ID that are expected of it.
+    func ownStatus(_ node: Node) -> NodeStatus? {
+        node.status.flatMap { isOwn($0, node.member) ? $0 : nil }
     }
 
     /// Whether what answers at a member's endpoint is that member.
@@ -90,8 +112,13 @@ struct ClusterOverview: Sendable {
     /// The members that are to vote.
     private var voters: [Node] { nodes.filter(\.member.isVoter) }
 
+    /// Whether the root is healthy, and every shard has a leader.
+    var isHealthy: Bool { isRootHealthy && haveShardsLeaders }
+
+    private var haveShardsLeaders: Bool { shards?.leaderless.isEmpty ?? true }
+
     /// Whether there is a leader, and a majority of the voters votes and can serve clients.
-    var isHealthy: Bool {
+    private var isRootHealthy: Bool {
         let wellCount = ownStatuses.count(where: { $0.isReady && $0.kind == "voter" })
         return leader != nil && secondCluster == nil && wellCount > voters.count / 2
     }
@@ -138,7 +165,16 @@ struct ClusterOverview: Sendable {
     }
 
     /// Problems that show only when the nodes' answers are compared or counted.
-    var problems: [String] {
+    var problems: [String] { rootProblems + shardProblems }
+
+    private var shardProblems: [String] {
+        guard let shards, secondCluster == nil else { return [] }
+        let leaderless = shards.leaderlessText.map { ["\($0); run marble doctor"] } ?? []
+        return leaderless + ownStatuses.compactMap(shards.lagText)
+    }
+
+    /// The problems that don't concern shards.
+    var rootProblems: [String] {
         if let secondCluster { return [secondCluster] }
         var problems: [String] = []
         for node in nodes {
@@ -171,7 +207,7 @@ struct ClusterOverview: Sendable {
             problems.append(
                 "node \(status.nodeID) reports \(known) as the leader in term \(status.term)")
         }
-        if leader != nil, !isHealthy {
+        if leader != nil, !isRootHealthy {
             problems.append("fewer than a majority of the nodes are voters that are ready")
         }
         return problems

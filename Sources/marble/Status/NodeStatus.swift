@@ -23,6 +23,14 @@ struct NodeStatus: Sendable {
         var endpoint: String
     }
 
+    /// The node's replica of a shard.
+    struct ShardReplica: Sendable {
+        var group: Int64
+        var isLeader: Bool
+        var term: Int64
+        var commitIndex: Int64
+    }
+
     /// A part of a node that isn't well.
     struct Problem: Sendable {
         var component: String
@@ -56,6 +64,8 @@ struct NodeStatus: Sendable {
     var appliedIndex: Int64
     var lastIndex: Int64
     var members: [Member]
+    /// By shard number; empty until the cluster has a partitioned table.
+    var shards: [Int64: ShardReplica] = [:]
     /// Whether the node can serve clients.
     var isReady = false
     var problems: [Problem] = []
@@ -138,7 +148,7 @@ struct NodeStatus: Sendable {
         let text = try? JSONValue(parsing: json, subject: "the status")
         guard let text, let clusterID = text["cluster_id"]?.stringValue,
             let nodeID = text["node_id"]?.integerValue,
-            let group = text["groups"]?.arrayValue?.first,
+            let groups = text["groups"]?.arrayValue, let group = groups.first,
             let role = group["role"]?.stringValue, let term = group["term"]?.integerValue,
             let commitIndex = group["commit_index"]?.integerValue,
             let appliedIndex = group["applied_index"]?.integerValue,
@@ -178,6 +188,16 @@ struct NodeStatus: Sendable {
                 kind: isUndecided ? "voter" : member["kind"]?.stringValue ?? "voter",
                 isVoter: isVoter,
                 isWitness: member["witness"]?.booleanValue == true)
+        }
+        // The root is the first group, and the shards follow it.
+        for shard in groups.dropFirst() {
+            guard let number = shard["shard"]?.integerValue,
+                let group = shard["group"]?.integerValue, let role = shard["role"]?.stringValue,
+                let term = shard["term"]?.integerValue,
+                let commitIndex = shard["commit_index"]?.integerValue, commitIndex >= 0
+            else { throw Self.unknownAnswer(endpoint) }
+            shards[number] = ShardReplica(
+                group: group, isLeader: role == "leader", term: term, commitIndex: commitIndex)
         }
     }
 

@@ -8,8 +8,8 @@ struct StatusCommand: AsyncParsableCommand {
         abstract: "Shows the status of every node in a cluster.",
         discussion: """
             Gets the member list from one node, then queries each member. Exits with code 0 if \
-            there is a leader and a majority is ready, 2 if not, and 1 if the first node cannot \
-            be queried.
+            the cluster and each of its shards have a leader and a majority is ready, 2 if not, \
+            and 1 if the first node cannot be queried.
             """)
 
     /// The exit code for a cluster that is known, but not well.

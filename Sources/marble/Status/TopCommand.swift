@@ -101,8 +101,11 @@ struct TopCommand: AsyncParsableCommand {
             ])
         }
         let clock = Date().formatted(date: .omitted, time: .standard)
+        let title = ["cluster \(overview.clusterID)", clock, overview.shards?.summary]
+            .compactMap(\.self).joined(separator: ", ")
+        rows = overview.addingShardColumns(to: rows, after: "LAG")
         return
-            (["cluster \(overview.clusterID), \(clock)"] + TextTable(rows: rows).lines + [""]
+            ([title] + TextTable(rows: rows).lines + [""]
             + TextTable(rows: methods).lines + overview.problems).joined(separator: "\n")
     }
 
@@ -133,11 +136,18 @@ struct TopCommand: AsyncParsableCommand {
                             if node.member.isWitness { writer.member("witness", true) }
                             writer.member("lag", overview.lag(status))
                         }
+                        if let status = overview.ownStatus(node) {
+                            overview.shards?.writeMembers(of: status, to: &writer)
+                        }
                         for (key, value) in rates.nodes[node.member.nodeID]?.values ?? [] {
                             writer.key(key)
                             if let value { writer.value(value) } else { writer.null() }
                         }
                     }
+                }
+                if let shards = overview.shards {
+                    writer.key("shards")
+                    shards.write(to: &writer)
                 }
                 writer.key("methods")
                 writer.array(rates.methods) { writer, method in

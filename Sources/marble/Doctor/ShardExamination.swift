@@ -1,0 +1,71 @@
+/// Checks the shards of a cluster: their leaders, the nodes' lag, and the distribution of rows.
+struct ShardExamination: Sendable {
+    private static let subject = "shards"
+    /// A shard with more than this multiple of the mean number of rows is skewed.
+    private static let skewFactor = 3.0
+    /// Skew doesn't matter in a shard with fewer rows than this.
+    private static let skewRowCountMin = 100_000.0
+
+    var overview: ClusterOverview
+    var shards: ShardOverview
+    /// By node ID.
+    var metrics: [Int64: NodeMetrics]
+
+    var findings: [Finding] {
+        [leaders] + lags + [unevenLeaders, skewedRows].compactMap(\.self)
+    }
+
+    private var leaders: Finding {
+        guard let text = shards.leaderlessText else { return .good(Self.subject, shards.summary) }
+        return .problem(
+            Self.subject, text,
+            "each shard needs a majority of the voters: start the nodes that are down, and check the network between the nodes and their disks"
+        )
+    }
+
+    private var lags: [Finding] {
+        overview.ownStatuses.compactMap(shards.lagText).map {
+            .warning(
+                Self.subject, $0,
+                "if the lag doesn't shrink, check that node's disk and network")
+        }
+    }
+
+    /// Leaders are expected to be uneven while a node is down or catching up.
+    private var unevenLeaders: Finding? {
+        let statuses = overview.ownStatuses
+        guard statuses.count == overview.nodes.count, shards.leaderless.isEmpty,
+            statuses.allSatisfy({ $0.isReady && $0.problems.isEmpty && shards.lagText($0) == nil })
+        else { return nil }
+        let counts = overview.nodes.filter { $0.kind == "voter" && !$0.member.isWitness }
+            .map { (nodeID: $0.member.nodeID, count: shards.leaderCount(of: $0.member.nodeID)) }
+        guard let most = counts.map(\.count).max(), let fewest = counts.map(\.count).min(),
+            most - fewest > 1
+        else { return nil }
+        let list = counts.map { "\($0.count) on node \($0.nodeID)" }.joined(separator: ", ")
+        return .warning(
+            Self.subject,
+            "shard leaders are spread unevenly although all nodes are healthy: \(list)",
+            "leaders move back automatically after a restart or a membership change; if this persists, check the disk, network and log of the node with the fewest"
+        )
+    }
+
+    private var skewedRows: Finding? {
+        // Every node with tables has all shards; the one that has applied the most is current.
+        let samples =
+            overview.ownStatuses.sorted { $0.appliedIndex > $1.appliedIndex }
+            .compactMap { metrics[$0.nodeID]?["shard_rows"] }
+            .first { $0.contains { $0.value > 0 } } ?? []
+        let total = samples.reduce(0) { $0 + $1.value }
+        guard let largest = samples.max(by: { $0.value < $1.value }),
+            let number = largest.labels["shard"], largest.value >= Self.skewRowCountMin,
+            largest.value > Self.skewFactor * total / Double(shards.shards.count),
+            let percent = Int(exactly: (100 * largest.value / total).rounded())
+        else { return nil }
+        return .warning(
+            Self.subject,
+            "rows are skewed: shard \(number), one of \(shards.shards.count), holds \(percent)% of the rows of partitioned tables",
+            "copy the table to one whose partition key has many evenly used values, such as the whole primary key; write to a table without a key over several streams, because each stream writes to one shard"
+        )
+    }
+}
