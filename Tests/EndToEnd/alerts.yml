@@ -5,7 +5,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="marble", instance="a:1"}', values: "1 1 0x10"}
-      - {series: 'raft_has_leader{instance="a:1"}', values: "1 1 0x10"}
+      - {series: 'raft_has_leader{instance="a:1", group="1"}', values: "1 1 0x10"}
       - {series: 'raft_voter{instance="a:1"}', values: "1 1 0x10"}
       - {series: 'raft_peer_connected{instance="a:1", peer="b:1"}', values: "1 1 0x10"}
       - {series: 'raft_peer_lag_entries{instance="a:1", peer="b:1"}', values: "0 0 200000x20"}
@@ -48,3 +48,80 @@ tests:
             exp_annotations:
               summary: "The log archive in /b is missing 7 entries"
               description: "Later points in time cannot be restored until the next backup. Run marble backup."
+  # Node a lacks the leaders of two shards, and node b lacks all leaders.
+  - interval: 1m
+    input_series:
+      - {series: 'raft_has_leader{instance="a:1", group="1"}', values: "1x10"}
+      - {series: 'raft_has_leader{instance="a:1", group="2"}', values: "1 1 0x8"}
+      - {series: 'shard_leaderless{instance="a:1"}', values: "0 0 2x8"}
+      - {series: 'raft_has_leader{instance="b:1", group="1"}', values: "1 1 0x8"}
+      - {series: 'raft_has_leader{instance="b:1", group="2"}', values: "1 1 0x8"}
+      - {series: 'shard_leaderless{instance="b:1"}', values: "0 0 12x8"}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MarbleShardNoLeader, exp_alerts: []}
+      - eval_time: 4m
+        alertname: MarbleShardNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "a:1"}
+            exp_annotations:
+              summary: "a:1 has no leader for 2 of its shards"
+              description: "Writes to partitioned tables wait or fail. Run marble doctor."
+      - eval_time: 4m
+        alertname: MarbleNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "b:1", group: "1"}
+            exp_annotations:
+              summary: "b:1 has no leader"
+              description: "The cluster has lost its quorum, or this node is partitioned. Writes to this node fail. Run marble doctor."
+  # Each job is a cluster. Only the first has uneven leaders without a cause.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="uneven", instance="a:1"}', values: "1x30"}
+      - {series: 'shard_leaders{job="uneven", instance="a:1"}', values: "8x30"}
+      - {series: 'raft_voter{job="uneven", instance="a:1", group="1"}', values: "1x30"}
+      - {series: 'raft_witness{job="uneven", instance="a:1", group="1"}', values: "0x30"}
+      - {series: 'up{job="uneven", instance="b:1"}', values: "1x30"}
+      - {series: 'shard_leaders{job="uneven", instance="b:1"}', values: "4x30"}
+      - {series: 'raft_voter{job="uneven", instance="b:1", group="1"}', values: "1x30"}
+      - {series: 'raft_witness{job="uneven", instance="b:1", group="1"}', values: "0x30"}
+      # A difference of one is unavoidable. Witnesses and learners lead no shards.
+      - {series: 'up{job="even", instance="a:1"}', values: "1x30"}
+      - {series: 'shard_leaders{job="even", instance="a:1"}', values: "7x30"}
+      - {series: 'raft_voter{job="even", instance="a:1", group="1"}', values: "1x30"}
+      - {series: 'raft_witness{job="even", instance="a:1", group="1"}', values: "0x30"}
+      - {series: 'up{job="even", instance="b:1"}', values: "1x30"}
+      - {series: 'shard_leaders{job="even", instance="b:1"}', values: "6x30"}
+      - {series: 'raft_voter{job="even", instance="b:1", group="1"}', values: "1x30"}
+      - {series: 'raft_witness{job="even", instance="b:1", group="1"}', values: "0x30"}
+      - {series: 'up{job="even", instance="witness:1"}', values: "1x30"}
+      - {series: 'shard_leaders{job="even", instance="witness:1"}', values: "0x30"}
+      - {series: 'raft_voter{job="even", instance="witness:1", group="1"}', values: "1x30"}
+      - {series: 'raft_witness{job="even", instance="witness:1", group="1"}', values: "1x30"}
+      - {series: 'up{job="even", instance="learner:1"}', values: "1x30"}
+      - {series: 'shard_leaders{job="even", instance="learner:1"}', values: "0x30"}
+      - {series: 'raft_voter{job="even", instance="learner:1", group="1"}', values: "0x30"}
+      - {series: 'raft_witness{job="even", instance="learner:1", group="1"}', values: "0x30"}
+      - {series: 'shard_leaders{job="down", instance="a:1"}', values: "8x30"}
+      - {series: 'shard_leaders{job="down", instance="b:1"}', values: "4x30"}
+      - {series: 'raft_voter{job="down", instance="b:1", group="1"}', values: "1x30"}
+      - {series: 'raft_witness{job="down", instance="b:1", group="1"}', values: "0x30"}
+      - {series: 'up{job="down", instance="c:1"}', values: "0x30"}
+      - {series: 'shard_leaders{job="cut-off", instance="a:1"}', values: "8x30"}
+      - {series: 'shard_leaders{job="cut-off", instance="b:1"}', values: "4x30"}
+      - {series: 'raft_voter{job="cut-off", instance="b:1", group="1"}', values: "1x30"}
+      - {series: 'raft_witness{job="cut-off", instance="b:1", group="1"}', values: "0x30"}
+      - {series: 'raft_peer_connected{job="cut-off", instance="a:1", peer="b:1"}', values: "0x30"}
+      - {series: 'shard_leaders{job="electing", instance="a:1"}', values: "8x30"}
+      - {series: 'shard_leaders{job="electing", instance="b:1"}', values: "4x30"}
+      - {series: 'raft_voter{job="electing", instance="b:1", group="1"}', values: "1x30"}
+      - {series: 'raft_witness{job="electing", instance="b:1", group="1"}', values: "0x30"}
+      - {series: 'shard_leaderless{job="electing", instance="a:1"}', values: "1x30"}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: MarbleShardLeadersUneven, exp_alerts: []}
+      - eval_time: 16m
+        alertname: MarbleShardLeadersUneven
+        exp_alerts:
+          - exp_labels: {severity: warning, job: uneven}
+            exp_annotations:
+              summary: "One node leads 4 more shards than another"
+              description: "Shard leaders have not moved back to a node, although all nodes are up. Run marble doctor."

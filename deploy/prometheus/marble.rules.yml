@@ -10,12 +10,32 @@ groups:
           summary: "{{ $labels.instance }} is down"
           description: "Prometheus cannot scrape the node. Check its service and its log."
       - alert: MarbleNoLeader
-        expr: raft_has_leader == 0
+        expr: raft_has_leader{group="1"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader"
           description: "The cluster has lost its quorum, or this node is partitioned. Writes to this node fail. Run marble doctor."
+      # A node without a leader in the root (group 1) raises MarbleNoLeader instead.
+      - alert: MarbleShardNoLeader
+        expr: shard_leaderless > 0 and on (job, instance) raft_has_leader{group="1"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no leader for {{ $value }} of its shards"
+          description: "Writes to partitioned tables wait or fail. Run marble doctor."
+      # Compares the voters that store tables. Leaders are expected to be uneven while a node is down.
+      - alert: MarbleShardLeadersUneven
+        expr: |
+          max by (job) (shard_leaders)
+            - min by (job) (shard_leaders and on (job, instance) (raft_voter{group="1"} - raft_witness{group="1"} == 1))
+            > 1
+          unless on (job) (up == 0 or raft_peer_connected == 0 or shard_leaderless > 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "One node leads {{ $value }} more shards than another"
+          description: "Shard leaders have not moved back to a node, although all nodes are up. Run marble doctor."
       - alert: MarbleNotVoting
         expr: raft_voter == 0
         for: 5m
