@@ -1036,7 +1036,9 @@ function tableItem(name) {
             run(editor.value);
         },
     }, name);
-    return { element: make("li", {}, make("div", { class: "head" }, open, select, size), columns), columns, size };
+    const partition = make("div", { class: "partition", hidden: "" });
+    const element = make("li", {}, make("div", { class: "head" }, open, select, size), partition, columns);
+    return { element, columns, size, partition };
 }
 
 function showTables(tables) {
@@ -1050,9 +1052,10 @@ function showTables(tables) {
         if (!tableItems.has(table.name)) tableItems.set(table.name, tableItem(table.name));
         const item = tableItems.get(table.name);
         item.size.textContent = `${count(table.rows, "row")} · ${bytes(table.bytes)}`;
-        const described = JSON.stringify([table.columns, table.primary_key]);
+        const described = JSON.stringify([table.columns, table.primary_key, table.partition_by]);
         if (item.described !== described) {
             item.described = described;
+            say(item.partition, table.partition_by && `partitioned by ${table.partition_by.join(", ")}`);
             item.columns.replaceChildren(...table.columns.map(({ name, type, nullable }) => {
                 const isKey = table.primary_key?.includes(name);
                 const limits = isKey ? ", key" : nullable ? "" : ", not null";
@@ -1193,9 +1196,16 @@ async function watch(withTables = false) {
         $("node").textContent = `Node ${node_id} of ${cluster_id} · ${endpoint} · version ${version}`;
         document.title = `${cluster_id} ${endpoint} · MarbleDB`;
         showMembers(status);
-        showRates(status, await call("metrics"));
+        const measured = await call("metrics");
+        showRates(status, measured);
         // Without a leader this takes a while, and the rest is wanted then most of all.
         if (performance.now() - tablesRead > tablesTime) readTables();
+        const hasShards = status.groups.length > 1;
+        if (hasShards) {
+            const { showShards } = await import("./shards.js");
+            showShards($("shards"), status, measured.metrics, { rows: numbers.format, bytes });
+        }
+        $("shards").hidden = !hasShards;
     } catch (error) {
         if (error.isSilence) {
             const since = lastAnswer ? ` since ${lastAnswer.toLocaleTimeString()}` : "";
