@@ -183,4 +183,6 @@ package struct SQLCreation: Sendable, Equatable {
     package var text: String
     /// The query whose rows it gets, for `AS`.
     package var reads: String?
+    /// Nil for an ordinary table. It isn't part of `text`.
+    package var partitionKey: SQLPartitionKey?
 }

@@ -111,6 +111,20 @@ struct SQLTokens {
     /// The position of the token that closes the parenthesis at a position.
     func closing(_ position: Int) -> Int? { tokens[position].closing }
 
+    /// The items of a comma-separated list whose commas are at a depth.
+    func items(_ range: Range<Int>, depth: Int = 0) -> [Range<Int>] {
+        var items: [Range<Int>] = []
+        var start = range.lowerBound
+        for position in range
+        where tokens[position].kind == .symbol(",") && tokens[position].depth == depth {
+            items.append(start..<position)
+            start = position + 1
+        }
+        // DuckDB accepts a trailing comma.
+        return start == range.upperBound && !items.isEmpty
+            ? items : items + [start..<range.upperBound]
+    }
+
     /// Whether a query begins at a position.
     func beginsQuery(_ position: Int) -> Bool {
         isWord(

@@ -149,7 +149,7 @@ struct StatementReader {
             conflict = tokens.text(conflictStart..<end)
             if let set = tokens.first(["SET"], from: conflictStart), set < end {
                 let valuesEnd = tokens.first(["WHERE"], from: set) ?? end
-                for item in items(set + 1..<min(valuesEnd, end)) {
+                for item in tokens.items(set + 1..<min(valuesEnd, end)) {
                     // Setting a key to the conflicting key changes nothing.
                     for (column, value) in try assignments(item)
                     where !isExcluded(column.name, value) {
@@ -210,7 +210,7 @@ struct StatementReader {
         }
         var replaced: [String] = []
         var assignments: [Assignment] = []
-        for item in items(position..<valuesEnd) { assignments += try self.assignments(item) }
+        for item in tokens.items(position..<valuesEnd) { assignments += try self.assignments(item) }
         for (column, range) in assignments {
             try checkKey(column.name, of: table, keys)
             let isDefault = range.count == 1 && tokens.isWord(range.lowerBound, "DEFAULT")
@@ -295,20 +295,27 @@ struct StatementReader {
             throw .syntax("OR REPLACE can't be combined with IF NOT EXISTS")
         }
         let table = try name(isNew: true)
-        let text = "CREATE TEMP TABLE \(SQLChange.target) \(tokens.text(position..<end))"
+        let columnsStart = position
         if tokens.isSymbol(position, "("), let close = tokens.closing(position) {
             try ColumnClauses(tokens: tokens).check(position + 1..<close, depth: 1)
             position = close + 1
         }
+        let columns = columnsStart..<position
+        let clauses = TableClauses(tokens: tokens)
+        let partitionKey = try clauses.take(at: &position)
+        let rest = position..<end
         let query = try skip("AS") ? takeCreationQuery() : nil
         guard position == end else {
             throw .unsupported(
                 "CREATE TABLE with \(tokens.text(position..<end))",
-                "specify column definitions, or AS and a query")
+                "specify column definitions or AS and a query, and optionally PARTITIONED BY (…)")
         }
+        if query != nil { try clauses.checkCreation(partitionKey, query: rest) }
+        let definition = [columns, rest].filter { !$0.isEmpty }.map(tokens.text)
         return SQLCreation(
-            table: table, ifNotExists: ifNotExists, isReplacing: isReplacing, text: text,
-            reads: query)
+            table: table, ifNotExists: ifNotExists, isReplacing: isReplacing,
+            text: "CREATE TEMP TABLE \(SQLChange.target) \(definition.joined(separator: " "))",
+            reads: query, partitionKey: partitionKey)
     }
 
     /// The query of `CREATE TABLE … AS`, without `WITH [NO] DATA`.
@@ -351,6 +358,7 @@ struct StatementReader {
         guard action < end else {
             throw .syntax("expected an action after the table name in ALTER TABLE")
         }
+        try TableClauses(tokens: tokens).checkAlteration(at: action)
         let word = tokens.tokens[action].kind
         position += 1
         _ = skip("COLUMN")
@@ -419,7 +427,7 @@ struct StatementReader {
             !tokens.beginsQuery(position + 1), let close = tokens.closing(position), close < end
         else { return nil }
         var columns: [String] = []
-        for item in items(position + 1..<close, depth: 1) {
+        for item in tokens.items(position + 1..<close, depth: 1) {
             guard item.count == 1, let name = tokens.name(item.lowerBound) else {
                 throw .syntax("expected a column name in INSERT, but found \(tokens.text(item))")
             }
@@ -427,21 +435,6 @@ struct StatementReader {
         }
         position = close + 1
         return columns
-    }
-
-    /// What commas part.
-    private func items(_ range: Range<Int>, depth: Int = 0) -> [Range<Int>] {
-        var items: [Range<Int>] = []
-        var start = range.lowerBound
-        for position in range
-        where tokens.tokens[position].kind == .symbol(",") && tokens.tokens[position].depth == depth
-        {
-            items.append(start..<position)
-            start = position + 1
-        }
-        // DuckDB accepts a trailing comma.
-        return start == range.upperBound && !items.isEmpty
-            ? items : items + [start..<range.upperBound]
     }
 
     private func checkKey(
@@ -478,8 +471,8 @@ struct StatementReader {
             throw .unsupported(
                 "SET of a column list from a subquery", "assign each column separately")
         }
-        let columns = items(names.lowerBound + 1..<names.upperBound - 1, depth: 1)
-        let parts = items(values.lowerBound + 1..<values.upperBound - 1, depth: 1)
+        let columns = tokens.items(names.lowerBound + 1..<names.upperBound - 1, depth: 1)
+        let parts = tokens.items(values.lowerBound + 1..<values.upperBound - 1, depth: 1)
         guard parts.count == columns.count, columns.allSatisfy({ $0.count == 1 }),
             parts.allSatisfy({ !$0.isEmpty })
         else { throw unreadable }

@@ -1,0 +1,144 @@
+internal import MarbleFlight
+
+/// Reads the clauses that apply to a table as a whole: `PARTITIONED BY (…)` and `WITH (…)`.
+///
+/// DuckDB never receives them, because its versions differ in whether they reject or ignore them.
+struct TableClauses {
+    let tokens: SQLTokens
+
+    private static let partitionOption = "partition_by"
+
+    /// Reads the clauses of a `CREATE TABLE` that begin at `position`, and advances it past them.
+    func take(at position: inout Int) throws(FlightError) -> SQLPartitionKey? {
+        var keys: [SQLPartitionKey] = []
+        while true {
+            if isPartitionClause(position) {
+                position += 2
+                keys.append(try partitionKey(takeList(at: &position, after: "PARTITIONED BY")))
+            } else if tokens.isWord(position, "WITH"), tokens.isSymbol(position + 1, "(") {
+                position += 1
+                for item in try takeList(at: &position, after: "WITH") {
+                    keys.append(try option(item))
+                }
+            } else {
+                break
+            }
+        }
+        guard keys.count <= 1 else {
+            throw .syntax("the partition key is specified more than once; keep one of them")
+        }
+        return keys.first
+    }
+
+    /// Refuses a `CREATE TABLE … AS` whose partition key is misplaced, or needs a primary key.
+    func checkCreation(_ key: SQLPartitionKey?, query: Range<Int>) throws(FlightError) {
+        guard !query.contains(where: { tokens.tokens[$0].depth == 0 && isPartitionClause($0) })
+        else { throw .syntax("PARTITIONED BY follows the query; move it before AS") }
+        guard case .columns? = key else { return }
+        throw FlightError(
+            .invalidArgument,
+            "CREATE TABLE … AS creates a table without a primary key, which can't be partitioned by columns; use PARTITIONED BY (*), or create the table with a PRIMARY KEY and fill it with INSERT … SELECT"
+        )
+    }
+
+    /// Refuses an action of `ALTER TABLE` that sets or resets the partition key.
+    func checkAlteration(at action: Int) throws(FlightError) {
+        guard tokens.isWord(action, "SET", "RESET") else { return }
+        var position = action + 1
+        let clause: String
+        if isPartitionClause(position) {
+            clause = "PARTITIONED BY"
+        } else if let items = try? takeList(at: &position, after: "SET"),
+            items.contains(where: { isPartitionOption($0.lowerBound) })
+        {
+            clause = "(\(Self.partitionOption))"
+        } else {
+            return
+        }
+        throw .unsupported(
+            "ALTER TABLE … \(tokens.text(action..<action + 1).uppercased()) \(clause)",
+            "a table's partitioning is fixed when it is created. Create a new table with the partitioning that you need, copy the rows into it, and rename it"
+        )
+    }
+
+    private func isPartitionClause(_ position: Int) -> Bool {
+        tokens.areWords(position, ["PARTITIONED", "BY"])
+    }
+
+    private func isPartitionOption(_ position: Int) -> Bool {
+        tokens.name(position)?.sqlKey == Self.partitionOption.sqlKey
+    }
+
+    /// The items of the parenthesized list at `position`, of which none is empty.
+    private func takeList(
+        at position: inout Int, after clause: String
+    ) throws(FlightError) -> [Range<Int>] {
+        guard tokens.isSymbol(position, "("), let close = tokens.closing(position),
+            tokens.isSymbol(close, ")")
+        else { throw .syntax("expected a list in parentheses after \(clause)") }
+        let items = tokens.items(position + 1..<close, depth: 1)
+        guard !items.contains(where: \.isEmpty) else {
+            throw .syntax("the list after \(clause) is empty, or has an empty item")
+        }
+        position = close + 1
+        return items
+    }
+
+    private func partitionKey(_ items: [Range<Int>]) throws(FlightError) -> SQLPartitionKey {
+        var names: [String] = []
+        for item in items {
+            if item.count == 1, tokens.isSymbol(item.lowerBound, "*") {
+                guard items.count == 1 else { throw Self.starWithColumns }
+                return .keyless
+            }
+            guard item.count == 1, let name = tokens.name(item.lowerBound),
+                !isNumber(item.lowerBound)
+            else {
+                throw .unsupported(
+                    "PARTITIONED BY with the expression \(tokens.text(item))",
+                    "specify names of primary key columns, or * for a table without a primary key")
+            }
+            names.append(name)
+        }
+        return .columns(names)
+    }
+
+    private func isNumber(_ position: Int) -> Bool {
+        guard case .word(let word) = tokens.tokens[position].kind else { return false }
+        return word.utf8.first.map("0123456789".utf8.contains) == true
+    }
+
+    private static var starWithColumns: FlightError {
+        .syntax(
+            "a partition key can't combine * with columns; specify primary key columns, or only * for a table without a primary key"
+        )
+    }
+
+    /// `partition_by = 'a, b'`, which is the only option.
+    private func option(_ item: Range<Int>) throws(FlightError) -> SQLPartitionKey {
+        let equals = item.first { tokens.isSymbol($0, "=") } ?? item.upperBound
+        guard equals > item.lowerBound else { throw .syntax("expected an option name in WITH") }
+        guard equals == item.lowerBound + 1, isPartitionOption(item.lowerBound) else {
+            throw .unsupported(
+                "the table option \(tokens.text(item.lowerBound..<equals))",
+                "the only option is \(Self.partitionOption) = '…'")
+        }
+        let value = item.count == 3 ? tokens.string(equals + 1) : nil
+        let space = UInt8(ascii: " ")
+        let names = (value ?? "").utf8
+            .split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
+            .map { part -> String in
+                var name = part.drop { $0 == space }
+                while name.last == space { name.removeLast() }
+                return String(decoding: name, as: UTF8.self)
+            }
+        guard !names.contains("") else {
+            throw .syntax(
+                "\(Self.partitionOption) requires a string literal with comma-separated column names, such as \(Self.partitionOption) = 'a, b', or '*'"
+            )
+        }
+        guard names.contains("*") else { return .columns(names) }
+        guard names.count == 1 else { throw Self.starWithColumns }
+        return .keyless
+    }
+}
