@@ -12,6 +12,55 @@ extension MarbleDatabase {
         case upsert, insert, delete
     }
 
+    /// Creates an empty table with a column for each property of a type, unless the table exists.
+    ///
+    /// ```swift
+    /// try await db.create("readings", for: Reading.self, key: "sensor", "at", partitionBy: "sensor")
+    /// ```
+    /// An existing table keeps its rows. If it has another primary key or partition key than the
+    /// one specified, the method throws `doesNotFit`.
+    /// - Parameters:
+    ///   - table: The table's name.
+    ///   - type: The type of the rows (`ArrowSchema(inferredFrom:)`).
+    ///   - key: The primary key columns.
+    ///   - partitionBy: The primary key columns by whose hash rows are distributed over shards, or
+    ///     `"*"` for a table without a key. Omit it for an ordinary table.
+    public func create<Row: Codable>(
+        _ table: String, for type: Row.Type, key: String..., partitionBy: String...
+    ) async throws(MarbleDatabaseError) {
+        let schema = try Self.naming(table) { () throws(ArrowError) in
+            try ArrowSchema(inferredFrom: type)
+        }
+        try await create(table, schema, key: key, partitionBy: partitionBy)
+    }
+
+    /// Creates an empty table with the columns of a schema, unless the table exists. The keys are
+    /// specified as for ``create(_:for:key:partitionBy:)``.
+    public func create(
+        _ table: String, schema: ArrowSchema, key: String..., partitionBy: String...
+    ) async throws(MarbleDatabaseError) {
+        try await create(table, schema, key: key, partitionBy: partitionBy)
+    }
+
+    private func create(
+        _ table: String, _ schema: ArrowSchema, key: [String], partitionBy: [String]
+    ) async throws(MarbleDatabaseError) {
+        var metadata = schema.metadata
+        if !partitionBy.isEmpty {
+            metadata["marble.partition_by"] = partitionBy.joined(separator: ",")
+        }
+        let batch = ArrowRecordBatch.empty(ArrowSchema(schema.fields, metadata: metadata))
+        _ = try await put(batch, to: table, key: key, .upsert)
+        // A node of an earlier release ignores the metadata.
+        guard !partitionBy.isEmpty,
+            try await tables().contains(where: { $0.name == table && $0.partitionBy == nil })
+        else { return }
+        throw MarbleDatabaseError(
+            .unsupported,
+            "table \"\(table)\" is an ordinary table, because the cluster doesn't support partitioning; drop the table, and upgrade all nodes",
+            table: table)
+    }
+
     /// Upserts rows atomically: each row replaces any existing row with the same key.
     ///
     /// If the table doesn't exist, it is created with a column for each property

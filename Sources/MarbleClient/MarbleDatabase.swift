@@ -123,6 +123,9 @@ public struct MarbleTable: Sendable, Hashable, Codable {
     public var name: String
     /// The primary key columns, in order; empty if the table has no key.
     public var key: [String]
+    /// The partition key: primary key columns, or `["*"]` for a partitioned table without a key;
+    /// `nil` if the table isn't partitioned.
+    public var partitionBy: [String]?
     /// The number of rows.
     public var rowCount: Int
     /// The approximate size of the rows, in bytes.
@@ -131,6 +134,7 @@ public struct MarbleTable: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey {
         case name
         case key = "primary_key"
+        case partitionBy = "partition_by"
         case rowCount = "rows"
         case byteCount = "bytes"
     }

@@ -122,6 +122,59 @@ private final class ForgetfulCalls: DatabaseCalls {
         }
     }
 
+    @Test func `partitioned tables keep their rows and keys when the directory is opened again`()
+        async throws
+    {
+        let rows = (0..<90).map { Trade(id: $0, name: "name \($0 % 7)", price: Double($0)) }
+        let schema = try ArrowSchema(inferredFrom: Trade.self)
+        try await withDirectory { directory in
+            for end in [30, 60, 90] {
+                let db = try await MarbleDatabase.open(directory)
+                try await db.create(
+                    "keyed", for: Trade.self, key: "id", "name", partitionBy: "name")
+                try await db.create("keyless", schema: schema, partitionBy: "*")
+                try await db.create("ordinary", for: Trade.self, key: "id")
+                for table in ["keyed", "keyless", "ordinary"] {
+                    try await db.insert(Array(rows[end - 30..<end]), into: table)
+                }
+                let tables = try await db.tables()
+                let keyed = try await db.read("keyed", as: Trade.self).all()
+                let keyless = try await db.read("keyless", as: Trade.self).all()
+                await db.close()
+                #expect(tables.map(\.partitionBy) == [["name"], ["*"], nil])
+                #expect(tables.map(\.key) == [["id", "name"], [], ["id"]])
+                #expect(tables.map(\.rowCount) == [end, end, end])
+                #expect(keyed == Array(rows[..<end]))
+                #expect(keyless.sorted { $0.id < $1.id } == keyed)
+            }
+        }
+    }
+
+    @Test func `rows of a partitioned table are deleted by key and by condition`() async throws {
+        try await withDatabase { db in
+            try await db.create("trades", for: Trade.self, key: "id", partitionBy: "id")
+            try await db.write(trades, to: "trades")
+            #expect(try await db.delete([trades[0]], from: "trades") == 1)
+            #expect(try await db.delete(from: "trades", where: "price > ?", [100]) == 1)
+            #expect(try await db.read("trades", as: Trade.self).all() == [trades[2]])
+        }
+    }
+
+    @Test func `a partition key that is invalid, or not the table's, is refused`() async throws {
+        try await withDatabase { db in
+            let invalid = await #expect(throws: MarbleDatabaseError.self) {
+                try await db.create("trades", for: Trade.self, key: "id", partitionBy: "name")
+            }
+            #expect(invalid?.code == .invalidArgument)
+            #expect(try await db.tables().isEmpty)
+            try await db.write(trades, to: "trades", key: "id")
+            let other = await #expect(throws: MarbleDatabaseError.self) {
+                try await db.create("trades", for: Trade.self, key: "id", partitionBy: "id")
+            }
+            #expect(other?.code == .doesNotFit)
+        }
+    }
+
     @Test func `a directory has all rows when it is opened again`() async throws {
         try await withDirectory { directory in
             for count in 1...3 {
