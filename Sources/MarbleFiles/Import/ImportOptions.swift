@@ -7,6 +7,8 @@ package struct ImportOptions {
     let encoding: TextEncoding?
     /// The primary key of a new table.
     let key: [String]?
+    /// The partition key of a new table; empty for an ordinary table.
+    let partitionKey: [String]?
     /// The text of `--csv`.
     let csvText: String?
     var csv: CSVOptions
@@ -16,7 +18,8 @@ package struct ImportOptions {
     var values: ValueOptions { csv.values }
 
     package init(
-        format: FileFormat? = nil, encoding: String? = nil, key: String? = nil, csv: String? = nil,
+        format: FileFormat? = nil, encoding: String? = nil, key: String? = nil,
+        partitionKey: String? = nil, csv: String? = nil,
         dateFormat: String? = nil, timeZone: String? = nil, epochUnit: ArrowTimeUnit? = nil,
         roundsFloats: Bool = false
     ) throws {
@@ -28,6 +31,7 @@ package struct ImportOptions {
         self.format = format
         self.encoding = (encoding ?? options.encoding).map(TextEncoding.init(named:))
         self.key = key.map(ImportTable.columns(ofKey:))
+        self.partitionKey = partitionKey.map(ImportTable.columns(ofKey:))
         self.csv = options
         csvText = csv
         let epoch = epochUnit.map { String($0.fractionDigits) }
@@ -54,18 +58,22 @@ package struct ImportOptions {
 
 /// The existing table that an import writes to.
 package struct ImportTable {
-    static let primaryKeyMetadataKey = "marble.primary_key"
+    package static let primaryKeyMetadataKey = "marble.primary_key"
+    static let partitionKeyMetadataKey = "marble.partition_by"
 
     let schema: ArrowSchema
     let key: [String]
+    /// Empty for an ordinary table.
+    let partitionKey: [String]
 
-    /// - Parameter key: the comma-separated columns of the primary key.
-    package init(schema: ArrowSchema, key: String?) {
+    /// Both keys are comma-separated lists of columns.
+    package init(schema: ArrowSchema, key: String?, partitionKey: String?) {
         self.schema = schema
         self.key = key.map(Self.columns(ofKey:)) ?? []
+        self.partitionKey = partitionKey.map(Self.columns(ofKey:)) ?? []
     }
 
-    static func columns(ofKey key: String) -> [String] {
+    package static func columns(ofKey key: String) -> [String] {
         key.split(separator: ",").map { String($0).trimmed }
     }
 }

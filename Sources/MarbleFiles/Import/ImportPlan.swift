@@ -78,13 +78,16 @@ package struct ImportPlan {
         }
     }
 
-    /// The columns of all files together, and the primary key.
+    /// The columns of all files together, with the primary key and the partition key as metadata.
     package let schema: ArrowSchema
     /// The columns of the primary key; empty if there is none.
     package let key: [String]
     package private(set) var files: [File] = []
     /// What was guessed about columns, or skipped in folders.
     package let notes: [String]
+
+    /// Whether the import requests a partitioned table.
+    package var isPartitioned: Bool { schema.metadata[ImportTable.partitionKeyMetadataKey] != nil }
 
     /// Reads all files completely.
     ///

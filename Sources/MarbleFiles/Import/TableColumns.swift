@@ -35,6 +35,9 @@ struct TableColumns {
             try Self.match($1, of: $0.file.name, with: &columns, addsColumns: addsColumns)
         }
         let key = try Self.key(files, columns.map(\.field), options, table)
+        let partitionKey = try ImportPartitionKey(
+            specified: options.partitionKey,
+            exported: (files[0].source as? TypedSource)?.partitionKey, key: key, table: table)
         let planner = ColumnPlanner(
             profiles: columns.filter { !$0.field.type.isText }.compactMap(\.profile),
             options: options.values
@@ -56,11 +59,15 @@ struct TableColumns {
             planned.append(
                 (plan, column.profile.map { planner.isProven(reader.type, $0) } ?? false))
         }
-        let metadata: ArrowMetadata =
+        var metadata: ArrowMetadata =
             key.isEmpty ? [:] : [ImportTable.primaryKeyMetadataKey: key.joined(separator: ",")]
+        if !partitionKey.columns.isEmpty {
+            metadata[ImportTable.partitionKeyMetadataKey] = partitionKey.columns.joined(
+                separator: ",")
+        }
         self.key = key
         schema = ArrowSchema(planned.compactMap { $0?.plan.field }, metadata: metadata)
-        notes = planner.notes
+        notes = planner.notes + partitionKey.notes
         guard table != nil || !schema.fields.isEmpty else {
             throw FileError(
                 "\(files[0].file.name) has no rows from which to create the table; create it first")

@@ -40,6 +40,8 @@ struct TypedSource: RowSource {
     let hasLongRows = true
     /// The key that an exported Arrow file names.
     let primaryKey: String?
+    /// The partition key that an exported Arrow file names.
+    let partitionKey: [String]?
     private let file: InputFile
     private let open: (OpenFile) throws -> TypedBatches
 
@@ -53,6 +55,8 @@ struct TypedSource: RowSource {
         self.open = open
         notes = batches.notes
         primaryKey = batches.schema.metadata[ImportTable.primaryKeyMetadataKey]
+        partitionKey = batches.schema.metadata[ImportTable.partitionKeyMetadataKey]
+            .map(ImportTable.columns(ofKey:))
         columns = batches.schema.withoutDictionaries.fields.map {
             SourceColumn(name: $0.name, content: .typed($0), hasNulls: true)
         }

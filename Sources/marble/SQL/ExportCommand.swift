@@ -47,12 +47,31 @@ struct ExportCommand: AsyncParsableCommand {
             else { throw FlightError(.invalidArgument, "the statement has no rows to write") }
             switch format {
             case .arrow, .arrows:
+                let schema = isQuery ? schema : try await addingPrimaryKey(to: schema, client)
                 try await writeArrow(
                     client.doGet(ticket), schema, as: format == .arrow ? .file : .stream)
             case .csv, .tsv, .json: try await writeText(client.doGet(ticket), schema, as: format)
             case .parquet: try await writeParquet(ticket, schema, client)
             }
         }
+    }
+
+    /// The table's schema names its primary key only if the table was created by that metadata. An import needs the key,
+    /// also for the partition key to be valid.
+    private func addingPrimaryKey(
+        to schema: ArrowSchema, _ client: FlightClient
+    ) async throws -> ArrowSchema {
+        let results = try await client.doAction(FlightAction(type: "tables", body: "{}"))
+        guard let body = results.first?.body else { return schema }
+        let tables = try JSONValue(parsing: body, subject: "the list of tables")["tables"]
+        let table = tables?.arrayValue?.first { $0["name"]?.stringValue?.exact == source.exact }
+        let key = table?["primary_key"]?.arrayValue?.compactMap(\.stringValue) ?? []
+        let list = key.joined(separator: ",")
+        // The metadata can't name a column with a comma in its name.
+        guard !key.isEmpty, ImportTable.columns(ofKey: list) == key else { return schema }
+        var metadata = schema.metadata
+        metadata[ImportTable.primaryKeyMetadataKey] = list
+        return ArrowSchema(schema.fields, metadata: metadata)
     }
 
     private func writeArrow(

@@ -36,6 +36,12 @@ struct ImportCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The primary key of a new table.", valueName: "column,…"))
     var key: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "The partition key of a new table: primary key columns, or '*' for a table without a key.",
+            valueName: "column,…"))
+    var partitionBy: String?
+
     @Option(help: "The format of the files, if their names and content don't indicate it.")
     var format: FileFormat?
 
@@ -83,7 +89,8 @@ struct ImportCommand: AsyncParsableCommand {
 
     func run() async throws {
         let options = try ImportOptions(
-            format: format, encoding: encoding, key: key, csv: csv, dateFormat: dateFormat,
+            format: format, encoding: encoding, key: key, partitionKey: partitionBy, csv: csv,
+            dateFormat: dateFormat,
             timeZone: timezone, epochUnit: epoch?.unit, roundsFloats: roundFloats)
         try await access.call(cluster) { client in
             let target = ImportTarget(table: table, client: client)

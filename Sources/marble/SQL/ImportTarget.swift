@@ -13,6 +13,7 @@ struct ImportTarget {
     /// The table's row in the system flight `tables`.
     private struct State {
         var key: String?
+        var partitionKey: String?
         var rowCount: UInt64
         var createdIndex: UInt64
     }
@@ -23,7 +24,8 @@ struct ImportTarget {
     /// Nil if the table doesn't exist.
     func definition() async throws -> ImportTable? {
         guard let schema = try await schema() else { return nil }
-        return ImportTable(schema: schema, key: try await state()?.key)
+        let state = try await state()
+        return ImportTable(schema: schema, key: state?.key, partitionKey: state?.partitionKey)
     }
 
     /// - Parameters:
@@ -38,6 +40,13 @@ struct ImportTarget {
         }
         guard let state = try await state(), let schema = try await schema() else {
             throw FileError("table \"\(table)\" was dropped during the import; nothing was written")
+        }
+        // A node of an earlier release ignores the partition key.
+        guard !plan.isPartitioned || state.partitionKey != nil else {
+            throw FileError(
+                "table \"\(table)\" was created as an ordinary table, because the cluster doesn't support "
+                    + "partitioning, and no rows were written; drop the table, and upgrade all nodes"
+            )
         }
         let history = ImportHistory(
             table: table, schema: schema, generation: Int64(clamping: state.createdIndex),
@@ -134,6 +143,9 @@ struct ImportTarget {
                 state = State(rowCount: rowCount, createdIndex: index)
                 if case .text(let key)? = batch.column("primary_key")?.value(at: row) {
                     state?.key = key
+                }
+                if case .text(let key)? = batch.column("partition_by")?.value(at: row) {
+                    state?.partitionKey = key
                 }
             }
         }
