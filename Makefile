@@ -1,10 +1,10 @@
 # What a person types here; each target installs what it needs (Scripts/setup.sh says what).
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build test test-all test-unit test-e2e package upgrade simulate mutants sanitize fuzz chaos bench docs reference format clean
+.PHONY: help demo build test test-all test-unit test-e2e test-partitioned package upgrade simulate mutants sanitize fuzz chaos bench docs reference format clean
 
 help: ## show this
-	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 18
+	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 25
 
 demo: ## build without TLS and authentication, and run three nodes on localhost:5001, :5002 and :5003 until Ctrl-C
 	@exec Scripts/demo.sh $(ARGS)
@@ -24,6 +24,9 @@ test-unit: ## build, and run the unit tests that match FILTER=MarbleClusterTests
 
 test-e2e: ## build, and run the end-to-end tests that ARGS='test_identity.py -k moves' selects
 	@Scripts/test.sh e2e $(ARGS)
+
+test-partitioned: ## build, and run the end-to-end tests with their tables partitioned (ARGS=test_writing.py: only those)
+	@MARBLE_TEST_PARTITIONED=1 Scripts/test.sh e2e -m 'not slow' --numprocesses 3 --dist loadfile $(ARGS)
 
 package: ## build a Debian package and an archive for other Linux in .build/packages, and test them in a fresh Debian (DUCKDB=PATH: DuckDB's release library)
 	@Scripts/setup.sh package
@@ -61,7 +64,7 @@ chaos: ## kill, freeze, cut off and replace real nodes for DURATION=60 seconds, 
 	swift build -c release --product marble-bench
 	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) $(if $(SEED),--seed $(SEED))
 
-bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, sql, import, transactions, commit, latency or failover: only that)
+bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, partitions, sql, import, transactions, commit, latency or failover: only that)
 	@Scripts/setup.sh bench
 	swift build -c release
 	@.venv/bin/python Benchmarks/run.py $(NAME)

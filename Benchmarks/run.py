@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [sql] [import] [transactions] [scale] [commit] [latency] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [import] [transactions] [scale] [commit] [latency] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import failover, files, memory, scale, sql, store, tables, transactions  # noqa: E402
+from bench import failover, files, memory, partitions, scale, sql, store, tables, transactions  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -24,7 +24,7 @@ from rig.processes import ROOT  # noqa: E402
 RESULTS = ROOT / "bench-results"
 # Takes 10 GB of the disk, and runs only when it is named.
 SCALE = "scale"
-NAMES = ("flight", "memory", "store", "tables", "sql", "import", "transactions", "failover", *(name for name in BENCHMARKS if name != "flight"))
+NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "failover", *(name for name in BENCHMARKS if name != "flight"))
 
 
 def measure(benchmark, rounds):
@@ -76,6 +76,11 @@ def run_memory(rounds):
 def run_tables(rounds):
     print("\n## Tables\n")
     write("tables", {"benchmark": "tables", "machine": machine(), "runs": tables.run(rounds)})
+
+
+def run_partitions(rounds):
+    print("\n## Partitioned tables\n")
+    write("partitions", {"benchmark": "partitions", "machine": machine(), **partitions.run(rounds)})
 
 
 def run_failover(rounds):
@@ -130,6 +135,8 @@ def main():
             run_memory(min(arguments.rounds, 3))
         elif name == "tables":
             run_tables(min(arguments.rounds, 3))
+        elif name == "partitions":
+            run_partitions(rounds)
         elif name == "failover":
             run_failover(min(arguments.rounds, 3))
         elif name == "sql":
