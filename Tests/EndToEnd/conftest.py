@@ -2,10 +2,20 @@
 
 import itertools
 
+import partitioning
 import pytest
 from rig.cluster import Cluster
 
 numbers = itertools.count(1)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def partitioned_tables():
+    """With `make test-partitioned`, the tables that tests create are partitioned."""
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        if partitioning.IS_ON:
+            partitioning.install(monkeypatch)
+        yield
 
 
 @pytest.fixture(scope="module")
@@ -38,8 +48,13 @@ def table():
 
 def pytest_collection_modifyitems(items):
     """The longest files start first, so that no worker is left with one at the end."""
-    longest = ["test_table_files.py", "test_repair.py", "test_member_changes.py", "test_security.py", "test_streams.py"]
+    longest = ["test_partitions.py", "test_table_files.py", "test_repair.py", "test_member_changes.py", "test_security.py", "test_streams.py"]
     items.sort(key=lambda item: longest.index(item.path.name) if item.path.name in longest else len(longest))
+
+
+def pytest_itemcollected(item):
+    if partitioning.IS_ON and (reason := partitioning.reason_to_skip(item.path.name, item.originalname)):
+        item.add_marker(pytest.mark.skip(reason=reason))
 
 
 def pytest_runtest_makereport(item, call):

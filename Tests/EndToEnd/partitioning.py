@@ -1,0 +1,103 @@
+"""Runs tests that were written for ordinary tables with partitioned tables: `make test-partitioned`.
+
+With `MARBLE_TEST_PARTITIONED=1`, every table that a test creates through pyarrow or with `CREATE TABLE` through ADBC is
+partitioned by its primary key, or by `*` if it has none. Tables that other programs create, such as `marble import`, and
+those of ADBC's bulk ingestion and of `CREATE TABLE … AS` remain ordinary.
+"""
+
+import base64
+import contextlib
+import json
+import os
+import re
+
+import pyarrow as pa
+from adbc_driver_manager import dbapi
+from pyarrow import flight
+from rig.shards import PARTITION_BY, partitioned
+
+IS_ON = os.environ.get("MARBLE_TEST_PARTITIONED") == "1"
+
+#: The tests that can't apply, by reason: a file, or a function in a file.
+NOT_APPLICABLE = {
+    "chooses the kind of each table itself": [
+        "test_partitions.py",
+        "test_partitions_operations.py",
+        "test_partitions_sql.py",
+    ],
+    "runs servers that have no partitioned tables": ["test_mixed_versions.py", "test_peers.py"],
+}
+
+CREATE_TABLE = re.compile(
+    r"""\s*create (or replace )?table (if not exists )?("[^"]*"|\S+)\s*\((?P<columns>.*)\)\s*""", re.I | re.S
+)
+TABLE_KEY = re.compile(r"primary key\s*\(([^)]*)\)", re.I)
+COLUMN_KEY = re.compile(r"""(?:^|,)\s*("[^"]*"|[^\W\d]\w*)\s(?:[^,(]|\([^)]*\))*primary key""", re.I)
+
+
+def reason_to_skip(file, function):
+    for reason, names in NOT_APPLICABLE.items():
+        if file in names or f"{file}::{function}" in names:
+            return f"with partitioned tables: {reason}"
+    return None
+
+
+def partitioned_statement(sql):
+    create = CREATE_TABLE.fullmatch(sql) if isinstance(sql, str) else None
+    if create is None:
+        return sql
+    key = TABLE_KEY.search(create["columns"]) or COLUMN_KEY.search(create["columns"])
+    return f"{sql} partitioned by ({key[1] if key else '*'})"
+
+
+def partitioned_request(body):
+    """The JSON of a ticket or an action, with a partition key if it creates a table. Malformed JSON stays as it is."""
+    with contextlib.suppress(ValueError, TypeError, KeyError, OSError, RecursionError):
+        request = json.loads(body)
+        if "sql" in request:
+            changed = {"sql": partitioned_statement(request["sql"])}
+        else:
+            schema = pa.ipc.read_schema(pa.py_buffer(base64.b64decode(request["schema"])))
+            schema = partitioned(schema, *request.get("primary_key", ()))
+            changed = {"schema": base64.b64encode(schema.serialize()).decode()}
+        if request | changed != request:
+            return json.dumps(request | changed).encode()
+    return body
+
+
+class PartitioningClient(flight.FlightClient):
+    """A client that adds a partition key to the calls that create a table."""
+
+    def do_put(self, descriptor, schema, options=None):
+        if descriptor.path and PARTITION_BY not in (schema.metadata or {}) and self._is_missing(descriptor):
+            schema = partitioned(schema)
+        return super().do_put(descriptor, schema, options)
+
+    def do_get(self, ticket, options=None):
+        return super().do_get(flight.Ticket(partitioned_request(ticket.ticket)), options)
+
+    def do_action(self, action, options=None):
+        if isinstance(action, tuple):
+            action = flight.Action(*action)
+        if isinstance(action, flight.Action) and action.type in ("create_table", "sql"):
+            action = flight.Action(action.type, partitioned_request(action.body.to_pybytes()))
+        return super().do_action(action, options)
+
+    def _is_missing(self, descriptor):
+        """A stream to an existing table need not name the primary key, so its partition key can't be derived."""
+        try:
+            self.get_schema(descriptor, flight.FlightCallOptions(timeout=2))
+        except (flight.FlightError, pa.ArrowException) as error:
+            return isinstance(error, KeyError)
+        return False
+
+
+def install(monkeypatch):
+    execute = dbapi.Cursor.execute
+    monkeypatch.setattr(flight, "FlightClient", PartitioningClient)
+    monkeypatch.setattr(flight, "connect", PartitioningClient)
+    monkeypatch.setattr(
+        dbapi.Cursor,
+        "execute",
+        lambda self, sql, *more, **named: execute(self, partitioned_statement(sql), *more, **named),
+    )
