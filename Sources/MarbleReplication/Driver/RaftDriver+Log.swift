@@ -26,8 +26,15 @@ extension RaftDriver {
         updateImpairment()
     }
 
+    /// The node is about to stop: it hands its leadership over, and is given no other.
+    package func retire(now: RaftInstant) {
+        self.now = now
+        isRetiring = true
+        updateImpairment()
+    }
+
     private func updateImpairment() {
-        core.setImpaired(isSpaceLow || isLogUnreadable || isStalled, now: now)
+        core.setImpaired(isSpaceLow || isLogUnreadable || isStalled || isRetiring, now: now)
     }
 
     /// A disk that hangs, or a state machine that doesn't get on, is noticed after two election timeouts.
@@ -63,6 +70,9 @@ extension RaftDriver {
                 return core.sendFailed(to: send.to, ticket: send.ticket)
             }
             ship(entries, for: send, through: last.index)
+        case .link:
+            linkedEntries.endRead(
+                entries, retryAt: now.advanced(by: configuration.readRetryInterval))
         }
     }
 
@@ -108,6 +118,7 @@ extension RaftDriver {
         guard applying == nil, !isReadingToApply, installing == nil, readRetryAt == nil,
             last > appliedIndex, mayApplyUnpersisted
         else { return }
+        if links.nextIndex == appliedIndex + 1 { return applyResolved() }
         var entries: [RaftEntry] = []
         let copied = tail.copy(
             appliedIndex + 1, through: last, byteCountMax: configuration.applyByteCountMax,
@@ -130,6 +141,44 @@ extension RaftDriver {
     }
 
     private func apply(_ entries: [RaftEntry]) {
+        guard !configuration.core.isWitness, entries.contains(where: \.hasLinks) else {
+            return handToStateMachine(entries)
+        }
+        links.load(entries)
+        applyResolved()
+    }
+
+    /// The shard entry that the next entry waits for. The driver needs a flush after each flush of that shard.
+    package var awaitedLink: RaftLink? { links.awaitedLink }
+
+    private func applyResolved() {
+        let (shards, now) = (shards, now)
+        let entries = links.takeResolved(byteCountMax: configuration.applyByteCountMax) { link in
+            shards.indices.contains(link.shard)
+                ? shards[link.shard].payload(of: link, now: now) : nil
+        }
+        if entries.isEmpty, applyWaitsSince == nil { applyWaitsSince = now }
+        handToStateMachine(entries)
+    }
+
+    /// The payload of this shard's entry; nil if the log lacks it, or while it is being read from the disk.
+    private func payload(of link: RaftLink, now: RaftInstant) -> ByteBuffer? {
+        guard link.index >= core.firstIndex, core.term(at: link.index) == link.term else {
+            return nil
+        }
+        if let entry = tail[link.index] ?? linkedEntries.take(link), entry.term == link.term {
+            return entry.payload
+        }
+        if link.index < tail.firstIndex, linkedEntries.beginRead(now: now) {
+            ports.read(
+                RaftLogRead(
+                    purpose: .link, first: link.index, last: tail.firstIndex - 1,
+                    byteCountMax: configuration.applyByteCountMax))
+        }
+        return nil
+    }
+
+    private func handToStateMachine(_ entries: [RaftEntry]) {
         guard let last = entries.last else { return }
         let commands = entries.filter { $0.kind == .command }
         // After a restart, entries are applied without being written again.
@@ -147,7 +196,7 @@ extension RaftDriver {
         applyWaitsSince = nil
         noteStall()
         appliedIndex = batch.through
-        let byteCount = batch.entries.reduce(0) { $0 + UInt64($1.payload.readableBytes) }
+        let byteCount = batch.entries.reduce(0) { $0 + UInt64($1.byteCount) }
         byteCountSinceSnapshot += byteCount
         appliedByteCount += byteCount
         markApplied()
@@ -241,7 +290,9 @@ extension RaftDriver {
     }
 
     private func considerSnapshot() {
-        if isSnapshotDamaged || core.needsSnapshot { return makeSnapshot() }
+        if isSnapshotDamaged || core.needsSnapshot || configuration.retainsUnreleasedEntries {
+            return makeSnapshot()
+        }
         if configuration.isStateDurable { return considerCheckpoint() }
         guard isSnapshotDue(at: appliedIndex) else { return }
         let isWorthIt =
@@ -298,14 +349,69 @@ extension RaftDriver {
     }
 
     func makeSnapshot() {
-        guard mayMakeSnapshot,
-            appliedIndex > snapshotIndex || isSnapshotDamaged || core.needsSnapshot,
-            let term = core.term(at: appliedIndex)
+        let index =
+            configuration.retainsUnreleasedEntries
+            ? max(min(discardableIndex, appliedIndex), snapshotIndex) : appliedIndex
+        guard mayMakeSnapshot, index > snapshotIndex || isSnapshotDamaged || core.needsSnapshot,
+            let term = core.term(at: index)
         else { return }
         isMakingSnapshot = true
         byteCountSinceSnapshot = 0
-        snapshotMarks.append((appliedIndex, appliedByteCount))
-        ports.makeSnapshot(index: appliedIndex, term: term)
+        snapshotMarks.append((index, appliedByteCount))
+        ports.makeSnapshot(index: index, term: term)
+    }
+
+    /// Gives up a shard's entries through an index.
+    func discardEntries(through index: RaftIndex, now: RaftInstant) {
+        self.now = now
+        discardableIndex = max(discardableIndex, index)
+        if applying == nil { makeSnapshot() }
+    }
+
+    /// How far this node's snapshot is from covering an entry.
+    package enum Coverage: Sendable {
+        case covered
+        /// A snapshot is being made or installed.
+        case pending
+        /// The entry hasn't been applied. Call `skip(to:from:now:)` with a peer's snapshot.
+        case behind
+    }
+
+    /// Has a snapshot made that covers an entry, if possible. To be called until the entry is covered.
+    ///
+    /// A shard's snapshot has no content: the effect of the entries that it replaces is in its sender's root snapshot. So a node
+    /// installs one only after its own root snapshot is as new as that.
+    package func cover(_ index: RaftIndex, now: RaftInstant) -> Coverage {
+        self.now = now
+        if snapshotIndex >= index { return .covered }
+        if installing != nil { return .pending }
+        guard appliedIndex >= index else { return .behind }
+        if applying == nil { makeSnapshot() }
+        return .pending
+    }
+
+    /// Installs a peer's snapshot instead of applying committed entries. Does nothing unless that is possible now.
+    package func skip(to snapshot: SnapshotStore.Name, from peer: RaftNodeID, now: RaftInstant) {
+        self.now = now
+        guard installing == nil, applying == nil, snapshot.index > appliedIndex,
+            snapshot.index <= core.commitIndex
+        else { return }
+        (installing, isSkippingToSnapshot) = (snapshot.index, true)
+        ports.installSnapshot(from: peer, index: snapshot.index, term: snapshot.term)
+    }
+
+    /// The log continues after the snapshot, so its later entries stay.
+    private func skipped(to index: RaftIndex) {
+        appliedIndex = index
+        snapshotIndex = max(snapshotIndex, index)
+        byteCountSinceSnapshot = 0
+        core.applied(through: index)
+        // The skipped entries link to shard entries that this node may never have had.
+        cutLog(through: index)
+        proposals.covered(through: index)
+        reads.complete(applied: appliedIndex, now: now)
+        // An offer that the leader has made meanwhile was dropped.
+        core.snapshotInstallFailed(now: now)
     }
 
     /// A snapshot of this node's state machine, of `byteCount` bytes, is durable: the log's prefix
@@ -386,8 +492,13 @@ extension RaftDriver {
     ) {
         self.now = now
         guard installing != nil else { return }
-        installing = nil
+        let isSkipping = isSkippingToSnapshot
+        (installing, isSkippingToSnapshot) = (nil, false)
         guard index > appliedIndex else { return core.snapshotInstallFailed(now: now) }
+        links.load([])
+        if applying == nil { applyWaitsSince = nil }
+        noteStall()
+        if isSkipping { return skipped(to: index) }
         appliedIndex = index
         snapshotIndex = max(snapshotIndex, index)
         core.snapshotInstalled(
@@ -411,7 +522,7 @@ extension RaftDriver {
     package func snapshotInstallFailed(now: RaftInstant) {
         self.now = now
         guard installing != nil else { return }
-        installing = nil
+        (installing, isSkippingToSnapshot) = (nil, false)
         core.snapshotInstallFailed(now: now)
     }
 

@@ -13,8 +13,16 @@ extension RaftDriver {
     package var members: RaftMembers { memberEntries[memberEntries.count - 1].members }
 
     /// Those by the last entry that was applied, for a snapshot; nil for those with which the group was founded.
-    package var appliedMembers: RaftMembers? {
-        memberEntries.last { $0.index <= appliedIndex && $0.index > 0 }?.members
+    package var appliedMembers: RaftMembers? { members(at: appliedIndex) }
+
+    /// The same for the index of a snapshot that the driver has asked for.
+    package func members(at index: RaftIndex) -> RaftMembers? {
+        memberEntries.last { $0.index <= index && $0.index > 0 }?.members
+    }
+
+    /// The members by the last entry that is known to be committed.
+    package var committedMembers: RaftMembers {
+        (memberEntries.last { $0.index <= core.commitIndex } ?? memberEntries[0]).members
     }
 
     /// Begins a change of the members. It is complete once `members` is `target` and `areMembersSettled`.
@@ -59,7 +67,8 @@ extension RaftDriver {
 
     /// Tells the ports of changed members, and forgets those that nobody needs any more.
     func announceMembers() {
-        while memberEntries.count > 1, memberEntries[1].index <= appliedIndex {
+        let oldestNeeded = configuration.retainsUnreleasedEntries ? snapshotIndex : appliedIndex
+        while memberEntries.count > 1, memberEntries[1].index <= oldestNeeded {
             memberEntries.removeFirst()
         }
         let isSettled = areMembersSettled

@@ -4,13 +4,15 @@ package import NIOCore
 /// What users of the group ask for.
 extension RaftDriver {
     /// Proposes commands in a row; the owner hears of each by its token, from `firstToken` up.
+    ///
+    /// - Parameter haveLinks: whether each payload ends with `RaftLinks`.
     package func propose(
         _ payloads: [ByteBuffer], owner: any RaftProposalOwner, firstToken: UInt64,
-        in sequence: RaftProposalSequence? = nil, now: RaftInstant
+        in sequence: RaftProposalSequence? = nil, haveLinks: Bool = false, now: RaftInstant
     ) {
         self.now = now
         guard !payloads.isEmpty else { return }
-        let error = take(payloads, owner, firstToken, sequence)
+        let error = take(payloads, owner, firstToken, sequence, haveLinks: haveLinks)
         guard let error else { return }
         sequence?.refused()
         owner.proposalsFailed((0..<UInt64(payloads.count)).map { firstToken + $0 }, error)
@@ -19,7 +21,7 @@ extension RaftDriver {
     /// Returns why the commands aren't taken, if they aren't.
     private func take(
         _ payloads: [ByteBuffer], _ owner: any RaftProposalOwner, _ firstToken: UInt64,
-        _ sequence: RaftProposalSequence?
+        _ sequence: RaftProposalSequence?, haveLinks: Bool
     ) -> RaftError? {
         guard sequence?.isOpen(in: core.term) != false else { return Self.sequenceBroken }
         var byteCount = 0
@@ -28,6 +30,12 @@ extension RaftDriver {
                 return tooLarge(payload.readableBytes)
             }
             byteCount += payload.readableBytes
+            if haveLinks, core.role == .leader,
+                let refusal = floors.refusal(
+                    of: payload, in: core.term, shardCount: members.shardPool?.count ?? 0)
+            {
+                return refusal
+            }
         }
         guard proposals.byteCount + byteCount <= configuration.pendingByteCountMax else {
             return Self.overloaded
@@ -51,6 +59,7 @@ extension RaftDriver {
                 var entry = RaftEntry(index: index, term: term, kind: .command, payload: payload)
                 entry.isIncompatible = configuration.isIncompatible(payload)
                 entry.isExtended = entry.isIncompatible && configuration.isExtended(payload)
+                entry.hasLinks = haveLinks
                 tail.append(entry)
                 proposals.add(
                     index: index, term: term, token: firstToken + UInt64(offset),
@@ -58,6 +67,26 @@ extension RaftDriver {
             }
             return nil
         }
+    }
+
+    /// Appends a release entry if it raises a floor. A leader that can't append now does so with later floors.
+    func release(through indexes: [RaftIndex], now: RaftInstant) {
+        self.now = now
+        let term = core.term
+        let links = indexes.indices.map { RaftLink(shard: $0, index: indexes[$0], term: 0) }
+        guard links.contains(where: { $0.index > floors.floor(ofShard: $0.shard, in: term) })
+        else { return }
+        let payload = RaftLinks(.release, rootTerm: term, links: links).appended(to: ByteBuffer())
+        guard
+            case .success(let index) = core.propose(
+                count: 1, byteCount: payload.readableBytes, now: now)
+        else { return }
+        floors.raise(to: indexes, in: term)
+        proposals.truncated(from: index)
+        if tail.endIndex != index { makeTailEnd(at: index) }
+        var entry = RaftEntry(index: index, term: term, kind: .command, payload: payload)
+        entry.hasLinks = true
+        tail.append(entry)
     }
 
     private static func error(for rejection: RaftProposalRejection) -> RaftError {
@@ -133,10 +162,10 @@ extension RaftDriver {
     }
 
     /// Every other member knows this node by its data directory, or not at all: it may vote.
-    package func allowVoting(now: RaftInstant) {
+    package func allowVoting(hastensElection: Bool = true, now: RaftInstant) {
         self.now = now
         core.allowVoting()
-        core.hastenFirstElection(now: now)
+        if hastensElection { core.hastenFirstElection(now: now) }
     }
 
     /// Whether this node, while it leads, answers reads from its lease.

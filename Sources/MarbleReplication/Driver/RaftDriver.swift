@@ -62,6 +62,8 @@ package final class RaftDriver {
         package var readRetryInterval: Duration = .seconds(1)
         /// Whether the state machine is a `RaftDurableStateMachine`: checkpoints then take the place of regular snapshots.
         package var isStateDurable = false
+        /// For a shard, whose entries are its content: a snapshot covers only those that `discardEntries` has given up.
+        package var retainsUnreleasedEntries = false
         /// Whether there are releases that don't know a command (`RaftEvolvingStateMachine`).
         package var isIncompatible: @Sendable (ByteBuffer) -> Bool = { _ in false }
         /// `RaftEvolvingStateMachine.isExtended`.
@@ -176,6 +178,20 @@ package final class RaftDriver {
 
     /// What a reader of the log, such as an archiver, still needs.
     var retention: RaftLogRetention?
+    /// Whether `installing` is a snapshot that this node has asked for, and that its log covers.
+    var isSkippingToSnapshot = false
+
+    // Of a root with shards.
+    var shards: [RaftDriver] = []
+    var links = LinkResolver()
+    var floors = ShardFloors()
+
+    // Of a shard.
+    var linkedEntries = LinkedEntryCache()
+    /// The last entry that no root entry needs any more.
+    var discardableIndex: RaftIndex = 0
+    /// The node is about to stop, and avoids leading.
+    var isRetiring = false
 
     var proposals = PendingProposals()
     var reads: PendingReads

@@ -18,6 +18,8 @@ package struct RaftLogRead: Sendable {
     package enum Purpose: Sendable, Equatable {
         case apply
         case send(RaftSend)
+        /// For an entry of the root that links to this shard.
+        case link
     }
     package var purpose: Purpose
     package var first: RaftIndex

@@ -25,6 +25,10 @@ public struct RaftEntry: Sendable, Equatable {
     package var isIncompatible = false
     /// A command that even the releases which accept `isIncompatible` don't know.
     package var isExtended = false
+    /// The payload ends with `RaftLinks`. The driver resolves them before the state machine receives the entry.
+    package var hasLinks = false
+    /// The payloads of the shard entries that the entry links to, once they are resolved.
+    package var attachments: [ByteBuffer] = []
     /// The proposed bytes, unchanged; empty for a no-op.
     public var payload: ByteBuffer
 
@@ -43,9 +47,11 @@ extension RaftEntry {
     private static let membersCode: UInt8 = 2
     private static let incompatibleCommandCode: UInt8 = 3
     private static let extendedCommandCode: UInt8 = 4
+    private static let linksCode: UInt8 = 5
 
     package var kindCode: UInt8 {
         if hasMembers { return Self.membersCode }
+        if hasLinks { return Self.linksCode }
         if isExtended { return Self.extendedCommandCode }
         return isIncompatible ? Self.incompatibleCommandCode : kind.rawValue
     }
@@ -55,13 +61,19 @@ extension RaftEntry {
         let kind: RaftEntryKind? =
             switch kindCode {
             case Self.membersCode: .noop
-            case Self.incompatibleCommandCode, Self.extendedCommandCode: .command
+            case Self.incompatibleCommandCode, Self.extendedCommandCode, Self.linksCode: .command
             default: RaftEntryKind(rawValue: kindCode)
             }
         guard let kind else { return nil }
         self.init(index: index, term: term, kind: kind, payload: payload)
         isIncompatible = kindCode == Self.incompatibleCommandCode
         isExtended = kindCode == Self.extendedCommandCode
+        hasLinks = kindCode == Self.linksCode
+    }
+
+    /// The size of the payload and the attachments.
+    package var byteCount: Int {
+        attachments.reduce(payload.readableBytes) { $0 + $1.readableBytes }
     }
 
     /// Whether the entry says who belongs to the group.

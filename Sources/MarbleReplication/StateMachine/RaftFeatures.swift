@@ -18,7 +18,9 @@ package struct RaftFeatures: OptionSet, Sendable, Codable {
 
     /// Knows members that are witnesses.
     package static let witnesses = RaftFeatures(rawValue: 1 << 7)
+    /// Hosts shards, and knows entries that link to them (`docs/formats/shards.md`).
+    package static let shards = RaftFeatures(rawValue: 1 << 10)
 
     /// The features of replication that don't depend on a setting.
-    package static let replication: RaftFeatures = [.stateFiles, .members, .witnesses]
+    package static let replication: RaftFeatures = [.stateFiles, .members, .witnesses, .shards]
 }

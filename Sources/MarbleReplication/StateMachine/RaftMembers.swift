@@ -80,11 +80,17 @@ public struct RaftMembers: Sendable, Equatable, Codable {
     public private(set) var outgoingVoters: [RaftNodeID]
     /// The last ID that was assigned to a member, even if that member has since been removed.
     public private(set) var lastNodeID: RaftNodeID
+    /// Of the root: the cluster's shards, if it has any. They never change.
+    package var shardPool: ShardPool?
+    /// Of a shard: the root's commit index at which these were the root's members.
+    var rootIndex: RaftIndex?
 
     private enum CodingKeys: String, CodingKey {
         case members
         case outgoingVoters = "outgoing_voters"
         case lastNodeID = "last_node_id"
+        case shardPool = "shards"
+        case rootIndex = "root_index"
     }
 
     /// Creates a group's initial membership, in which all members are voters with IDs starting at
@@ -220,7 +226,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         guard payload.readableBytes <= 1 << 20,
             let decoded = try? JSONDecoder().decode(
                 RaftMembers.self, from: Data(payload.readableBytesView)),
-            decoded.membership.isWellFormed
+            decoded.membership.isWellFormed, decoded.shardPool?.isWellFormed ?? true
         else { return nil }
         self = decoded
     }

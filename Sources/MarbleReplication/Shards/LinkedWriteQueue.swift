@@ -1,0 +1,152 @@
+internal import DequeModule
+package import MarbleRaft
+package import NIOCore
+
+/// The commit protocol of one stream of writes to shards, as the node that the client has called runs it.
+///
+/// A write is first *parked*: its pieces are appended to shards, where they have no effect. It is then *committed* by a root entry
+/// that links to them. Pieces are parked concurrently. Commits keep the stream's order: one request is outstanding at a time, and
+/// it carries all writes that are ready.
+///
+/// The queue decides what is sent; its owner sends it and reports the results.
+package struct LinkedWriteQueue: Sendable {
+    /// A command for the root, with the payloads that it needs from shards.
+    package struct Write: Sendable {
+        package var command: ByteBuffer
+        package var pieces: [(shard: Int, payload: ByteBuffer)]
+
+        package init(command: ByteBuffer, pieces: [(shard: Int, payload: ByteBuffer)]) {
+            self.command = command
+            self.pieces = pieces
+        }
+
+        package var byteCount: Int {
+            pieces.reduce(command.readableBytes) { $0 + $1.payload.readableBytes }
+        }
+    }
+
+    /// One attempt to park a piece.
+    package struct Parcel: Sendable {
+        package let shard: Int
+        package let payload: ByteBuffer
+        fileprivate let write: UInt64
+        fileprivate let piece: Int
+        fileprivate let round: UInt64
+    }
+
+    private struct Pending {
+        let write: Write
+        var links: [RaftLink?]
+        var unparkedCount: Int
+
+        init(_ write: Write) {
+            self.write = write
+            links = write.pieces.map { _ in nil }
+            unparkedCount = write.pieces.count
+        }
+    }
+
+    private var pending: Deque<Pending> = []
+    /// The number of the first pending write; writes are numbered from 0.
+    private var firstNumber: UInt64 = 0
+    /// The number of the first write whose pieces haven't been handed out in this round.
+    private var unsentNumber: UInt64 = 0
+    /// Increases when everything has to be parked again. Results of earlier rounds are ignored.
+    private var round: UInt64 = 0
+    /// The root's term in this round; nil before the round's first parcel.
+    private var rootTerm: RaftTerm?
+    private var failedParcels: [Parcel] = []
+    /// How many writes the outstanding commit request has.
+    private var committingCount = 0
+
+    /// The size of the writes that haven't been answered.
+    package private(set) var byteCount = 0
+
+    private static let commitByteCountMax = 256 << 10
+
+    package init() {}
+
+    /// How many writes haven't been answered.
+    package var count: Int { pending.count }
+
+    /// Whether a commit request is outstanding.
+    package var isCommitting: Bool { committingCount > 0 }
+
+    package mutating func append(_ write: Write) {
+        pending.append(Pending(write))
+        byteCount += write.byteCount
+    }
+
+    /// Returns the pieces to send to their shards' leaders now.
+    ///
+    /// - Parameter term: the root's term, in which this node knows the leader.
+    package mutating func takeParcels(rootTerm term: RaftTerm) -> [Parcel] {
+        if rootTerm != term {
+            // The outstanding request decides first whether its writes are needed again.
+            guard !isCommitting else { return [] }
+            beginRound()
+            rootTerm = term
+        }
+        var parcels = failedParcels
+        failedParcels = []
+        while unsentNumber < firstNumber + UInt64(pending.count) {
+            let pieces = pending[Int(unsentNumber - firstNumber)].write.pieces
+            for (position, piece) in pieces.enumerated() {
+                parcels.append(
+                    Parcel(
+                        shard: piece.shard, payload: piece.payload, write: unsentNumber,
+                        piece: position, round: round))
+            }
+            unsentNumber += 1
+        }
+        return parcels
+    }
+
+    /// A piece is committed in its shard.
+    package mutating func parked(_ parcel: Parcel, at link: RaftLink) {
+        guard parcel.round == round else { return }
+        let position = Int(parcel.write - firstNumber)
+        pending[position].links[parcel.piece] = link
+        pending[position].unparkedCount -= 1
+    }
+
+    /// A piece may or may not be in its shard. It is sent again; a copy that nothing links to has no effect.
+    package mutating func parkingFailed(_ parcel: Parcel) {
+        if parcel.round == round { failedParcels.append(parcel) }
+    }
+
+    /// Returns the entries to propose to the root now, in order and in one call; empty if there are none.
+    package mutating func takeCommits() -> [ByteBuffer] {
+        guard !isCommitting, let rootTerm else { return [] }
+        var payloads: [ByteBuffer] = []
+        var byteCount = 0
+        for write in pending.prefix(Int(unsentNumber - firstNumber)) {
+            guard write.unparkedCount == 0, byteCount < Self.commitByteCountMax else { break }
+            let links = RaftLinks(rootTerm: rootTerm, links: write.links.compactMap { $0 })
+            payloads.append(links.appended(to: write.write.command))
+            byteCount += payloads[payloads.count - 1].readableBytes
+        }
+        committingCount = payloads.count
+        return payloads
+    }
+
+    /// Ends the outstanding request. Call it only if the writes after the applied ones certainly had no effect, or are not to be
+    /// sent again.
+    package mutating func commitEnded(appliedCount: Int) {
+        precondition(appliedCount <= committingCount, "more writes were applied than proposed")
+        for _ in 0..<appliedCount { byteCount -= pending.removeFirst().write.byteCount }
+        firstNumber += UInt64(appliedCount)
+        if appliedCount < committingCount { beginRound() }
+        committingCount = 0
+    }
+
+    private mutating func beginRound() {
+        round += 1
+        rootTerm = nil
+        failedParcels = []
+        for position in 0..<Int(unsentNumber - firstNumber) {
+            pending[position] = Pending(pending[position].write)
+        }
+        unsentNumber = firstNumber
+    }
+}

@@ -1,0 +1,78 @@
+package import MarbleRaft
+package import NIOCore
+
+/// Names an entry of a shard. By Raft's log matching property, every log that has this index and term has the same payload.
+package struct RaftLink: Sendable, Equatable {
+    package var shard: Int
+    package var index: RaftIndex
+    package var term: RaftTerm
+
+    package init(shard: Int, index: RaftIndex, term: RaftTerm) {
+        self.shard = shard
+        self.index = index
+        self.term = term
+    }
+}
+
+/// The trailer of a root entry that refers to shards (`docs/formats/shards.md`).
+package struct RaftLinks: Sendable, Equatable {
+    package enum Kind: UInt32, Sendable {
+        /// The command is applied together with the payloads of the linked entries.
+        case command = 0
+        /// There is no command. No later entry links to a shard's entries up to the given index.
+        case release = 1
+    }
+
+    package var kind: Kind
+    /// The root's term, whose leader was known before the linked entries were proposed. No other leader accepts the entry.
+    package var rootTerm: RaftTerm
+    package var links: [RaftLink]
+
+    private static let linkByteCount = 24
+    private static let endByteCount = 16
+
+    package init(_ kind: Kind = .command, rootTerm: RaftTerm, links: [RaftLink]) {
+        self.kind = kind
+        self.rootTerm = rootTerm
+        self.links = links
+    }
+
+    /// The payload of an entry with these links.
+    package func appended(to command: ByteBuffer) -> ByteBuffer {
+        var payload = ByteBufferAllocator().buffer(
+            capacity: command.readableBytes + links.count * Self.linkByteCount + Self.endByteCount)
+        payload.writeImmutableBuffer(command)
+        for link in links {
+            payload.writeMultipleIntegers(
+                UInt64(link.shard), link.index, link.term, endianness: .little)
+        }
+        payload.writeMultipleIntegers(
+            rootTerm, UInt32(links.count), kind.rawValue, endianness: .little)
+        return payload
+    }
+
+    /// Separates a payload into its command and its trailer; nil if it has no valid trailer.
+    package static func split(_ payload: ByteBuffer) -> (command: ByteBuffer, trailer: RaftLinks)? {
+        var rest = payload
+        guard rest.readableBytes >= endByteCount,
+            var end = rest.getSlice(at: rest.writerIndex - endByteCount, length: endByteCount),
+            let (rootTerm, count, code) = end.readMultipleIntegers(
+                endianness: .little, as: (UInt64, UInt32, UInt32).self),
+            let kind = Kind(rawValue: code),
+            Int(count) <= (rest.readableBytes - endByteCount) / linkByteCount,
+            let command = rest.readSlice(
+                length: rest.readableBytes - endByteCount - Int(count) * linkByteCount)
+        else { return nil }
+        var links: [RaftLink] = []
+        links.reserveCapacity(Int(count))
+        for _ in 0..<count {
+            guard
+                let (shard, index, term) = rest.readMultipleIntegers(
+                    endianness: .little, as: (UInt64, UInt64, UInt64).self),
+                shard < ShardPool.countMax
+            else { return nil }
+            links.append(RaftLink(shard: Int(shard), index: index, term: term))
+        }
+        return (command, RaftLinks(kind, rootTerm: rootTerm, links: links))
+    }
+}
