@@ -29,7 +29,7 @@ extension Database {
         if failure == nil { changeFeed.publish(through: lastApplied) }
         pins.releaseExpired()
         files?.slowDown(
-            afterApplying: entries.reduce(0) { $0 + $1.payload.readableBytes })
+            afterApplying: entries.reduce(0) { $0 + $1.byteCount })
         var outcomes: [ByteBuffer] = []
         outcomes.reserveCapacity(entries.count)
         for end in ends {
@@ -41,7 +41,7 @@ extension Database {
     private func apply(_ entry: RaftEntry) -> AppliedOutcome {
         rows.dropStagedBatch { $0.term != entry.term }
         do throws(DatabaseError) {
-            switch try CommandDecoder.decode(entry.payload) {
+            switch try CommandDecoder.decode(entry.payload, attachments: entry.attachments) {
             case .write(let command): return sequencer.apply(command, entry)
             case .createTable(let command): return try definitions.create(command, entry)
             case .dropTable(let name): return try definitions.drop(name, entry)

@@ -22,6 +22,10 @@ extension Database {
                 hash.combine(bytes)
             }
             for former in table.formerColumns { hash.combine(former.writeID) }
+            if let partitioning = table.partitioning {
+                hash.combine(UInt64(partitioning.keyMask))
+                hash.combine(UInt64(partitioning.shardCount))
+            }
             let capture = table.store.capture()
             hash.combine(capture.version)
             hash.combine(capture.contentHash(isKeyed: table.isKeyed))

@@ -112,6 +112,24 @@ public final class Database: RaftStateMachine {
     /// Changes on this node when a table comes or goes, or gets other columns.
     package var catalogVersion: Int { catalog.withLock { $0.version } }
 
+    /// Whether a table with this name exists and is partitioned.
+    package func isPartitioned(table name: String) -> Bool {
+        catalog.withLock { $0.byName[name]?.partitioned != nil }
+    }
+
+    /// The rows and bytes of all partitioned tables, by shard; empty if there are no such tables.
+    package var shardSizes: [(rowCount: Int, byteCount: Int)] {
+        var sizes: [(rowCount: Int, byteCount: Int)] = []
+        for table in catalog.withLock({ $0.byName.values.filter { $0.partitioned != nil } }) {
+            for (shard, rows) in (table.store.capture().shards?.captures ?? []).enumerated() {
+                if shard == sizes.count { sizes.append((0, 0)) }
+                sizes[shard].rowCount += rows.rowCount
+                sizes[shard].byteCount += rows.byteCount
+            }
+        }
+        return sizes
+    }
+
     /// Where the files of tables lie; nil if all are in memory.
     package var tableDirectory: String? { files?.directory.path }
 

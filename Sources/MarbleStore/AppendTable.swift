@@ -2,7 +2,7 @@ package import MarbleArrow
 import Synchronization
 
 /// A table without a key: rows in log order. New rows are in memory; past a limit they are sealed and written to files.
-package final class AppendTable: TableStore {
+package final class AppendTable: ShardStore {
     /// Chunks of runs come first. From `fullStart` on there are full ones up to `smallStart`, then `small.chunkCount`
     /// small ones, then those that lie as they came.
     fileprivate struct Content {
@@ -236,7 +236,8 @@ package final class AppendTable: TableStore {
 
     private func target(_ files: TableFilesConfiguration) -> RunJob.Target {
         RunJob.Target(
-            tableID: files.tableID, schema: schema, keyColumns: [], directory: files.directory,
+            namePrefix: files.namePrefix, schema: schema, keyColumns: [],
+            directory: files.directory,
             current: { nil })
     }
 

@@ -132,7 +132,7 @@ extension KeyedTable {
     private var target: RunJob.Target? {
         configuration.files.map { files in
             RunJob.Target(
-                tableID: files.tableID, schema: schema, keyColumns: keyColumns,
+                namePrefix: files.namePrefix, schema: schema, keyColumns: keyColumns,
                 directory: files.directory, current: { [weak self] in self?.capture() })
         }
     }

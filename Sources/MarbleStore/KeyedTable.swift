@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// The index belongs to the writer alone; what captures share is changed under a lock, for the time
 /// that marking rows takes.
-package final class KeyedTable: TableStore, @unchecked Sendable {
+package final class KeyedTable: ShardStore, @unchecked Sendable {
     // Unchecked: everything but `content` is touched by the table's one writer only.
 
     struct Place {
@@ -245,11 +245,14 @@ package final class KeyedTable: TableStore, @unchecked Sendable {
     // where they lie.
 
     static func keyExists(_ row: Int, _ key: String) -> StoreError {
-        StoreError(.keyExists, "the key\(key) of the batch's row \(row) exists already")
+        StoreError(
+            .keyExists, "the key\(key) of the batch's row \(row) exists already", shownKey: key)
     }
 
     static func keyRepeats(_ row: Int, _ earlier: Int, _ key: String) -> StoreError {
-        StoreError(.keyRepeats, "row \(row) of the batch has the key\(key) of row \(earlier)")
+        StoreError(
+            .keyRepeats, "row \(row) of the batch has the key\(key) of row \(earlier)",
+            shownKey: key)
     }
 
     // MARK: Index

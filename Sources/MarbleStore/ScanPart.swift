@@ -37,6 +37,7 @@ extension TableCapture {
     /// The capture with only the rows of a part.
     func limited(to part: ScanPart) throws(StoreError) -> TableCapture {
         var limited = self
+        limited.shards = nil
         var position = 0
         for index in chunks.indices {
             guard let chunk = chunks[index] else { continue }

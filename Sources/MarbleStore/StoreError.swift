@@ -20,11 +20,27 @@ package struct StoreError: Error, Sendable, CustomStringConvertible {
     package var code: Code
     package var message: String
     package var cause: (any Error)?
+    /// The key that exists or repeats, as `shownKey` formats it.
+    private var shownKey = ""
 
     package init(_ code: Code, _ message: String, cause: (any Error)? = nil) {
         self.code = code
         self.message = message
         self.cause = cause
+    }
+
+    init(_ code: Code, _ message: String, shownKey: String) {
+        self.init(code, message)
+        self.shownKey = shownKey
+    }
+
+    /// The same error for a piece of a batch, whose row numbers would mean nothing to the client.
+    var withoutRowNumbers: StoreError {
+        switch code {
+        case .keyExists: StoreError(code, "a key\(shownKey) of the batch exists already")
+        case .keyRepeats: StoreError(code, "the batch has a key\(shownKey) more than once")
+        default: self
+        }
     }
 
     package var description: String {

@@ -69,6 +69,9 @@ package struct StoreScan {
         gather = ArrowGather(
             schema: schema, columns: columns, rowCountMax: limit.rowCount - limit.rowCount / 16,
             byteCountMax: limit.byteCount - limit.byteCount / 16)
+        let capture =
+            condition.flatMap { capture.shards?.capture(matching: $0, keyColumns: keyColumns) }
+            ?? capture
         let selection = try ScanSelection(
             part.map { (part) throws(StoreError) in try capture.limited(to: part) } ?? capture,
             condition, keyColumns: keyColumns, columns: columns)

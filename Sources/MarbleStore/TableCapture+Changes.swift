@@ -50,6 +50,9 @@ extension TableCapture {
     package func rows(
         withKeys keys: ArrowRecordBatch, schema: ArrowSchema
     ) throws(StoreError) -> (rows: ArrowRecordBatch, found: [Int]) {
+        if let narrowed = shards?.capture(withKeys: keys) {
+            return try narrowed.rows(withKeys: keys, schema: schema)
+        }
         let places = try places(of: ChunkKeys(of: keys, columns: Array(keys.columns.indices)))
         let found = places.indices.filter { places[$0] != nil }
         var gather = ArrowGather(schema: schema)
@@ -88,12 +91,14 @@ extension TableCapture {
     }
 
     private mutating func add(_ batch: ArrowRecordBatch, _ keyColumns: [Int], keys: ChunkKeys?) {
+        shards = nil
         chunks.append(
             RowChunk(ChunkRows(batch: batch, keyColumns: keyColumns, keys: keys), level: .small))
         rowCount += batch.rowCount
     }
 
     private mutating func kill(_ places: [KeyedTable.Place?]) -> Int {
+        shards = nil
         var count = 0
         for case .some(let place) in places {
             guard chunks[Int(place.chunk)]?.isLive(Int(place.row)) == true else { continue }

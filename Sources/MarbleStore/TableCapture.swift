@@ -7,6 +7,8 @@ package struct TableCapture: Sendable {
     package internal(set) var rowCount: Int
     /// The log index of the last change.
     package internal(set) var version: UInt64
+    /// The same rows by shard. Nil for a table that isn't partitioned, and once the capture has been changed.
+    package internal(set) var shards: ShardCaptures?
 
     init(chunks: [RowChunk?] = [], rowCount: Int = 0, version: UInt64 = 0) {
         self.chunks = chunks

@@ -68,7 +68,10 @@ package protocol TableStore: AnyObject, Sendable {
 
     /// Why the table's content isn't known any more: a file that a change needed was damaged.
     var failure: StoreError? { get }
+}
 
+/// A store with one memtable and one set of files: an ordinary table, or a shard of a partitioned one.
+package protocol ShardStore: TableStore {
     /// Takes over a run of a snapshot, in the order of the snapshot. Before any other change.
     func restore(_ run: StoredRun) throws(StoreError)
 
@@ -142,6 +145,10 @@ package struct StoreConfiguration: Sendable {
 package struct TableFilesConfiguration: Sendable {
     package var directory: TableDirectory
     package var tableID: UInt64
+    /// Nil for a table that isn't partitioned.
+    var shard: Int?
+
+    var namePrefix: String { "t\(tableID)" + (shard.map { "-s\($0)" } ?? "") }
 
     package init(directory: TableDirectory, tableID: UInt64) {
         self.directory = directory

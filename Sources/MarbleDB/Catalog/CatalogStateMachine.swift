@@ -16,19 +16,25 @@ struct CatalogStateMachine: Sendable {
     ) throws(DatabaseError) -> AppliedOutcome {
         let definition = try TableDefinition(
             name: command.name, schemaMessage: command.schemaMessage,
-            primaryKey: command.primaryKey)
+            primaryKey: command.primaryKey, partitioning: command.partitioning)
         let (existing, count) = catalog.withLock { ($0.byName[command.name], $0.count) }
         if let existing {
             let isSame =
                 existing.primaryKey == definition.primaryKey
                 && existing.schema.hasSameFields(as: definition.schema)
+                && (definition.partitioning == nil
+                    || definition.partitioning?.keyMask == existing.partitioning?.keyMask)
             if command.ifNotExists && isSame {
                 return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
             }
             throw DatabaseError(
                 .alreadyExists,
                 "table \"\(command.name)\" exists already"
-                    + (isSame ? "" : ", with different columns or a different primary key")
+                    + (isSame
+                        ? ""
+                        : definition.partitioning == nil
+                            ? ", with different columns or a different primary key"
+                            : ", with a different definition")
                     + "; drop it first, or choose another name", reason: .tableExists)
         }
         guard count < configuration.tableCountMax else {
@@ -89,7 +95,8 @@ struct CatalogStateMachine: Sendable {
     /// Replaces a table by an empty one with the same definition and another ID, and returns that.
     func empty(_ table: Table, as id: UInt64, at index: RaftIndex) throws(DatabaseError) -> Table {
         let definition = try TableDefinition(
-            name: table.name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
+            name: table.name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey,
+            partitioning: table.partitioning)
         catalog.withLock { $0.noteTruncation(of: table, newID: id) }
         changeFeed.truncate(table.writeID, to: id, at: index)
         let empty = Table(id: id, definition: definition, store: storage.storeConfiguration)

@@ -56,7 +56,8 @@ extension Table {
         store configuration: StoreConfiguration
     ) throws(DatabaseError) -> Table {
         let definition = try TableDefinition(
-            name: name, schemaMessage: schemaMessage, primaryKey: primaryKey)
+            name: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
+            partitioning: partitioning)
         guard schema(typedAs: definition.schema)?.fields == definition.schema.fields else {
             throw DatabaseError(
                 .invalidArgument,
@@ -69,14 +70,10 @@ extension Table {
         let capture = store.capture()
         var byteCountMax = max(Self.addedByteCountMax, capture.rowCount * schema.fixedByteCount)
         do {
-            var scan = try StoreScan(
-                capture, schema: schema, columns: nil, order: .stored, offset: 0,
-                rowCountMax: nil, limit: limit)
             let conversion = try ArrowBatchConversion(from: schema, to: definition.schema)
-            while let batch = try scan.next() {
-                let typed = try conversion.convert(batch, byteCountMax: &byteCountMax)
-                try table.store.insert(typed, version: capture.version)
-            }
+            try TableRewrite.copy(
+                capture, of: self, to: table, limit: limit, version: capture.version
+            ) { try conversion.convert($0, byteCountMax: &byteCountMax) }
         } catch let error as ArrowError {
             throw DatabaseError(error, in: "table \"\(name)\"")
         } catch let error as StoreError {

@@ -10,7 +10,8 @@ extension Table {
     /// The same rows under another name, in the same memory and files.
     func renamed(_ name: String) throws(DatabaseError) -> Table {
         let definition = try TableDefinition(
-            name: name, schemaMessage: schemaMessage, primaryKey: primaryKey)
+            name: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
+            partitioning: partitioning)
         return Table(
             id: id, definition: definition, writeID: writeID, formerColumns: formerColumns,
             store: store)
@@ -23,7 +24,7 @@ extension Table {
     ) throws(DatabaseError) -> Table {
         let definition = try TableDefinition(
             name: command.name, schemaMessage: command.schemaMessage,
-            primaryKey: command.primaryKey)
+            primaryKey: command.primaryKey, partitioning: partitioning)
         let table = Table(id: index, definition: definition, store: configuration)
         let fields = definition.schema.fields
         guard command.sources.count == fields.count,
@@ -41,10 +42,9 @@ extension Table {
         do {
             let source = ArrowSchema(names.fields + (command.defaults?.schema.fields ?? []))
             let conversion = try ArrowBatchConversion(from: source, to: definition.schema)
-            var scan = try StoreScan(
-                store.capture(), schema: schema, columns: nil, order: .stored, offset: 0,
-                rowCountMax: nil, limit: limit)
-            while let batch = try scan.next() {
+            try TableRewrite.copy(
+                store.capture(), of: self, to: table, limit: limit, version: index
+            ) { batch in
                 let defaults = try command.defaults?.take(
                     rows: repeatElement(0, count: batch.rowCount))
                 let rows = try ArrowRecordBatch(
@@ -52,9 +52,7 @@ extension Table {
                     columns: batch.select(positions).columns + (defaults?.columns ?? []))
                 let converted = try conversion.convert(rows, byteCountMax: &byteCountMax)
                 // Checks nulls where there may be none.
-                try table.store.insert(
-                    ArrowRecordBatch(schema: definition.schema, columns: converted.columns),
-                    version: index)
+                return try ArrowRecordBatch(schema: definition.schema, columns: converted.columns)
             }
         } catch let error as ArrowError {
             throw DatabaseError(error, in: "table \"\(name)\"")

@@ -24,6 +24,10 @@ final class Table: Sendable {
     /// What writes name the table by: the log index of the entry that gave it its present columns.
     let writeID: UInt64
     let store: any TableStore
+    /// The store, if the table is partitioned.
+    let partitioned: PartitionedTable?
+
+    var partitioning: Partitioning? { partitioned?.partitioning }
 
     /// An empty table.
     ///
@@ -35,12 +39,19 @@ final class Table: Sendable {
         var configuration = configuration
         configuration.files?.tableID = writeID ?? id
         let (schema, keyColumns) = (definition.schema, definition.keyPositions)
+        let store: any TableStore =
+            if let partitioning = definition.partitioning {
+                PartitionedTable(
+                    schema: schema, keyColumns: keyColumns, partitioning: partitioning,
+                    configuration: configuration)
+            } else if keyColumns.isEmpty {
+                AppendTable(schema: schema, configuration: configuration)
+            } else {
+                KeyedTable(schema: schema, keyColumns: keyColumns, configuration: configuration)
+            }
         self.init(
             id: id, definition: definition, writeID: writeID ?? id, formerColumns: formerColumns,
-            store: keyColumns.isEmpty
-                ? AppendTable(schema: schema, configuration: configuration)
-                : KeyedTable(
-                    schema: schema, keyColumns: keyColumns, configuration: configuration))
+            store: store)
     }
 
     /// A table with the rows of a store.
@@ -51,6 +62,7 @@ final class Table: Sendable {
         self.id = id
         self.writeID = writeID
         self.store = store
+        partitioned = store as? PartitionedTable
         self.formerColumns = formerColumns
         name = definition.name
         schema = definition.schema
@@ -69,7 +81,8 @@ final class Table: Sendable {
         let capture = store.capture()
         return TableDescription(
             id: id, name: name, schema: schema, schemaMessage: schemaMessage,
-            primaryKey: primaryKey, rowCount: capture.rowCount, byteCount: capture.byteCount,
+            primaryKey: primaryKey, partitionBy: partitioning?.hashed(primaryKey),
+            rowCount: capture.rowCount, byteCount: capture.byteCount,
             changedIndex: max(capture.version, writeID))
     }
 
@@ -93,6 +106,15 @@ final class Table: Sendable {
         case .sortedKeyColumns:
             let sorted = keyPositions.sorted()
             return keyPositions.compactMap { sorted.firstIndex(of: $0) }
+        }
+    }
+
+    /// What the store does with the rows of a write.
+    func change(_ operation: CommandOperation, _ layout: BatchLayout) -> StagedChange {
+        switch operation {
+        case .delete: .delete(keyColumns: keyPositions(in: layout))
+        case .insert: .insert
+        default: .upsert
         }
     }
 

@@ -1,6 +1,8 @@
 import MarbleArrow
 import MarbleArrowNIO
 import MarbleJSON
+import MarbleReplication
+import MarbleStore
 import NIOCore
 
 /// What a table is to be: checked completely when it is made.
@@ -15,12 +17,14 @@ struct TableDefinition {
     let schemaMessage: ByteBuffer
     let primaryKey: [String]
     let keyPositions: [Int]
+    let partitioning: Partitioning?
 
     /// - Parameters:
     ///   - schemaMessage: an Arrow schema message, bare or encapsulated.
     ///   - primaryKey: the key's columns; nil to take them from the schema's metadata, if it has any.
     init(
-        name: String, schemaMessage: ByteBuffer, primaryKey: [String]?
+        name: String, schemaMessage: ByteBuffer, primaryKey: [String]?,
+        partitioning: Partitioning? = nil
     ) throws(DatabaseError) {
         try Self.check(name: name)
         let (given, message) = try Self.decodeSchema(schemaMessage, subject: "table \"\(name)\"")
@@ -32,6 +36,15 @@ struct TableDefinition {
         let key = primaryKey ?? Self.primaryKey(inMetadataOf: schema) ?? []
         let positions = try Self.positions(of: key, in: schema, table: name)
         keyPositions = positions
+        self.partitioning = partitioning
+        if let partitioning {
+            guard (1...ShardPool.countMax).contains(partitioning.shardCount),
+                Int(partitioning.keyMask) >> positions.count == 0,
+                (partitioning.keyMask == 0) == positions.isEmpty
+            else {
+                throw DatabaseError(.dataLoss, "the partitioning of table \"\(name)\" is invalid")
+            }
+        }
         // The key may encode an accent differently than its column, and columns are looked up by their bytes.
         self.primaryKey = positions.map { [schema] in schema.fields[$0].name }
     }

@@ -15,6 +15,9 @@ public struct TableDescription: Sendable {
     public let schemaMessage: ByteBuffer
     /// The names of the primary key columns, in key order; empty if the table has no key.
     public let primaryKey: [String]
+    /// The columns by which the table is partitioned, in key order. Empty for a partitioned table
+    /// without a key, and nil for a table that isn't partitioned.
+    public let partitionBy: [String]?
     /// The number of rows.
     public let rowCount: Int
     /// The size of the rows in memory, in bytes, including overwritten rows that are still

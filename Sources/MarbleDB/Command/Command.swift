@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleRaft
+import MarbleStore
 import NIOCore
 
 /// An entry of the log as the database understands it.
@@ -59,6 +60,8 @@ struct WriteCommand {
     /// The client's bytes as they came.
     var header: ArrowBuffer
     var body: ArrowBuffer
+    /// The commands that have the rows instead of `header` and `body`, if the batch went through shards.
+    var pieces: [ByteBuffer]?
 }
 
 /// Writes that take effect together, or not at all.
@@ -125,4 +128,5 @@ struct CreateTableCommand {
     var ifNotExists: Bool
     /// A bare Arrow message.
     var schemaMessage: ByteBuffer
+    var partitioning: Partitioning?
 }

@@ -4,6 +4,7 @@ package import MarbleRaft
 import MarbleReplication
 import MarbleStore
 package import NIOCore
+import Synchronization
 
 /// The log entries of a commit.
 package enum CommitCommands: Sendable {
@@ -20,6 +21,8 @@ package final class CommandBuilder: Sendable {
     private let sequencer: WriteSequencer
     private let pins: PinRegistry
     private let features: MemberFeatures
+    /// How many shards a new partitioned table gets.
+    private let shardCount = Atomic(12)
 
     init(
         _ configuration: DatabaseConfiguration, storeConfiguration: StoreConfiguration,
@@ -38,10 +41,28 @@ package final class CommandBuilder: Sendable {
         name: String, schemaMessage: ByteBuffer, primaryKey: [String]?, ifNotExists: Bool = false
     ) throws(DatabaseError) -> ByteBuffer {
         _ = try catalog.current.table(named: name)
+        return CommandEncoder.createTable(
+            try definition(ofNew: name, schemaMessage: schemaMessage, primaryKey: primaryKey),
+            ifNotExists: ifNotExists)
+    }
+
+    /// Sets how many shards new partitioned tables get.
+    package func setShardCount(_ count: Int) { shardCount.store(count, ordering: .relaxed) }
+
+    private func definition(
+        ofNew name: String, schemaMessage: ByteBuffer, primaryKey: [String]?
+    ) throws(DatabaseError) -> TableDefinition {
         let definition = try TableDefinition(
             proposed: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
             hasAllKeys: features.contains(.pins))
-        return CommandEncoder.createTable(definition, ifNotExists: ifNotExists)
+        guard
+            let partitioning = try PartitionKey.partitioning(
+                of: definition, shardCount: shardCount.load(ordering: .relaxed))
+        else { return definition }
+        try features.require(.shards, for: "a partitioned table")
+        return try TableDefinition(
+            name: name, schemaMessage: definition.schemaMessage,
+            primaryKey: definition.primaryKey, partitioning: partitioning)
     }
 
     func dropTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
@@ -56,6 +77,7 @@ package final class CommandBuilder: Sendable {
         let table = try catalog.find(name)
         let (schema, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "the stream to table \"\(name)\"")
+        try PartitionKey.check(schema, agreesWith: table)
         return try TableWriter(
             table: table, schema: schema, configuration: configuration, isRefused: isRefused,
             tableIDs: tableIDs)
@@ -96,12 +118,12 @@ package final class CommandBuilder: Sendable {
             }
             definition = try TableDefinition(
                 name: name, schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(typed)),
-                primaryKey: table.primaryKey)
+                primaryKey: table.primaryKey, partitioning: table.partitioning)
+            try PartitionKey.check(schema, agreesWith: table)
             preparation = .alter(table, definition)
         } else {
-            definition = try TableDefinition(
-                proposed: name, schemaMessage: schemaMessage, primaryKey: nil,
-                hasAllKeys: features.contains(.pins))
+            definition = try self.definition(
+                ofNew: name, schemaMessage: schemaMessage, primaryKey: nil)
             preparation = .create(definition)
         }
         return try TableWriter(
@@ -165,6 +187,13 @@ package final class CommandBuilder: Sendable {
         if metadata[Table.primaryKeyMetadataKey] != nil {
             metadata[Table.primaryKeyMetadataKey] = primaryKey.joined(separator: ",")
         }
+        let partitionKey = table.partitioning.map {
+            PartitionKey.text(of: $0, primaryKey: primaryKey)
+        }
+        if metadata[PartitionKey.metadataKey] != partitionKey {
+            try PartitionKey.check(schema, agreesWith: table)
+        }
+        if let partitionKey { metadata[PartitionKey.metadataKey] = partitionKey }
         let message = ByteBuffer(
             bytes: ArrowIPC.encodeSchema(ArrowSchema(schema.fields, metadata: metadata)))
         let definition = try TableDefinition(

@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleArrowNIO
+import MarbleStore
 import NIOCore
 
 /// Reads commands. Whatever the bytes are, it reads them or throws; a write's Arrow data is not
@@ -18,14 +19,27 @@ enum CommandDecoder {
         var text: Range<Int>
         var header: Range<Int>
         var body: Range<Int>
+
+        var hasPieces: Bool { operation.isWrite && layout & CommandFormat.piecesFlag != 0 }
     }
 
-    static func decode(_ payload: ByteBuffer) throws(DatabaseError) -> Command {
+    /// - Parameter attachments: the shard entries that the command's entry links to.
+    static func decode(
+        _ payload: ByteBuffer, attachments: [ByteBuffer] = []
+    ) throws(DatabaseError) -> Command {
         let bytes = ArrowBuffer(payload)
         let prefix = try prefix(of: bytes)
         switch prefix.operation {
-        case .upsert, .insert, .delete: return .write(try write(prefix, bytes))
-        case .createTable: return .createTable(try createTable(prefix, payload))
+        case .upsert, .insert, .delete:
+            var write = try write(prefix, bytes)
+            if prefix.hasPieces {
+                guard prefix.part == nil else { throw damaged("it has both parts and pieces") }
+                // In an archive, the pieces are in the body.
+                write.pieces = try commands(in: slice(payload, prefix.body)) + attachments
+            }
+            return .write(write)
+        case .createTable, .createPartitionedTable:
+            return .createTable(try createTable(prefix, payload))
         case .dropTable: return .dropTable(name: try text(bytes, prefix.text))
         case .alterTable:
             return .alterTable(
@@ -130,7 +144,8 @@ enum CommandDecoder {
         _ prefix: Prefix, _ bytes: ArrowBuffer
     ) throws(DatabaseError) -> WriteCommand {
         let flag = CommandFormat.retriesRefusedFlag
-        guard let layout = BatchLayout(rawValue: prefix.layout & ~flag) else {
+        guard let layout = BatchLayout(rawValue: prefix.layout & ~(flag | CommandFormat.piecesFlag))
+        else {
             throw damaged("its layout \(prefix.layout) is unknown")
         }
         guard prefix.text.count <= CommandFormat.sessionByteCountMax else {
@@ -150,10 +165,17 @@ enum CommandDecoder {
         _ prefix: Prefix, _ payload: ByteBuffer
     ) throws(DatabaseError) -> CreateTableCommand {
         let (name, primaryKey) = try definition(slice(payload, prefix.text))
+        var partitioning: Partitioning?
+        if prefix.operation == .createPartitionedTable {
+            guard let keyMask = UInt16(exactly: prefix.tableID),
+                let shardCount = Int(exactly: prefix.sequence)
+            else { throw damaged("its partitioning is invalid") }
+            partitioning = Partitioning(keyMask: keyMask, shardCount: shardCount)
+        }
         return CreateTableCommand(
             name: name, primaryKey: primaryKey,
             ifNotExists: prefix.layout & CommandFormat.ifNotExistsFlag != 0,
-            schemaMessage: try slice(payload, prefix.header))
+            schemaMessage: try slice(payload, prefix.header), partitioning: partitioning)
     }
 
     /// A table's name and the columns of its key.
@@ -173,14 +195,10 @@ enum CommandDecoder {
     private static func transaction(
         _ prefix: Prefix, _ payload: ByteBuffer
     ) throws(DatabaseError) -> TransactionCommand {
-        var body = try slice(payload, prefix.body)
         var writes: [WriteCommand] = []
         var truncations: [TransactionCommand.Truncation] = []
         let mayTruncate = prefix.layout == CommandFormat.truncatesFlag
-        while let byteCount = body.readInteger(endianness: .little, as: UInt64.self) {
-            guard let length = Int(exactly: byteCount), let write = body.readSlice(length: length),
-                body.readSlice(length: CommandFormat.padding(after: length)) != nil
-            else { throw damaged("a write in its transaction is truncated") }
+        for write in try commands(in: slice(payload, prefix.body)) {
             let bytes = ArrowBuffer(write)
             let prefix = try self.prefix(of: bytes)
             if mayTruncate, prefix.operation == .truncateTable {
@@ -191,12 +209,26 @@ enum CommandDecoder {
                 continue
             }
             guard prefix.operation.isWrite, prefix.part == nil, prefix.condition == nil,
-                prefix.text.isEmpty
+                prefix.text.isEmpty, !prefix.hasPieces
             else { throw damaged("its transaction contains a command that is not a plain write") }
             writes.append(try self.write(prefix, bytes))
         }
         return TransactionCommand(
             truncations: truncations, writes: writes, condition: prefix.condition)
+    }
+
+    /// The commands in the body of another one, each after its length.
+    private static func commands(in body: ByteBuffer) throws(DatabaseError) -> [ByteBuffer] {
+        var body = body
+        var commands: [ByteBuffer] = []
+        while let byteCount = body.readInteger(endianness: .little, as: UInt64.self) {
+            guard let length = Int(exactly: byteCount),
+                let command = body.readSlice(length: length),
+                body.readSlice(length: CommandFormat.padding(after: length)) != nil
+            else { throw damaged("a command inside it is truncated") }
+            commands.append(command)
+        }
+        return commands
     }
 
     private static func redefineTable(

@@ -1,3 +1,4 @@
+import MarbleStore
 import NIOCore
 
 /// Writes commands. The caller has checked that counts fit into their fields.
@@ -11,7 +12,8 @@ enum CommandEncoder {
         var buffer = prefix(
             operation: operation,
             layout: layout.rawValue
-                | (options.retriesRefused ? CommandFormat.retriesRefusedFlag : 0),
+                | (options.retriesRefused ? CommandFormat.retriesRefusedFlag : 0)
+                | (options.hasPieces ? CommandFormat.piecesFlag : 0),
             tableID: tableID, sequence: options.sequence, streamID: options.streamID,
             part: options.part,
             condition: options.condition,
@@ -27,11 +29,27 @@ enum CommandEncoder {
         return buffer
     }
 
+    /// A piece up to its body, with room for that.
+    static func piece(
+        ofShard shard: Int, operation: CommandOperation, layout: BatchLayout, tableID: UInt64,
+        rowCount: Int, header: ByteBuffer, bodyByteCount: Int
+    ) -> ByteBuffer {
+        var buffer = prefix(
+            operation: operation, layout: layout.rawValue, tableID: tableID,
+            sequence: UInt64(shard), rowCount: rowCount, headerByteCount: header.readableBytes,
+            textByteCount: 0, bodyByteCount: bodyByteCount)
+        buffer.writeImmutableBuffer(header)
+        pad(&buffer, after: header.readableBytes)
+        return buffer
+    }
+
     static func createTable(_ definition: TableDefinition, ifNotExists: Bool) -> ByteBuffer {
         let text = text(of: definition)
         var buffer = prefix(
-            operation: .createTable, layout: ifNotExists ? CommandFormat.ifNotExistsFlag : 0,
-            tableID: 0, sequence: 0, rowCount: 0,
+            operation: definition.partitioning == nil ? .createTable : .createPartitionedTable,
+            layout: ifNotExists ? CommandFormat.ifNotExistsFlag : 0,
+            tableID: UInt64(definition.partitioning?.keyMask ?? 0),
+            sequence: UInt64(definition.partitioning?.shardCount ?? 0), rowCount: 0,
             headerByteCount: definition.schemaMessage.readableBytes,
             textByteCount: text.readableBytes, bodyByteCount: 0)
         buffer.writeImmutableBuffer(text)

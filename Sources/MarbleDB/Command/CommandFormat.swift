@@ -41,6 +41,8 @@ enum CommandFormat {
     /// In a write's layout byte, of a session: if the sequence was refused before, it is tried again. All members must have
     /// `RaftFeatures.retriedWrites`.
     static let retriesRefusedFlag: UInt8 = 1 << 7
+    /// In a write's layout byte: its rows are in pieces, which went through shards. All members must have `RaftFeatures.shards`.
+    static let piecesFlag: UInt8 = 1 << 6
 
     /// Whether a command is younger than the release that knew versions up to 2 and operations up to 9.
     static func isIncompatible(_ payload: ByteBuffer) -> Bool {
@@ -60,11 +62,13 @@ enum CommandFormat {
         return version > streamVersion || operation > CommandOperation.compactTable.rawValue
     }
 
-    /// Whether a command requires `RaftFeatures.tableReplacement`.
+    /// Whether a command requires `RaftFeatures.tableReplacement` or `RaftFeatures.shards`.
     static func isExtended(_ payload: ByteBuffer) -> Bool {
         let start = payload.readerIndex
         switch payload.getInteger(at: start + operationOffset, as: UInt8.self) {
-        case CommandOperation.publishTable.rawValue: return true
+        case CommandOperation.publishTable.rawValue,
+            CommandOperation.createPartitionedTable.rawValue:
+            return true
         case CommandOperation.transaction.rawValue:
             return payload.getInteger(at: start + layoutOffset, as: UInt8.self) == truncatesFlag
         default: return false
@@ -98,6 +102,8 @@ enum CommandOperation: UInt8, Sendable {
     case compactUnkeyedTable = 13
     /// All members must have `RaftFeatures.tableReplacement`.
     case publishTable = 14
+    /// All members must have `RaftFeatures.shards`.
+    case createPartitionedTable = 15
 
     /// Whether it changes the rows of a table.
     var isWrite: Bool { self == .upsert || self == .insert || self == .delete }
@@ -107,7 +113,7 @@ enum CommandOperation: UInt8, Sendable {
         case .upsert: "upsert"
         case .insert: "insert"
         case .delete: "delete"
-        case .createTable: "create_table"
+        case .createTable, .createPartitionedTable: "create_table"
         case .dropTable: "drop_table"
         case .alterTable: "alter_table"
         case .pin: "pin"

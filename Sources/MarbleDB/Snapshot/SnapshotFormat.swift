@@ -13,6 +13,8 @@ enum SnapshotFormat {
         case refusedStreams = 6
         case stagedBatch = 7
         case runs = 8
+        /// Precedes the record of a partitioned table.
+        case partitioning = 9
     }
 
     static let magic: UInt64 = 0x4244_454C_4252_414D  // "MARBLEDB"
@@ -20,6 +22,8 @@ enum SnapshotFormat {
     static let version: UInt32 = 1
     /// Of one that names the tables' files.
     static let filesVersion: UInt32 = 2
+    /// Added to either version if the snapshot has a partitioned table.
+    static let partitionsIncrement: UInt32 = 2
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

@@ -39,14 +39,17 @@ struct SnapshotReader {
             throw damaged("it isn't a MarbleDB snapshot")
         }
         let version = try header.integer(UInt32.self)
-        guard version == SnapshotFormat.version || version == SnapshotFormat.filesVersion else {
+        let versions =
+            SnapshotFormat.version...SnapshotFormat.filesVersion
+            + SnapshotFormat.partitionsIncrement
+        guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,
                 "the snapshot is of format version \(version), this node reads versions "
-                    + "\(SnapshotFormat.version) and \(SnapshotFormat.filesVersion); upgrade this node"
+                    + "\(versions.lowerBound) to \(versions.upperBound); upgrade this node"
             )
         }
-        hasRuns = version == SnapshotFormat.filesVersion
+        hasRuns = [SnapshotFormat.filesVersion, versions.upperBound].contains(version)
         let tableCount = try header.integer(UInt32.self)
         let capturedIndex = try header.integer(UInt64.self)
         let sessionCount = try header.integer(UInt64.self)
@@ -108,7 +111,19 @@ struct SnapshotReader {
     private mutating func readTable(
         _ source: any RaftSnapshotSource, index: RaftIndex
     ) throws -> UInt64 {
-        guard var record = try next(source), record.kind == .table else {
+        var first = try next(source)
+        var partitioning: Partitioning?
+        var shardRowCounts: [UInt64] = []
+        if var record = first, record.kind == .partitioning {
+            let (keyMask, count) = (
+                try record.integer(UInt16.self), try record.integer(UInt16.self)
+            )
+            partitioning = Partitioning(keyMask: keyMask, shardCount: Int(count))
+            for _ in 0..<count { shardRowCounts.append(UInt64(try record.count())) }
+            try record.finish()
+            first = try next(source)
+        }
+        guard var record = first, record.kind == .table else {
             throw damaged("a table is missing")
         }
         let id = try record.integer(UInt64.self)
@@ -121,7 +136,8 @@ struct SnapshotReader {
         let schemaMessage = try record.slice(Int(try record.integer(UInt32.self)))
         let (writeID, formerColumns) = try readFormerColumns(&record, id: id, table: name)
         let definition = try TableDefinition(
-            name: name, schemaMessage: schemaMessage, primaryKey: primaryKey)
+            name: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
+            partitioning: partitioning)
         guard id <= index, writeID <= index, version <= index, catalog.byID[id] == nil,
             catalog.byName[name] == nil
         else {
@@ -131,7 +147,28 @@ struct SnapshotReader {
         let table = Table(
             id: id, definition: definition, store: storeConfiguration, writeID: writeID,
             formerColumns: formerColumns)
-        let changes = hasRuns ? try readRuns(source, of: table) : nil
+        if let partitioned = table.partitioned {
+            guard shardRowCounts.reduce(0, &+) == rowCount else {
+                throw damaged("the shards of table \"\(name)\" don't add up to its rows")
+            }
+            for (store, rowCount) in zip(partitioned.shards, shardRowCounts) {
+                try read(source, into: store, of: table, rowCount: rowCount, version: version)
+            }
+            partitioned.restored(version: version)
+        } else if let store = table.store as? any ShardStore {
+            try read(source, into: store, of: table, rowCount: rowCount, version: version)
+        }
+        catalog.add(table)
+        return rowCount
+    }
+
+    /// Reads the files and rows of an ordinary table, or of one shard.
+    private mutating func read(
+        _ source: any RaftSnapshotSource, into store: any ShardStore, of table: Table,
+        rowCount: UInt64, version: UInt64
+    ) throws {
+        let name = table.name
+        let changes = hasRuns ? try readRuns(source, into: store, of: table) : nil
         var left = rowCount
         while left > 0 {
             guard var rows = try next(source), rows.kind == .rows else {
@@ -144,22 +181,20 @@ struct SnapshotReader {
             left -= UInt64(batch.rowCount)
             do {
                 if hasRuns {
-                    try table.store.restore(batch, version: version)
+                    try store.restore(batch, version: version)
                 } else {
-                    try table.store.insert(batch, version: version)
+                    try store.insert(batch, version: version)
                 }
             } catch {
                 throw damaged("table \"\(name)\" has a duplicate key")
             }
         }
-        table.store.upsert(.empty(table.schema), version: version)
-        if let changes { table.store.restore(changes) }
-        catalog.add(table)
-        return rowCount
+        store.upsert(.empty(table.schema), version: version)
+        if let changes { store.restore(changes) }
     }
 
     private mutating func readRuns(
-        _ source: any RaftSnapshotSource, of table: Table
+        _ source: any RaftSnapshotSource, into store: any ShardStore, of table: Table
     ) throws -> UnsealedChanges {
         guard var record = try next(source), record.kind == .runs else {
             throw damaged("the files of table \"\(table.name)\" are missing")
@@ -187,7 +222,7 @@ struct SnapshotReader {
                         runID: part.runID, files: opened, liveness: part.liveness,
                         mergedLiveness: part.mergedLiveness))
             }
-            try table.store.restore(
+            try store.restore(
                 StoredRun(
                     id: run.id, rowCount: run.rowCount, sealCount: run.sealCount, parts: parts))
         }

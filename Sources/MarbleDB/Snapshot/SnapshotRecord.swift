@@ -124,7 +124,7 @@ struct SnapshotRecord {
         var mergedLiveness: [[UInt8]]?
     }
 
-    private mutating func count() throws(DatabaseError) -> Int {
+    mutating func count() throws(DatabaseError) -> Int {
         guard let count = Int(exactly: try integer(UInt64.self)) else {
             throw Self.damaged("a count in it is too large")
         }

@@ -10,6 +10,11 @@ struct DatabaseCapture: RaftSnapshotCapture {
         var table: Table
         var rows: TableCapture
         var changes: UnsealedChanges
+
+        /// The table's shards, or the table itself if it isn't partitioned.
+        var stores: [(rows: TableCapture, changes: UnsealedChanges)] {
+            rows.shards.map { Array(zip($0.captures, $0.changes)) } ?? [(rows, changes)]
+        }
     }
 
     var index: RaftIndex
@@ -29,17 +34,32 @@ struct DatabaseCapture: RaftSnapshotCapture {
         var header = ByteBuffer()
         header.writeMultipleIntegers(
             SnapshotFormat.magic,
-            files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion,
+            (files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion)
+                + (tables.contains { $0.table.partitioned != nil }
+                    ? SnapshotFormat.partitionsIncrement : 0),
             UInt32(tables.count), index, UInt64(sessions.count), endianness: .little)
         try Self.write(.header, header, to: sink)
         var rowCount = 0
         var named: [TableFile] = []
-        for var table in tables {
-            let runs = files == nil ? [] : try table.rows.storedRuns(patience)
-            if files != nil { table.rows = table.rows.unsealed }
-            try write(table, runs, to: sink)
-            named += runs.flatMap(\.parts).flatMap(\.files)
-            rowCount += table.rows.rowCount
+        for table in tables {
+            let stores = table.stores
+            let inline = stores.map { files == nil ? $0.rows : $0.rows.unsealed }
+            try write(table, inlineRowCounts: inline.map(\.rowCount), to: sink)
+            for (store, rows) in zip(stores, inline) {
+                if files != nil {
+                    let runs = try store.rows.storedRuns(patience)
+                    var record = ByteBuffer()
+                    record.write(store.changes)
+                    for run in runs { record.write(run) }
+                    try Self.write(.runs, record, to: sink)
+                    named += runs.flatMap(\.parts).flatMap(\.files)
+                }
+                var scan = try StoreScan(
+                    rows, schema: table.table.schema, columns: nil, order: .stored, offset: 0,
+                    rowCountMax: nil, limit: scanLimit)
+                while let batch = try scan.next() { try write(batch, to: sink) }
+                rowCount += rows.rowCount
+            }
         }
         try files?.directory.lookups.confirm()
         // Before the snapshot counts: from then on its files are needed.
@@ -51,13 +71,23 @@ struct DatabaseCapture: RaftSnapshotCapture {
         try Self.write(.end, end, to: sink)
     }
 
+    /// Writes a table's definition.
+    ///
+    /// - Parameter inlineRowCounts: for each of its stores, how many rows the snapshot itself has.
     private func write(
-        _ captured: CapturedTable, _ runs: [StoredRun], to sink: (ByteBuffer) throws -> Void
+        _ captured: CapturedTable, inlineRowCounts: [Int], to sink: (ByteBuffer) throws -> Void
     ) throws {
         let table = captured.table
+        if let partitioning = table.partitioning {
+            var record = ByteBuffer(integer: partitioning.keyMask, endianness: .little)
+            record.writeInteger(UInt16(partitioning.shardCount), endianness: .little)
+            for count in inlineRowCounts { record.writeInteger(UInt64(count), endianness: .little) }
+            try Self.write(.partitioning, record, to: sink)
+        }
         var record = ByteBuffer()
         record.writeMultipleIntegers(
-            table.id, captured.rows.version, UInt64(captured.rows.rowCount), endianness: .little)
+            table.id, captured.rows.version, UInt64(inlineRowCounts.reduce(0, +)),
+            endianness: .little)
         record.writeText(table.name)
         record.writeInteger(UInt16(table.primaryKey.count), endianness: .little)
         for column in table.primaryKey { record.writeText(column) }
@@ -65,17 +95,6 @@ struct DatabaseCapture: RaftSnapshotCapture {
         record.writeImmutableBuffer(table.schemaMessage)
         write(table.formerColumns, of: table, into: &record)
         try Self.write(.table, record, to: sink)
-        if files != nil {
-            var record = ByteBuffer()
-            record.write(captured.changes)
-            for run in runs { record.write(run) }
-            try Self.write(.runs, record, to: sink)
-        }
-
-        var scan = try StoreScan(
-            captured.rows, schema: table.schema, columns: nil, order: .stored, offset: 0,
-            rowCountMax: nil, limit: scanLimit)
-        while let batch = try scan.next() { try write(batch, to: sink) }
     }
 
     /// What streams have left unfinished: usually nothing, and then there is no record of it.

@@ -38,7 +38,7 @@ struct StagedBatch: Sendable {
 
     /// Adds the next part, which has been checked.
     mutating func append(_ batch: ArrowRecordBatch) {
-        table.store.stage(batch, for: change)
+        table.store.stage(batch, for: table.change(operation, layout))
         parts.append(batch)
     }
 
@@ -60,13 +60,5 @@ struct StagedBatch: Sendable {
 
     func discard() {
         table.store.discardStaged()
-    }
-
-    private var change: StagedChange {
-        switch operation {
-        case .delete: .delete(keyColumns: table.keyPositions(in: layout))
-        case .insert: .insert
-        default: .upsert
-        }
     }
 }

@@ -1,4 +1,5 @@
 import MarbleArrow
+import MarbleArrowNIO
 import NIOCore
 import Synchronization
 
@@ -29,7 +30,7 @@ struct WriteFootprint: Sendable {
     /// Tables are identified by `Table.id`, which a rename doesn't change.
     enum Effect: Sendable {
         case rows(Rows)
-        /// The last part of a large batch, which also publishes the rows of earlier entries.
+        /// The last part of a large batch, which also publishes the rows of earlier entries, or a batch whose rows are in shards.
         case unknownRows(tableID: UInt64)
         /// The table is altered, renamed or truncated.
         case definition(tableID: UInt64)
@@ -42,6 +43,11 @@ struct WriteFootprint: Sendable {
     /// A command that can't be decoded, or whose table is gone, will be refused and has no effect.
     init(_ payloads: [ByteBuffer], in catalog: Catalog) {
         for payload in payloads {
+            if let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(payload)), prefix.hasPieces {
+                let table = catalog.byID[prefix.tableID]
+                if let table { effects.append(.unknownRows(tableID: table.id)) }
+                continue
+            }
             switch try? CommandDecoder.decode(payload) {
             case .write(let write): add(write, catalog)
             case .transaction(let transaction):

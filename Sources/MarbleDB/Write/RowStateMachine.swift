@@ -31,8 +31,32 @@ final class RowStateMachine: Sendable {
     ) throws(DatabaseError) -> Int {
         let table = try table(for: command)
         if let condition = command.condition { try check(condition) }
+        guard command.pieces == nil else {
+            return try write(piecesOf: command, to: table, version: version)
+        }
         return try write(
             table.batch(command), of: command, to: table, term, version: version)
+    }
+
+    private func write(
+        piecesOf command: WriteCommand, to table: Table, version: RaftIndex
+    ) throws(DatabaseError) -> Int {
+        guard let store = table.partitioned else {
+            throw DatabaseError(
+                .dataLoss, "a batch has pieces, but table \"\(table.name)\" is not partitioned")
+        }
+        let pieces = try BatchPieces.decode(command, for: table)
+        let unsealedByteCount = store.changes.memoryByteCount
+        defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
+        let rowCount: Int
+        do throws(StoreError) {
+            rowCount = try store.write(
+                pieces, as: table.change(command.operation, command.layout), version: version)
+        } catch {
+            throw DatabaseError(error, table: table.name)
+        }
+        if rowCount > 0 { noteChange(pieces.map(\.rows), command.operation, table, at: version) }
+        return rowCount
     }
 
     /// The table that a write is for. Throws if it can't take the batch's columns.
@@ -72,7 +96,12 @@ final class RowStateMachine: Sendable {
                 rowCount = try table.store.delete(
                     batch, keyColumns: table.keyPositions(in: command.layout), version: version)
             case .insert: try table.store.insert(batch, version: version)
-            default: table.store.upsert(batch, version: version)
+            default:
+                if let store = table.partitioned {
+                    _ = try store.write(batch, as: .upsert, version: version)
+                } else {
+                    table.store.upsert(batch, version: version)
+                }
             }
         } catch {
             throw DatabaseError(error, table: table.name)
@@ -194,7 +223,7 @@ final class RowStateMachine: Sendable {
             if !tableIDs.contains(tableID) { tableIDs.append(tableID) }
         }
         for entry in entries {
-            byteCount += entry.payload.readableBytes
+            byteCount += entry.byteCount
             guard byteCount <= Self.promptByteCountMax,
                 let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(entry.payload))
             else { return false }

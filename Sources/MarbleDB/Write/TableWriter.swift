@@ -1,5 +1,7 @@
 import MarbleArrow
 import MarbleArrowNIO
+package import MarbleReplication
+import MarbleStore
 public import NIOCore
 import Synchronization
 
@@ -110,6 +112,30 @@ public final class TableWriter: Sendable {
         options.streamID = streamID
         return BatchParts(
             of: checked.batch, layout: checked.layout, table: target, options: options,
+            entryByteCountMax: entryByteCountMax)
+    }
+
+    /// Whether the table's batches should go through shards, by `pieces`.
+    package var isPartitioned: Bool { target.partitioned != nil }
+
+    /// The same, for a batch of any size of a partitioned table: divides it among the shards.
+    ///
+    /// - Parameter seed: selects the shard of a table without a key; the same for all batches of a stream.
+    package func pieces(
+        dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer, streamID: UInt64,
+        seed: UInt64
+    ) throws(DatabaseError) -> LinkedWriteQueue.Write? {
+        guard let partitioning = target.partitioning else {
+            preconditionFailure("only a partitioned table has pieces")
+        }
+        let checked = try check(
+            (dataHeader, dataBody), appMetadata, byteCountMax: batchByteCountMax)
+        guard let checked else { return nil }
+        var options = checked.options
+        options.streamID = streamID
+        return try BatchPieces.encode(
+            checked.batch, message: checked.message, layout: checked.layout, options: options,
+            table: target, partitioning: partitioning, seed: seed,
             entryByteCountMax: entryByteCountMax)
     }
 

@@ -12,6 +12,7 @@ struct WriteOptions: Sendable {
     /// The stream that the batch belongs to, which the leader names, not the client.
     var streamID: UInt64?
     var part: BatchPart?
+    var hasPieces = false
     /// The index of the log up to which tables may have changed, if the write depends on that.
     var unchangedSince: UInt64?
     /// Which tables; nil for the one that is written to.

@@ -20,7 +20,8 @@ package final class RunJob: Sendable {
 
     /// What is the same for all jobs of a table.
     struct Target: Sendable {
-        var tableID: UInt64
+        /// What the names of the files begin with.
+        var namePrefix: String
         var schema: ArrowSchema
         var keyColumns: [Int]
         var directory: TableDirectory
@@ -91,7 +92,7 @@ package final class RunJob: Sendable {
         }
         var writer = RunWriter(
             directory: target.directory, schema: target.schema, keyColumns: target.keyColumns,
-            name: "t\(target.tableID)-r\(runID)")
+            name: "\(target.namePrefix)-r\(runID)")
         let files: [TableFile]
         do throws(StoreError) {
             files = try writer.write(rows)

@@ -1,0 +1,104 @@
+package import MarbleArrow
+
+/// How a table's rows are assigned to shards (`docs/formats/shards.md`).
+package struct Partitioning: Sendable, Equatable {
+    /// Bit `i` is set if column `i` of the primary key is hashed. 0 for a table without a key, whose batches go to any shard.
+    package var keyMask: UInt16
+    package var shardCount: Int
+
+    package init(keyMask: UInt16, shardCount: Int) {
+        self.keyMask = keyMask
+        self.shardCount = shardCount
+    }
+
+    /// Selects the hashed columns from the primary key's, keeping their order.
+    package func hashed<Column>(_ keyColumns: [Column]) -> [Column] {
+        keyColumns.indices.filter { keyMask >> $0 & 1 == 1 }.map { keyColumns[$0] }
+    }
+
+    /// The shard of the rows whose hashed columns have these key bytes.
+    @inline(__always)
+    func shard(ofKey key: UnsafeRawBufferPointer) -> Int {
+        var hash = UInt64(truncatingIfNeeded: key.count)
+        var offset = 0
+        while key.count - offset >= 8 {
+            let word = key.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+            hash = Self.mix(hash ^ UInt64(bigEndian: word))
+            offset += 8
+        }
+        if offset < key.count {
+            hash = Self.mix(hash ^ key[offset...].reduce(0) { $0 << 8 | UInt64($1) })
+        }
+        // Each shard has a range of the hashes, so that a shard can be split without moving the rows of others.
+        return Int(hash.multipliedFullWidth(by: UInt64(shardCount)).high)
+    }
+
+    /// The output function of SplitMix64 (Steele, Lea and Flood, 2014). The Bloom filters use an unrelated hash.
+    @inline(__always)
+    private static func mix(_ value: UInt64) -> UInt64 {
+        var value = value &+ 0x9E37_79B9_7F4A_7C15
+        value = (value ^ value >> 30) &* 0xBF58_476D_1CE4_E5B9
+        value = (value ^ value >> 27) &* 0x94D0_49BB_1331_11EB
+        return value ^ value >> 31
+    }
+
+    /// The shard of each row.
+    ///
+    /// - Parameter keyColumns: the positions of the primary key's columns in the batch, in key order.
+    func shards(of batch: ArrowRecordBatch, keyColumns: [Int]) -> [UInt8] {
+        let keys = ChunkKeys(of: batch, columns: hashed(keyColumns))
+        return (0..<keys.count).map { row in keys.withKey(row) { UInt8(shard(ofKey: $0)) } }
+    }
+
+    /// Divides a batch of a table with a key among the shards. Rows keep their order, and empty pieces are omitted.
+    ///
+    /// - Parameter keyColumns: the positions of the primary key's columns in the batch, in key order.
+    package func split(
+        _ batch: ArrowRecordBatch, keyColumns: [Int]
+    ) throws(StoreError) -> [ShardRows] {
+        let shards = shards(of: batch, keyColumns: keyColumns)
+        guard let first = shards.first else { return [] }
+        if shards.allSatisfy({ $0 == first }) { return [ShardRows(shard: Int(first), rows: batch)] }
+        // A counting sort of the rows by shard.
+        var ends = [Int](repeating: 0, count: shardCount + 1)
+        for shard in shards { ends[Int(shard) + 1] += 1 }
+        for shard in 0..<shardCount { ends[shard + 1] += ends[shard] }
+        let starts = ends
+        let runs = [ArrowGather.Run](unsafeUninitializedCapacity: shards.count) { runs, count in
+            for (row, shard) in shards.enumerated() {
+                runs.initializeElement(
+                    at: ends[Int(shard)], to: .init(source: 0, start: Int32(row), count: 1))
+                ends[Int(shard)] += 1
+            }
+            count = shards.count
+        }
+        var pieces: [ShardRows] = []
+        do throws(ArrowError) {
+            var gather = ArrowGather(schema: batch.schema, rowCountMax: .max, byteCountMax: .max)
+            let sources = [Int32(try gather.addSource(batch))]
+            for shard in 0..<shardCount where starts[shard] < ends[shard] {
+                var left = runs[starts[shard]..<ends[shard]]
+                while !left.isEmpty {
+                    left.removeFirst(
+                        gather.append(left, numbers: sources, runRowCountMax: 1, rowCountMax: .max)
+                            .runCount)
+                }
+                pieces.append(ShardRows(shard: shard, rows: try gather.finish()))
+            }
+        } catch {
+            throw StoreError(.gather, "rows can't be divided among the shards", cause: error)
+        }
+        return pieces
+    }
+}
+
+/// The rows of a write that belong to one shard.
+package struct ShardRows: Sendable {
+    package var shard: Int
+    package var rows: ArrowRecordBatch
+
+    package init(shard: Int, rows: ArrowRecordBatch) {
+        self.shard = shard
+        self.rows = rows
+    }
+}
