@@ -1,7 +1,7 @@
 # What a person types here; each target installs what it needs (Scripts/setup.sh says what).
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build test test-all test-unit test-e2e test-partitioned package upgrade simulate mutants sanitize fuzz chaos bench docs reference format clean
+.PHONY: help demo build test test-all test-unit test-e2e test-partitioned package upgrade simulate mutants model sanitize fuzz chaos bench docs reference format clean
 
 help: ## show this
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 25
@@ -44,6 +44,9 @@ simulate: ## run clusters in virtual time under faults for DURATION=600 seconds,
 mutants: ## plant bugs in a copy of the sources, one at a time, and show what catches each (NAME=votes-for-shorter-log: only that)
 	@Scripts/setup.sh build
 	@Scripts/mutants.sh $(NAME)
+
+model: ## check the protocol of partitioned tables with Spin, and that Spin finds each planted bug (NAME=no-term-check: only that, with its counterexample; NAME=deep: larger bounds)
+	@Scripts/model.sh $(NAME)
 
 sanitize: ## run the unit tests under the thread and the address sanitizer, on a machine that does nothing else (NAME=thread or address: only that; FILTER=MarbleClusterTests: only those)
 	@Scripts/setup.sh test
