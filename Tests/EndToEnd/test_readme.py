@@ -131,3 +131,5 @@ def test_the_python_that_the_demo_prints_runs(demo, tmp_path):
     assert "pyarrow" in program
     done = run_python(program, tmp_path)
     assert done.returncode == 0, done.stderr
+    shards = re.findall(r"^{'shard': \d+, 'leader': \w+, 'rows': (\d+)}$", done.stdout, re.MULTILINE)
+    assert len(shards) == 12 and sum(map(int, shards)) == 100_000

@@ -137,6 +137,18 @@ struct DemoCluster: Service {
                 writer.close()
                 print(client.do_get(flight.Ticket('{"table": "trades"}')).read_all())
 
+            Then partition a table over several Raft groups, and list each shard's leader and rows:
+
+                keys = {"marble.primary_key": "id", "marble.partition_by": "id"}
+                rows = pa.table({"id": range(100_000)}, metadata=keys)
+                writer, results = client.do_put(flight.FlightDescriptor.for_path("orders"), rows.schema)
+                writer.write_table(rows)
+                writer.close()
+                print(client.do_get(flight.Ticket('{"table": "orders", "limit": 3}')).read_all())
+                shards = client.do_get(flight.Ticket('{"system": "shards"}')).read_all()
+                print(*shards.select(["shard", "leader", "rows"]).to_pylist(), sep="\\n")
+
+            The page at http://\(nodes[0].endpoint) shows the tables and the shards.
             Press Ctrl-C to stop.
             """)
     }
