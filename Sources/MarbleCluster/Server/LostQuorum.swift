@@ -15,7 +15,7 @@ public struct LostQuorum: Sendable {
     /// The term of the last entry that the directory holds.
     public let lastTerm: RaftTerm
     /// The index of the last entry that the directory holds. Later entries that only other members
-    /// had are lost.
+    /// had are lost, as are all entries from the first one whose rows only other members had.
     public let lastIndex: RaftIndex
     /// Whether the node had already lost part of its data.
     public let hasForgotten: Bool
@@ -64,17 +64,14 @@ public struct LostQuorum: Sendable {
                 )
             }
             let alone = found.members.keeping(found.nodeID, endpoint: opened.identity.endpoint)
-            // A term of its own, so that no entry of another member is ever taken for this one.
-            let term = max(opened.term, found.lastTerm) + 1
-            try opened.store.setHardState(
-                group: groupID, RaftHardState(term: term, votedFor: found.nodeID))
-            try opened.store.append(
-                group: groupID,
-                [
-                    RaftEntry(
-                        index: found.lastIndex + 1, term: term, kind: .noop,
-                        payload: alone.payload)
-                ])
+            try opened.store.truncateSuffix(group: groupID, from: found.lastIndex + 1)
+            for (number, shard) in opened.shards.enumerated() {
+                try append(
+                    RaftMembers(RaftMembership(voters: [found.nodeID])),
+                    to: ShardPool.groupID(ofShard: number), of: opened,
+                    after: shard.recovered.log.lastIndex, term: shard.recovered.hardState.term)
+            }
+            try append(alone, to: groupID, of: opened, after: found.lastIndex, term: opened.term)
             try opened.store.sync()
             var identity = opened.identity
             identity.membership = alone
@@ -90,7 +87,20 @@ public struct LostQuorum: Sendable {
         }
     }
 
+    /// Appends a membership in a term of its own, so that no entry of another member is ever taken for it.
+    private static func append(
+        _ members: RaftMembers, to group: RaftGroupID, of opened: Opened, after index: RaftIndex,
+        term: RaftTerm
+    ) throws(RaftError) {
+        try opened.store.setHardState(
+            group: group, RaftHardState(term: term + 1, votedFor: opened.found.nodeID))
+        try opened.store.append(
+            group: group,
+            [RaftEntry(index: index + 1, term: term + 1, kind: .noop, payload: members.payload)])
+    }
+
     private struct Opened {
+        var shards: [OpenedShard]
         var fileSystem: any FileSystem
         var identity: NodeIdentity
         var store: DurableRaftLog
@@ -117,16 +127,27 @@ public struct LostQuorum: Sendable {
             store: store, snapshots: snapshots,
             stateMachine: Unread(lastApplied: snapshots.newestCheckpoint()?.name.index ?? 0),
             groupID: groupID)
-        let log = recovered.log
+        let members = recovered.members.last?.members ?? identity.lastMembers
+        let shards = try members.shardPool.map { pool throws(RaftError) in
+            try RaftShards.open(
+                pool, store: store, fileSystem: fileSystem, dataDirectory: dataDirectory)
+        }
+        let log = try store.recovery(group: groupID)
+        let unresolved =
+            try shards == nil || identity.isWitness
+            ? nil
+            : StoredLinks(store).firstUnresolved(
+                ofGroup: groupID, from: recovered.snapshotIndex + 1, through: log.lastIndex)
+        let lastIndex = unresolved.map { $0 - 1 } ?? log.lastIndex
         let result = try body(
             Opened(
-                fileSystem: fileSystem, identity: identity, store: store,
+                shards: shards ?? [], fileSystem: fileSystem, identity: identity, store: store,
                 term: recovered.hardState.term,
                 found: LostQuorum(
                     clusterID: identity.clusterID, nodeID: identity.nodeID,
-                    members: recovered.members.last?.members ?? identity.lastMembers,
-                    lastTerm: log.termRuns.last?.term ?? log.snapshotTerm,
-                    lastIndex: log.lastIndex, hasForgotten: identity.hasForgotten,
+                    members: members,
+                    lastTerm: log.term(at: lastIndex) ?? 0,
+                    lastIndex: lastIndex, hasForgotten: identity.hasForgotten,
                     wasRemoved: identity.isRemoved)))
         try store.close()
         return result

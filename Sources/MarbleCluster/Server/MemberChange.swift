@@ -80,9 +80,9 @@ struct MemberChange: Sendable {
     /// - Parameter onlyChecks: throws as the removal would, and changes nothing.
     @discardableResult
     func remove(_ nodeID: RaftNodeID, onlyChecks: Bool = false) async throws -> RaftMembers {
-        try await change(onlyChecks: onlyChecks) { driver throws(RaftError) in
+        try await change(removing: nodeID, onlyChecks: onlyChecks) { driver throws(RaftError) in
             _ = try Self.member(nodeID, driver)
-            return driver.members.removing(nodeID)
+            return driver.members
         }
     }
 
@@ -94,9 +94,45 @@ struct MemberChange: Sendable {
         _ nodeID: RaftNodeID, by successor: RaftNodeID, onlyChecks: Bool = false
     ) async throws -> RaftMembers {
         try await waitUntilCounted(successor)
-        return try await change(onlyChecks: onlyChecks) { driver throws(RaftError) in
-            try Self.checkReplacement(of: nodeID, by: successor, driver)
-            return driver.members.changing(successor, to: .voter).removing(nodeID)
+        return try await change(removing: nodeID, onlyChecks: onlyChecks) {
+            driver throws(RaftError) in
+            let members = driver.members
+            let isHalfDone =
+                members.shardPool != nil && members[nodeID]?.kind == .learner
+                && members[successor]?.kind == .voter
+            if !isHalfDone { try Self.checkReplacement(of: nodeID, by: successor, driver) }
+            return members.changing(successor, to: .voter)
+        }
+    }
+
+    /// Records a pool of shards, unless there is one.
+    func addShards(count: Int) async throws {
+        _ = try await change { driver throws(RaftError) in
+            var members = driver.members
+            guard driver.areMembersSettled else {
+                throw RaftError(.superseded, "a membership change is in progress; try again later")
+            }
+            members.shardPool =
+                members.shardPool ?? ShardPool(count: count, founders: members.membership)
+            return members
+        }
+    }
+
+    /// Makes a change that also removes a member.
+    ///
+    /// A removed node stops at once, but shards need its vote until they have copied the change. So where there are shards, a voter
+    /// becomes a learner first.
+    private func change(
+        removing nodeID: RaftNodeID, onlyChecks: Bool,
+        _ target: @escaping @Sendable (RaftDriver) throws(RaftError) -> RaftMembers
+    ) async throws -> RaftMembers {
+        while true {
+            let members = try await change(onlyChecks: onlyChecks) { driver throws(RaftError) in
+                let next = try target(driver)
+                return next.shardPool != nil && next[nodeID]?.kind == .voter && !onlyChecks
+                    ? next.changing(nodeID, to: .learner) : next.removing(nodeID)
+            }
+            if members[nodeID] == nil { return members }
         }
     }
 
@@ -163,6 +199,7 @@ struct MemberChange: Sendable {
             case .begun(let members): wanted = members
             case .waiting: break
             case .lacking: obstacle = Self.lacking
+            case .shardsLag: obstacle = Self.shardsLag
             }
             guard ContinuousClock.now < deadline else {
                 throw RaftError(
@@ -186,7 +223,14 @@ struct MemberChange: Sendable {
         shows that all have caught up
         """
 
+    private static let shardsLag =
+        """
+        the shards haven't completed the previous step of a membership change; try again \
+        when marble status shows that all shards have leaders and all nodes have caught up
+        """
+
     private enum Step: Sendable {
+        case shardsLag
         case waiting
         /// The voters that there would be lack entries.
         case lacking
@@ -217,6 +261,14 @@ struct MemberChange: Sendable {
         try Self.checkQuorum(of: next, driver)
         guard driver.core.canSpareWitnessLogs(in: next.membership) else { return .lacking }
         if onlyChecks { return driver.areMembersSettled ? .done(next) : .waiting }
+        let affectsQuorums =
+            Set(next.membership.voters) != Set(driver.members.membership.voters)
+            || driver.members.members.contains { next[$0.nodeID] == nil }
+        if affectsQuorums, next.shardPool != nil, driver.areMembersSettled,
+            peers.shards?.coordinator?.haveRootVoters != true
+        {
+            return .shardsLag
+        }
         let rejection = driver.changeMembers(to: peers.identifying(next), now: RaftGroup.now())
         group.flush()
         switch rejection {

@@ -63,12 +63,13 @@ struct PeerDownload: Sendable {
 
     /// Reads only what a snapshot's file begins with.
     func snapshotHead(
-        _ name: SnapshotStore.Name, from endpoint: String
+        _ name: SnapshotStore.Name, of group: RaftGroupID = RaftServer.groupID,
+        from endpoint: String
     ) async throws -> SnapshotHead {
         /// Ends the transfer.
         struct Complete: Error { var head: SnapshotHead }
         let bytes = NIOLockedValueBox(ByteBuffer())
-        let ticket = SnapshotTicket(group: RaftServer.groupID, name: name, offset: 0).ticket
+        let ticket = SnapshotTicket(group: group, name: name, offset: 0).ticket
         do {
             try await receive(ticket, from: endpoint) { part in
                 let received = bytes.withLockedValue { bytes in

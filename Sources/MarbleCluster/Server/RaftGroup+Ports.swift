@@ -5,17 +5,26 @@ internal import NIOCore
 
 /// What the driver needs done.
 extension RaftGroup: RaftDriverPorts {
+    func write(_ write: RaftLogWrite) { log.write(write, of: self) }
+
+    func read(_ read: RaftLogRead) { log.submit(.read(groupID, read, self)) }
+
+    func setReserveReleased(_ isReleased: Bool) {
+        if isReleased { logLogger.notice("releasing the disk reserve to reclaim space") }
+        logWriter.submit(.releaseReserve(isReleased))
+    }
+
     func send(_ batch: RaftBatch, to peer: RaftNodeID) -> Bool {
         link?.send(batch, group: groupID, to: peer) == true
     }
 
     func apply(_ entries: [RaftEntry], through: RaftIndex) {
-        guard applyJobCount == 0, entries.count <= Self.promptEntryCountMax,
+        guard applyJobCount == 0, isShard || entries.count <= Self.promptEntryCountMax,
             entries.isEmpty || promptStateMachine?.isPrompt(entries) == true
         else { return submit(.apply(entries, self)) }
         let outcomes = stateMachine.apply(entries)
         guard !hasFailed() else { return }
-        metrics.entriesApplied.increment(by: entries.count)
+        if !isShard { metrics.entriesApplied.increment(by: entries.count) }
         // The driver isn't called back from within its call.
         eventLoop.execute { self.didApply(outcomes) }
     }
@@ -24,7 +33,7 @@ extension RaftGroup: RaftDriverPorts {
 
     func makeSnapshot(index: RaftIndex, term: RaftTerm) {
         let name = SnapshotStore.Name(index: index, term: term)
-        submit(.capture(name, driver.appliedMembers, keeping: driver.offeredIndices, self))
+        submit(.capture(name, driver.members(at: index), keeping: driver.offeredIndices, self))
     }
 
     /// Has the state machine do what is due though nothing is applied.
@@ -37,12 +46,13 @@ extension RaftGroup: RaftDriverPorts {
     /// Hands a job to the apply thread. Until it is done, nothing is applied on the event loop.
     private func submit(_ job: ApplyJob) {
         applyJobCount += 1
-        applyWorker.submit(job)
+        workers.apply.submit(job)
     }
 
     func installSnapshot(from peer: RaftNodeID, index: RaftIndex, term: RaftTerm) {
         let name = SnapshotStore.Name(index: index, term: term)
-        logger.info(
+        logger.log(
+            level: eventLevel,
             "fetching a snapshot", metadata: ["peer": "\(peer)", "index": "\(index)"])
         Task {
             do {
@@ -56,7 +66,8 @@ extension RaftGroup: RaftDriverPorts {
     }
 
     func membersChanged(_ members: RaftMembers, isSettled: Bool) {
-        logger.notice(
+        logger.log(
+            level: isShard ? .debug : .notice,
             isSettled ? "the members have changed" : "the members are changing",
             metadata: [
                 "members":
@@ -75,9 +86,10 @@ extension RaftGroup: RaftDriverPorts {
             return before
         }
         groupMetrics.roleChanged(role, term: term, hasLeader: leader != nil)
-        if role == .candidate, before.role != .candidate { metrics.elections.increment() }
+        if role == .candidate, before.role != .candidate, !isShard { metrics.elections.increment() }
         if role == .leader || leader != before.leaderID {
-            logger.info(
+            logger.log(
+                level: role == .leader ? .info : eventLevel,
                 role == .leader ? "leading" : leader == nil ? "no leader" : "following",
                 metadata: [
                     "group": "\(groupID)", "term": "\(term)",

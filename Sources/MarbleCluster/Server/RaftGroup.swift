@@ -39,15 +39,18 @@ final class RaftGroup: @unchecked Sendable {
     let logLogger: Logger
     let metrics: RaftMetrics
     let groupMetrics: RaftGroupMetrics
-    let logWriter: LogWriter
+    let log: LogQueue
+    var logWriter: LogWriter { log.writer }
     let snapshots: SnapshotStore
     let stateMachine: any RaftStateMachine
-    /// Whether this node keeps no state.
+    /// A shard shares the root's log, and leaves it to the root to report on that and to count the node's work.
+    let isShard: Bool
+    /// Of the root: whether this node keeps no state.
     var isWitness: Bool { stateMachine is WitnessStateMachine }
     let published = NIOLockedValueBox(Published())
     weak let link: (any RaftGroupLink)?
-    let applyWorker: SerialWorker<ApplyJob>
-    private let snapshotWorker: SerialWorker<@Sendable () -> Void>
+    let workers: GroupWorkers
+    private var snapshotWorker: SerialWorker<@Sendable () -> Void> { workers.snapshot }
     /// Reads and receives files for and from peers, apart from `snapshotWorker`, on which writing one takes long.
     let transferThread: BlockingThread
 
@@ -59,8 +62,6 @@ final class RaftGroup: @unchecked Sendable {
     /// Jobs that the apply thread has in hand.
     var applyJobCount = 0
     static let promptEntryCountMax = 16
-    /// A write that is done on the event loop itself, at the end of the loop's turn.
-    var promptWrite: RaftLogWrite?
     private static let maintenanceInterval = TimeAmount.seconds(1)
     private var isFlushScheduled = false
     /// Proposals that have come since the last flush.
@@ -88,13 +89,16 @@ final class RaftGroup: @unchecked Sendable {
     }
 
     init(
-        groupID: RaftGroupID, eventLoop: any EventLoop, logWriter: LogWriter,
+        groupID: RaftGroupID, eventLoop: any EventLoop, log: LogQueue,
         snapshots: SnapshotStore, stateMachine: any RaftStateMachine, link: any RaftGroupLink,
-        transferThread: BlockingThread, metrics: RaftMetrics, logger: Logger, logLogger: Logger
+        workers: GroupWorkers, transferThread: BlockingThread, metrics: RaftMetrics, logger: Logger,
+        logLogger: Logger
     ) {
         self.groupID = groupID
         self.eventLoop = eventLoop
-        self.logWriter = logWriter
+        self.log = log
+        self.workers = workers
+        isShard = ShardPool.shard(ofGroup: groupID) != nil
         self.snapshots = snapshots
         self.stateMachine = stateMachine
         promptStateMachine = stateMachine as? any RaftPromptStateMachine
@@ -107,14 +111,6 @@ final class RaftGroup: @unchecked Sendable {
         groupMetrics = metrics.group(groupID)
         self.logger = logger
         self.logLogger = logLogger
-        applyWorker = SerialWorker(name: "marble-apply") { jobs in
-            for job in jobs { Self.run(job, stateMachine, snapshots) }
-            return false
-        }
-        snapshotWorker = SerialWorker(name: "marble-snapshot") { jobs in
-            for job in jobs { job() }
-            return false
-        }
     }
 
     /// How long a change of the members may take.
@@ -160,17 +156,19 @@ final class RaftGroup: @unchecked Sendable {
         driver?.stop()
         // A snapshot that is being made may wait for a file, on a full disk for ever.
         fileStateMachine?.close()
-        applyWorker.stop()
-        snapshotWorker.stop()
+        guard !isShard else { return }
+        workers.stop()
         transferThread.stop()
     }
 
-    /// Blocks until the apply and snapshot threads have ended.
+    /// Blocks until the root's threads have ended.
     func join() {
-        applyWorker.join()
-        snapshotWorker.join()
+        workers.join()
         transferThread.join()
     }
+
+    /// For events that are routine in a shard.
+    var eventLevel: Logger.Level { isShard ? .debug : .info }
 
     // MARK: Inputs
 
@@ -198,20 +196,23 @@ final class RaftGroup: @unchecked Sendable {
 
     func propose(
         _ payloads: [ByteBuffer], owner: any RaftProposalOwner, firstToken: UInt64,
-        in sequence: RaftProposalSequence? = nil
+        in sequence: RaftProposalSequence? = nil, haveLinks: Bool = false
     ) {
         guard eventLoop.inEventLoop else {
             return eventLoop.execute {
-                self.propose(payloads, owner: owner, firstToken: firstToken, in: sequence)
+                self.propose(
+                    payloads, owner: owner, firstToken: firstToken, in: sequence,
+                    haveLinks: haveLinks)
             }
         }
-        metrics.proposals.increment(by: payloads.count)
+        if !isShard { metrics.proposals.increment(by: payloads.count) }
         guard let driver, !isStopped else {
             let tokens = (0..<UInt64(payloads.count)).map { firstToken + $0 }
             return owner.proposalsFailed(tokens, Self.notRunning)
         }
         driver.propose(
-            payloads, owner: owner, firstToken: firstToken, in: sequence, now: Self.now())
+            payloads, owner: owner, firstToken: firstToken, in: sequence, haveLinks: haveLinks,
+            now: Self.now())
         gatheredProposalCount += payloads.count
         if gatheredProposalCount >= Self.earlyFlushCount, logWriter.isIdle {
             flush()
@@ -257,6 +258,7 @@ final class RaftGroup: @unchecked Sendable {
         if let index = driver.core.contradictedIndex {
             link?.diverged(at: index, from: driver.core)
         }
+        if isShard { link?.flushed(self) }
     }
 
     private func publishApplied(_ index: RaftIndex) {
@@ -312,14 +314,12 @@ final class RaftGroup: @unchecked Sendable {
 
     // MARK: Apply thread
 
-    private static func run(
-        _ job: ApplyJob, _ stateMachine: any RaftStateMachine, _ snapshots: SnapshotStore
-    ) {
+    static func run(_ job: ApplyJob) {
         switch job {
         case .apply(let entries, let group):
-            let outcomes = stateMachine.apply(entries)
+            let outcomes = group.stateMachine.apply(entries)
             guard !group.hasFailed() else { return }
-            group.metrics.entriesApplied.increment(by: entries.count)
+            if !group.isShard { group.metrics.entriesApplied.increment(by: entries.count) }
             group.eventLoop.execute {
                 group.applyJobCount -= 1
                 group.didApply(outcomes)
@@ -328,10 +328,11 @@ final class RaftGroup: @unchecked Sendable {
         case .capture(let name, let members, let offered, let group):
             defer { group.eventLoop.execute { group.applyJobCount -= 1 } }
             do {
-                let capture = StoppableCapture(capture: try stateMachine.snapshot(), group: group)
+                let capture = StoppableCapture(
+                    capture: try group.stateMachine.snapshot(), group: group)
                 group.snapshotWorker.submit {
                     let result = Result {
-                        let byteCount = try snapshots.write(
+                        let byteCount = try group.snapshots.write(
                             name, capture, members: members, keeping: offered,
                             pause: Self.halfTime())
                         try group.tellKept()
@@ -344,9 +345,9 @@ final class RaftGroup: @unchecked Sendable {
             }
         case .restore(let name, let group):
             let result = Result {
-                let source = try snapshots.source(name)
+                let source = try group.snapshots.source(name)
                 let members = source.members
-                try stateMachine.restore(from: source, index: name.index)
+                try group.stateMachine.restore(from: source, index: name.index)
                 try group.tellKept()
                 return members
             }
@@ -431,8 +432,9 @@ final class RaftGroup: @unchecked Sendable {
         guard let driver, !isStopped else { return }
         switch result {
         case .success(let byteCount):
-            metrics.snapshotsMade.increment()
-            logger.info(
+            if !isShard { metrics.snapshotsMade.increment() }
+            logger.log(
+                level: eventLevel,
                 "snapshot created", metadata: ["index": "\(name.index)", "bytes": "\(byteCount)"])
             driver.snapshotMade(index: name.index, byteCount: byteCount, now: Self.now())
             if fileStateMachine != nil { removeOldSnapshots(name) }
@@ -491,8 +493,9 @@ final class RaftGroup: @unchecked Sendable {
         switch result {
         case .success(let members):
             installFailureCount = 0
-            metrics.snapshotsInstalled.increment()
-            logger.info("snapshot installed", metadata: ["index": "\(name.index)"])
+            if !isShard { metrics.snapshotsInstalled.increment() }
+            logger.log(
+                level: eventLevel, "snapshot installed", metadata: ["index": "\(name.index)"])
             driver.snapshotInstalled(
                 index: name.index, term: name.term, members: members, now: Self.now())
             publishApplied(driver.appliedIndex)
@@ -528,6 +531,8 @@ protocol RaftGroupLink: AnyObject, Sendable {
         async throws
     /// The leader has another entry at `index` than the one that is committed here.
     func diverged(at index: RaftIndex, from core: RaftCore)
+    /// A shard has carried out its outputs, and may have entries that the root waits for.
+    func flushed(_ group: RaftGroup)
     func groupFailed(_ error: RaftError)
     func membersChanged(_ members: RaftMembers, isSettled: Bool)
 }

@@ -7,7 +7,7 @@ internal import NIOCore
 
 /// A Raft server's peers: who they are and how they do, the links to them, and what comes from them.
 final class RaftPeers: @unchecked Sendable {
-    // Sendable: `group` and `onFailure` are set once before anything starts, `state` and `peerMetrics` have locks, and
+    // Sendable: `group`, `shards` and `onFailure` are set once before anything starts, `state` and `peerMetrics` have locks, and
     // what else changes is touched on the event loop only.
 
     private let config: RaftClusterConfig
@@ -39,11 +39,14 @@ final class RaftPeers: @unchecked Sendable {
     private var unawarePeers: Set<RaftNodeID> = []
     private var isInforming = false
     private var group: RaftGroup!
+    /// The server holds them.
+    private(set) weak var shards: RaftShards?
     private var onFailure: @Sendable (RaftError) -> Void = { _ in }
     /// The last entries that were encoded: peers mostly get the same ones.
     private var encoded: (key: EncodedKey, header: ByteBuffer, body: ByteBuffer)?
 
     private struct EncodedKey: Equatable {
+        var group: RaftGroupID
         var first: RaftIndex
         var last: RaftIndex
         var firstTerm: RaftTerm
@@ -85,7 +88,10 @@ final class RaftPeers: @unchecked Sendable {
     /// Whether the group has other members.
     var hasPeers: Bool { state.withLockedValue { !$0.endpoints.isEmpty } }
 
-    func attach(_ group: RaftGroup, onFailure: @escaping @Sendable (RaftError) -> Void) {
+    func attach(
+        _ group: RaftGroup, _ shards: RaftShards, onFailure: @escaping @Sendable (RaftError) -> Void
+    ) {
+        self.shards = shards
         self.group = group
         self.onFailure = onFailure
     }
@@ -106,7 +112,19 @@ final class RaftPeers: @unchecked Sendable {
             self.recordMoves()
             self.greetMoved()
             self.informPeers()
+            self.shards?.startIfDue()
         }
+    }
+
+    /// Passes an input to the root and to every shard. On the loop.
+    private func inputToAllGroups(_ body: @escaping @Sendable (RaftDriver) -> Void) {
+        group.input(body)
+        for shard in shards?.groupsOnLoop ?? [] { shard.input(body) }
+    }
+
+    /// The root or a shard. From any thread.
+    private func group(_ id: RaftGroupID) -> RaftGroup? {
+        id == group?.groupID ? group : shards?.group(id)
     }
 
     /// Reads go by the leader's lease while all members honor it.
@@ -298,9 +316,12 @@ final class RaftPeers: @unchecked Sendable {
     private func carryOut(_ action: PeerRecords.Action) {
         switch action {
         case .save(let identity): save(identity)
-        case .allowVoting: group.input { $0.allowVoting(now: RaftGroup.now()) }
+        case .allowVoting:
+            group.input { $0.allowVoting(now: RaftGroup.now()) }
+            shards?.coordinator?.allowVoting(now: RaftGroup.now())
+            inputToAllGroups { _ in }
         case .forbidVoting(let loss):
-            group.input { $0.forbidVoting(now: RaftGroup.now()) }
+            inputToAllGroups { $0.forbidVoting(now: RaftGroup.now()) }
             logger.error(
                 "this node follows as a learner and doesn't vote, because it has lost durable Raft state",
                 metadata: ["node": "\(nodeID)", "reason": "\(loss)"])
@@ -339,7 +360,9 @@ final class RaftPeers: @unchecked Sendable {
             links.removeValue(forKey: peer)?.close()
             let notice = FlightError(state.withLockedValue { $0.removalNotice(for: peer) })
             transport.endStreams { $0 == peer ? notice : nil }
-        case .halt: group.stop()
+        case .halt:
+            shards?.stop()
+            group.stop()
         case .fail(let error): group.logFailed(error)
         case .stop(let error): onFailure(error)
         }
@@ -388,7 +411,8 @@ extension RaftPeers: RaftGroupLink {
             appMetadata: RaftEnvelope(group: group, messages: batch.messages).encoded())
         if let first = batch.entries.first, let last = batch.entries.last {
             let key = EncodedKey(
-                first: first.index, last: last.index, firstTerm: first.term, lastTerm: last.term)
+                group: group, first: first.index, last: last.index, firstTerm: first.term,
+                lastTerm: last.term)
             if encoded?.key != key || UInt64(batch.entries.count) != last.index - first.index + 1 {
                 let (header, body) = RaftEntryBatch.encode(batch.entries, group: group)
                 encoded = (key, header, body)
@@ -403,11 +427,17 @@ extension RaftPeers: RaftGroupLink {
             metrics?.sendRefused()
             return false
         }
-        metrics?.heartbeats(in: batch.messages, sent: true)
+        if group == RaftServer.groupID { metrics?.heartbeats(in: batch.messages, sent: true) }
         metrics?.sent(
             messageCount: batch.messages.count, entryCount: batch.entries.count,
             byteCount: data.byteCount)
         return true
+    }
+
+    func flushed(_ group: RaftGroup) {}
+
+    func download(for group: RaftGroup) -> PeerDownload {
+        PeerDownload(config: config, transport: transport, thread: group.transferThread)
     }
 
     func fetchSnapshot(
@@ -415,7 +445,7 @@ extension RaftPeers: RaftGroupLink {
     ) async throws {
         let snapshots = group.snapshots
         let thread = group.transferThread
-        let download = PeerDownload(config: config, transport: transport, thread: thread)
+        let download = download(for: group)
         let endpoint = endpoint(of: peer)
         guard !group.isWitness else {
             let head = try await download.snapshotHead(name, from: endpoint)
@@ -437,6 +467,7 @@ extension RaftPeers: RaftGroupLink {
     }
 
     func groupFailed(_ error: RaftError) {
+        shards?.stop()
         guard DurableRaftLog.isDamage(error) else { return onFailure(error) }
         update { $0.logDamaged(error) }
     }
@@ -444,6 +475,7 @@ extension RaftPeers: RaftGroupLink {
     func membersChanged(_ members: RaftMembers, isSettled: Bool) {
         guard !isStopped else { return }
         update { $0.membersChanged(members, isSettled: isSettled) }
+        shards?.startIfDue()
     }
 }
 
@@ -476,7 +508,7 @@ extension RaftPeers: PeerLinkOwner {
         guard outcome == .open else { return false }
         metrics(of: peer)?.connected()
         logger.info("connected", metadata: ["peer": "\(link.endpoint)"])
-        group.input { $0.peerReachable(peer, now: RaftGroup.now()) }
+        inputToAllGroups { $0.peerReachable(peer, now: RaftGroup.now()) }
         return true
     }
 
@@ -491,7 +523,7 @@ extension RaftPeers: PeerLinkOwner {
         update {
             $0.linkBroke(to: peer, reason: reason, isSecondCluster: error.reason == .secondCluster)
         }
-        group.input { driver in
+        inputToAllGroups { driver in
             driver.peerUnreachable(peer, now: RaftGroup.now())
             if error.isConnectionRefused { driver.peerHasEnded(peer, now: RaftGroup.now()) }
         }
@@ -520,11 +552,11 @@ extension RaftPeers: RaftTransportReceiver {
     func received(
         _ batch: RaftBatch, group groupID: RaftGroupID, from peer: RaftNodeID, byteCount: Int
     ) {
-        guard let group, groupID == group.groupID,
+        guard let group = group(groupID),
             batch.messages.allSatisfy({ $0.from == peer && $0.to == nodeID })
         else { return }
         let metrics = metrics(of: peer)
-        metrics?.heartbeats(in: batch.messages, sent: false)
+        if !group.isShard { metrics?.heartbeats(in: batch.messages, sent: false) }
         metrics?.received(
             messageCount: batch.messages.count, entryCount: batch.entries.count,
             byteCount: byteCount)
@@ -538,7 +570,7 @@ extension RaftPeers: RaftTransportReceiver {
     func readSnapshot(
         _ name: SnapshotStore.Name, group groupID: RaftGroupID, at offset: UInt64
     ) async throws -> ByteBuffer {
-        guard let group, groupID == group.groupID else {
+        guard let group = group(groupID) else {
             throw FlightError(.notFound, "this node has no group \(groupID)")
         }
         let (found, part) = try await StateFileSource.read(

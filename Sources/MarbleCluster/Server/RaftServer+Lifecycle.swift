@@ -102,6 +102,14 @@ extension RaftServer: Service {
                 """
             )
         }
+        // The identity has the last membership that this node knew to be committed.
+        let pool = opened.identity.membership?.shardPool
+        let openedShards = try await NIOThreadPool.singleton.runIfActive { [self] in
+            try pool.map {
+                try RaftShards.open(
+                    $0, store: opened.store, fileSystem: fileSystem, dataDirectory: dataDirectory)
+            }
+        }
         let eventLoop = transport.eventLoopGroup.next()
         var reserve: DiskReserve?
         if let files = stateMachine as? any RaftFileStateMachine {
@@ -117,22 +125,28 @@ extension RaftServer: Service {
             dataDirectory: dataDirectory, eventLoop: eventLoop, transport: transport,
             logger: logger)
         let group = RaftGroup(
-            groupID: Self.groupID, eventLoop: eventLoop, logWriter: writer,
+            groupID: Self.groupID, eventLoop: eventLoop,
+            log: LogQueue(writer: writer, eventLoop: eventLoop),
             snapshots: opened.snapshots, stateMachine: stateMachine, link: peers,
-            transferThread: transferThread, metrics: transport.metrics, logger: logger,
+            workers: GroupWorkers(), transferThread: transferThread, metrics: transport.metrics,
+            logger: logger,
             logLogger: logLogger)
-        peers.attach(group) { [weak self] error in self?.fail(error) }
+        let shards = RaftShards(
+            root: group, peers: peers, fileSystem: fileSystem, dataDirectory: dataDirectory)
+        peers.attach(group, shards) { [weak self] error in self?.fail(error) }
         let configuration = driverConfiguration(opened)
         try await eventLoop.submit {
             group.start(configuration, recovered: opened.recovered)
             group.startReadCheck(self.config)
+            if let pool, let openedShards { shards.start(pool, openedShards) }
         }.get()
-        state.withLockedValue { $0.phase = .running(group, writer, peers, lock) }
+        let running = Running(group: group, shards: shards, peers: peers, lock: lock)
+        state.withLockedValue { $0.phase = .running(running) }
         transport.attach(peers)
         do {
             if !transport.isListening { try await transport.start() }
         } catch {
-            await shutDown(group, writer, peers, lock)
+            await shutDown(running)
             throw error
         }
         peers.connect()
@@ -254,16 +268,11 @@ extension RaftServer: Service {
     /// Transfers leadership if this node is the leader, fails pending calls, and closes all
     /// resources.
     public func stop() async {
-        let running: (RaftGroup, LogWriter, RaftPeers, any FileLock)? = state.withLockedValue {
-            guard case .running(let group, let writer, let peers, let lock) = $0.phase else {
-                return nil
-            }
-            return (group, writer, peers, lock)
-        }
-        guard let (group, writer, peers, lock) = running else { return }
+        guard let running else { return }
+        await running.shards.retire(waiting: config.electionTimeout)
         await handOver()
         await transport.stop()
-        await shutDown(group, writer, peers, lock)
+        await shutDown(running)
     }
 
     private func handOver() async {
@@ -275,16 +284,18 @@ extension RaftServer: Service {
         }
     }
 
-    private func shutDown(
-        _ group: RaftGroup, _ writer: LogWriter, _ peers: RaftPeers, _ lock: any FileLock
-    ) async {
+    private func shutDown(_ running: Running) async {
         state.withLockedValue { $0.phase = .stopped }
-        await peers.stop()
-        try? await group.eventLoop.submit { group.stop() }.get()
+        await running.peers.stop()
+        try? await running.group.eventLoop.submit {
+            running.shards.stop()
+            running.group.stop()
+        }.get()
         try? await NIOThreadPool.singleton.runIfActive {
-            group.join()
-            writer.stopAndJoin()
-            lock.release()
+            running.shards.join()
+            running.group.join()
+            running.group.logWriter.stopAndJoin()
+            running.lock.release()
         }
         finish(nil)
     }

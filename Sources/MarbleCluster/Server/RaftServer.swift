@@ -16,10 +16,18 @@ public import NIOCore
 /// let result = try await server.propose(ByteBuffer(string: "increment"))
 /// ```
 public final class RaftServer: Sendable {
+    /// The parts of a running node.
+    struct Running {
+        let group: RaftGroup
+        let shards: RaftShards
+        let peers: RaftPeers
+        let lock: any FileLock
+    }
+
     enum Phase {
         case idle
         case starting
-        case running(RaftGroup, LogWriter, RaftPeers, any FileLock)
+        case running(Running)
         case stopped
     }
 
@@ -29,7 +37,7 @@ public final class RaftServer: Sendable {
         var failureWaiters: [CheckedContinuation<RaftError?, Never>] = []
     }
 
-    /// The one group that a node hosts so far.
+    /// The root: the group that has the state machine.
     static let groupID: RaftGroupID = 1
 
     /// The group's current members, timeouts and limits.
@@ -128,14 +136,17 @@ public final class RaftServer: Sendable {
         self.logLogger = logLogger ?? logger
     }
 
-    var group: RaftGroup? { running?.0 }
+    var group: RaftGroup? { running?.group }
 
-    var peers: RaftPeers? { running?.1 }
+    var peers: RaftPeers? { running?.peers }
 
-    private var running: (RaftGroup, RaftPeers)? {
+    /// The groups that this node hosts besides the root; nil while it isn't running.
+    package var shards: RaftShards? { running?.shards }
+
+    var running: Running? {
         state.withLockedValue {
-            guard case .running(let group, _, let peers, _) = $0.phase else { return nil }
-            return (group, peers)
+            guard case .running(let running) = $0.phase else { return nil }
+            return running
         }
     }
 
@@ -202,9 +213,10 @@ public final class RaftServer: Sendable {
     ///
     /// - Parameter sequence: the sequence that the commands belong to, if they may take effect only after
     ///   earlier ones.
+    /// - Parameter haveLinks: whether each payload ends with `RaftLinks`.
     package func propose(
         _ payloads: [ByteBuffer], owner: any RaftProposalOwner, firstToken: UInt64,
-        in sequence: RaftProposalSequence? = nil
+        in sequence: RaftProposalSequence? = nil, haveLinks: Bool = false
     ) {
         guard let group else {
             let tokens = (0..<UInt64(payloads.count)).map { firstToken + $0 }
@@ -212,7 +224,8 @@ public final class RaftServer: Sendable {
             return
         }
         group.eventLoop.execute {
-            group.propose(payloads, owner: owner, firstToken: firstToken, in: sequence)
+            group.propose(
+                payloads, owner: owner, firstToken: firstToken, in: sequence, haveLinks: haveLinks)
         }
     }
 
@@ -231,31 +244,26 @@ public final class RaftServer: Sendable {
     }
 
     /// Entries of this node's log from `first` on, at most `byteCountMax` payload bytes (but one
-    /// entry at least); empty where the log doesn't reach.
+    /// entry at least); empty where the log doesn't reach. What they link to is inlined (`StoredLinks`).
     package func entries(from first: RaftIndex, byteCountMax: Int) async throws -> [RaftEntry] {
-        guard let group, let writer = logWriter else { throw RaftGroup.notRunning }
+        guard let group else { throw RaftGroup.notRunning }
         return try await withCheckedThrowingContinuation { continuation in
             let groupID = group.groupID
-            let isTaken = writer.submit(
+            let isTaken = group.logWriter.submit(
                 .call { store in
                     continuation.resume(
                         with: Result {
                             let log = try store.recovery(group: groupID)
                             let start = max(first, log.baseIndex + 1)
                             guard start <= log.lastIndex else { return [] }
-                            return try store.entries(
+                            let entries = try store.entries(
                                 group: groupID, from: start, through: log.lastIndex,
                                 byteCountMax: byteCountMax)
+                            return try StoredLinks(store).inlining(
+                                entries, byteCountMax: byteCountMax)
                         })
                 })
             if !isTaken { continuation.resume(throwing: RaftGroup.notRunning) }
-        }
-    }
-
-    private var logWriter: LogWriter? {
-        state.withLockedValue {
-            guard case .running(_, let writer, _, _) = $0.phase else { return nil }
-            return writer
         }
     }
 
@@ -270,10 +278,10 @@ public final class RaftServer: Sendable {
 
     /// The leader, as far as this node knows. Cheap and thread-safe.
     public var leader: RaftLeader? {
-        guard let (group, peers) = running,
-            let id = group.published.withLockedValue({ $0.leaderID })
+        guard let running,
+            let id = running.group.published.withLockedValue({ $0.leaderID })
         else { return nil }
-        return RaftLeader(nodeID: id, endpoint: peers.endpoint(of: id))
+        return RaftLeader(nodeID: id, endpoint: running.peers.endpoint(of: id))
     }
 
     /// Where clients reach another member, as far as this node knows; nil while this one isn't running.
@@ -314,7 +322,7 @@ public final class RaftServer: Sendable {
 
     /// The health of the node's components.
     public var health: [HealthComponent: HealthStatus] {
-        guard let (group, peers) = running else {
+        guard let group, let peers else {
             let isStarting = state.withLockedValue { state in
                 if case .starting = state.phase { true } else { false }
             }
@@ -341,43 +349,8 @@ public final class RaftServer: Sendable {
     public var status: RaftStatus {
         get async throws {
             guard let group, let peers else { throw RaftGroup.notRunning }
-            let config = config
-            return try await group.eventLoop.submit {
-                guard let driver = group.driver else { throw RaftGroup.notRunning }
-                return Self.status(driver, group, peers, config)
-            }.get()
+            return try await group.eventLoop.submit { RaftStatus(group, peers: peers) }.get()
         }
-    }
-
-    private static func status(
-        _ driver: RaftDriver, _ group: RaftGroup, _ peers: RaftPeers, _ config: RaftClusterConfig
-    ) -> RaftStatus {
-        let core = driver.core
-        let health = peers.health
-        let members = driver.members.members.map { member in
-            let id = member.nodeID
-            let endpoint = peers.endpoint(of: id)
-            let progress = core.progress(of: id)
-            let isOwn = id == core.nodeID
-            let counts = isOwn ? core.mayVote : progress?.countsForQuorum ?? true
-            var reason: String?
-            if !isOwn, case .unhealthy(let why)? = health[.peer(endpoint)] { reason = why }
-            return RaftStatus.Member(
-                nodeID: id, endpoint: endpoint,
-                kind: counts && member.kind != .learner ? .voter : .learner,
-                isUndecided: isOwn && !counts && peers.learnerReason == nil,
-                membership: member.kind, isWitness: member.isWitness,
-                matchIndex: isOwn ? core.persistedIndex : progress?.matchIndex,
-                isHealthy: reason == nil, reason: reason)
-        }
-        return RaftStatus(
-            groupID: group.groupID, nodeID: core.nodeID, role: core.role, term: core.term,
-            leader: core.leader.map {
-                RaftLeader(nodeID: $0, endpoint: peers.endpoint(of: $0))
-            },
-            commitIndex: core.commitIndex, appliedIndex: driver.appliedIndex,
-            firstIndex: core.firstIndex, lastIndex: core.lastIndex,
-            snapshotIndex: core.snapshotIndex, members: members)
     }
 }
 

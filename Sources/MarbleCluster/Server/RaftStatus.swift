@@ -70,3 +70,36 @@ public struct RaftLeader: Sendable, Equatable {
     /// The endpoint that the leader's peers connect to.
     public var endpoint: String
 }
+
+extension RaftStatus {
+    /// The status of a started group. On its loop.
+    init(_ group: RaftGroup, peers: RaftPeers) {
+        let driver: RaftDriver = group.driver
+        let core = driver.core
+        let health = peers.health
+        let members = driver.members.members.map { member in
+            let id = member.nodeID
+            let endpoint = peers.endpoint(of: id)
+            let progress = core.progress(of: id)
+            let isOwn = id == core.nodeID
+            let counts = isOwn ? core.mayVote : progress?.countsForQuorum ?? true
+            var reason: String?
+            if !isOwn, case .unhealthy(let why)? = health[.peer(endpoint)] { reason = why }
+            return RaftStatus.Member(
+                nodeID: id, endpoint: endpoint,
+                kind: counts && member.kind != .learner ? .voter : .learner,
+                isUndecided: isOwn && !counts && peers.learnerReason == nil,
+                membership: member.kind, isWitness: member.isWitness,
+                matchIndex: isOwn ? core.persistedIndex : progress?.matchIndex,
+                isHealthy: reason == nil, reason: reason)
+        }
+        self.init(
+            groupID: group.groupID, nodeID: core.nodeID, role: core.role, term: core.term,
+            leader: core.leader.map {
+                RaftLeader(nodeID: $0, endpoint: peers.endpoint(of: $0))
+            },
+            commitIndex: core.commitIndex, appliedIndex: driver.appliedIndex,
+            firstIndex: core.firstIndex, lastIndex: core.lastIndex,
+            snapshotIndex: core.snapshotIndex, members: members)
+    }
+}

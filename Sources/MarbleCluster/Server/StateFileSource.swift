@@ -26,7 +26,8 @@ final class StateFileSource: RaftTransportReceiver {
     func readSnapshot(
         _ name: SnapshotStore.Name, group: RaftGroupID, at offset: UInt64
     ) async throws -> ByteBuffer {
-        try await Self.read(name, in: snapshots, at: offset, on: thread).part
+        guard group == RaftServer.groupID else { throw RaftInboundStream.starting }
+        return try await Self.read(name, in: snapshots, at: offset, on: thread).part
     }
 
     /// A part of a snapshot's file for a peer, and which snapshot that is; empty at its end.

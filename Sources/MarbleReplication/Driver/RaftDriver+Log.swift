@@ -377,14 +377,18 @@ extension RaftDriver {
         case behind
     }
 
-    /// Has a snapshot made that covers an entry, if possible. To be called until the entry is covered.
+    /// Replaces the log through an entry by a snapshot, if possible. To be called until the entry is covered.
     ///
     /// A shard's snapshot has no content: the effect of the entries that it replaces is in its sender's root snapshot. So a node
     /// installs one only after its own root snapshot is as new as that.
     package func cover(_ index: RaftIndex, now: RaftInstant) -> Coverage {
         self.now = now
-        if snapshotIndex >= index { return .covered }
         if installing != nil { return .pending }
+        if snapshotIndex >= index {
+            // Earlier entries may link to what the shard is about to skip.
+            cutLog(through: index)
+            return .covered
+        }
         guard appliedIndex >= index else { return .behind }
         if applying == nil { makeSnapshot() }
         return .pending

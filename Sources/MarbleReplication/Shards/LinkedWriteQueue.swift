@@ -55,14 +55,20 @@ package struct LinkedWriteQueue: Sendable {
     private var round: UInt64 = 0
     /// The root's term in this round; nil before the round's first parcel.
     private var rootTerm: RaftTerm?
-    private var failedParcels: [Parcel] = []
+    /// Pieces of this round that are yet to be sent, or to be sent again.
+    private var waitingParcels: Deque<Parcel> = []
+    /// The size of the parcels whose result is outstanding, of any round.
+    private var parkingByteCount = 0
     /// How many writes the outstanding commit request has.
     private var committingCount = 0
 
     /// The size of the writes that haven't been answered.
     package private(set) var byteCount = 0
 
-    private static let commitByteCountMax = 256 << 10
+    /// Half of the smallest message limit that a node may have.
+    private static let commitByteCountMax = 32 << 10
+    /// Lets other writes and heartbeats pass between the pieces of a large batch.
+    private static let parkingByteCountMax = 8 << 20
 
     package init() {}
 
@@ -77,7 +83,7 @@ package struct LinkedWriteQueue: Sendable {
         byteCount += write.byteCount
     }
 
-    /// Returns the pieces to send to their shards' leaders now.
+    /// Returns the pieces to send to their shards' leaders now. Each needs one call of `parked` or `parkingFailed`.
     ///
     /// - Parameter term: the root's term, in which this node knows the leader.
     package mutating func takeParcels(rootTerm term: RaftTerm) -> [Parcel] {
@@ -87,23 +93,37 @@ package struct LinkedWriteQueue: Sendable {
             beginRound()
             rootTerm = term
         }
-        var parcels = failedParcels
-        failedParcels = []
         while unsentNumber < firstNumber + UInt64(pending.count) {
             let pieces = pending[Int(unsentNumber - firstNumber)].write.pieces
             for (position, piece) in pieces.enumerated() {
-                parcels.append(
+                waitingParcels.append(
                     Parcel(
                         shard: piece.shard, payload: piece.payload, write: unsentNumber,
                         piece: position, round: round))
             }
             unsentNumber += 1
         }
+        var parcels: [Parcel] = []
+        while parkingByteCount < Self.parkingByteCountMax, let parcel = waitingParcels.popFirst() {
+            parkingByteCount += parcel.payload.readableBytes
+            parcels.append(parcel)
+        }
         return parcels
+    }
+
+    /// For each shard, the earliest piece that is parked and not yet committed. A slow stream asks the root's leader to hold these.
+    package var earliestLinks: [RaftLink] {
+        var earliest: [Int: RaftLink] = [:]
+        for case let link? in pending.lazy.flatMap(\.links)
+        where link.index < earliest[link.shard]?.index ?? .max {
+            earliest[link.shard] = link
+        }
+        return earliest.values.sorted { $0.shard < $1.shard }
     }
 
     /// A piece is committed in its shard.
     package mutating func parked(_ parcel: Parcel, at link: RaftLink) {
+        parkingByteCount -= parcel.payload.readableBytes
         guard parcel.round == round else { return }
         let position = Int(parcel.write - firstNumber)
         pending[position].links[parcel.piece] = link
@@ -112,7 +132,8 @@ package struct LinkedWriteQueue: Sendable {
 
     /// A piece may or may not be in its shard. It is sent again; a copy that nothing links to has no effect.
     package mutating func parkingFailed(_ parcel: Parcel) {
-        if parcel.round == round { failedParcels.append(parcel) }
+        parkingByteCount -= parcel.payload.readableBytes
+        if parcel.round == round { waitingParcels.prepend(parcel) }
     }
 
     /// Returns the entries to propose to the root now, in order and in one call; empty if there are none.
@@ -132,18 +153,20 @@ package struct LinkedWriteQueue: Sendable {
 
     /// Ends the outstanding request. Call it only if the writes after the applied ones certainly had no effect, or are not to be
     /// sent again.
-    package mutating func commitEnded(appliedCount: Int) {
+    ///
+    /// - Parameter parksAgain: false if the request didn't reach a leader, so that the links of those writes may still be valid.
+    package mutating func commitEnded(appliedCount: Int, parksAgain: Bool = true) {
         precondition(appliedCount <= committingCount, "more writes were applied than proposed")
         for _ in 0..<appliedCount { byteCount -= pending.removeFirst().write.byteCount }
         firstNumber += UInt64(appliedCount)
-        if appliedCount < committingCount { beginRound() }
+        if parksAgain, appliedCount < committingCount { beginRound() }
         committingCount = 0
     }
 
     private mutating func beginRound() {
         round += 1
         rootTerm = nil
-        failedParcels = []
+        waitingParcels = []
         for position in 0..<Int(unsentNumber - firstNumber) {
             pending[position] = Pending(pending[position].write)
         }

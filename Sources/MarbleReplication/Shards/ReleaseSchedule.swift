@@ -2,8 +2,8 @@ internal import MarbleRaft
 
 /// Decides when the root's leader raises the floors: to the shards' commit indexes of one grace period earlier.
 ///
-/// Safety doesn't depend on the period. A write that takes longer is parked again, which adds load to a cluster that is already
-/// slow, so the period doubles whenever that happens, and shrinks again once it doesn't.
+/// Safety doesn't depend on the period. A slow write asks for its pieces to be held. If it comes too late regardless, it is parked
+/// again, which adds load to a cluster that is already slow, so the period doubles whenever that happens, and shrinks again once it doesn't.
 struct ReleaseSchedule {
     private let graceMin: Duration
     private var grace: Duration
@@ -17,6 +17,15 @@ struct ReleaseSchedule {
     init(grace: Duration) {
         graceMin = grace
         self.grace = grace
+    }
+
+    /// Keeps the next floors below some entries.
+    mutating func hold(_ links: [RaftLink]) {
+        guard var held = sample?.commitIndexes else { return }
+        for link in links where held.indices.contains(link.shard) && link.index > 0 {
+            held[link.shard] = min(held[link.shard], link.index - 1)
+        }
+        sample?.commitIndexes = held
     }
 
     /// Returns the floors that are due, if any are.

@@ -56,7 +56,7 @@ package final class ShardCoordinator {
 
     /// To be called once per heartbeat interval.
     package func tick(now: RaftInstant) {
-        if !root.core.membership.witnesses.contains(root.core.nodeID) {
+        if !root.configuration.core.isWitness {
             release(now: now)
             discardReleased(now: now)
         }
@@ -65,12 +65,15 @@ package final class ShardCoordinator {
                 leaderships[number] = nil
                 continue
             }
-            followRootMembers(shard, now: now)
+            followRootMembers(shard, knownCommitIndex: leaderships[number]?.commitIndex, now: now)
             placeLeader(ofShard: number, now: now)
         }
     }
 
     // MARK: Logs
+
+    /// Keeps the next release from giving up entries that a slow write has yet to commit.
+    package func hold(_ links: [RaftLink]) { schedule.hold(links) }
 
     private func release(now: RaftInstant) {
         guard root.core.role == .leader,
@@ -94,7 +97,9 @@ package final class ShardCoordinator {
 
     // MARK: Members
 
-    private func followRootMembers(_ shard: RaftDriver, now: RaftInstant) {
+    private func followRootMembers(
+        _ shard: RaftDriver, knownCommitIndex: RaftIndex?, now: RaftInstant
+    ) {
         let target = root.committedMembers.membership
         // A leader whose root lags must not bring back an older membership.
         guard !target.isJoint, shard.areMembersSettled, shard.members.membership != target,
@@ -104,7 +109,7 @@ package final class ShardCoordinator {
             guard !shard.core.membership.voters.contains(voter), voter != shard.core.nodeID
             else { return false }
             return shard.core.hears(voter, now: now)
-                && shard.core.progress(of: voter)?.state == .snapshot
+                && shard.core.progress(of: voter)?.matchIndex ?? 0 < knownCommitIndex ?? .max
         }
         guard !isCatchingUp else { return }
         var members = RaftMembers(target)

@@ -59,7 +59,14 @@ package struct StoredLinks {
 
     private func payload(of link: RaftLink) throws(RaftError) -> ByteBuffer? {
         let group = ShardPool.groupID(ofShard: link.shard)
-        guard try store.recovery(group: group).has(link) else { return nil }
+        let log = try store.recovery(group: group)
+        guard link.index > log.baseIndex else {
+            throw RaftError(
+                .unavailable,
+                "this node no longer has entry \(link.index) of shard \(link.shard); read the log on another node"
+            )
+        }
+        guard log.has(link) else { return nil }
         return try store.entries(
             group: group, from: link.index, through: link.index, byteCountMax: 1
         ).first?.payload

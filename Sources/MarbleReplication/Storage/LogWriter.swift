@@ -52,14 +52,11 @@ package final class LogWriter: Sendable {
     /// Whether the log thread has nothing to do.
     package var isIdle: Bool { worker.isIdle }
 
-    /// Carries out a prompt write on the caller's thread, with one sync, and acknowledges it there;
-    /// hands it to the log thread when that has something to do by now, or the sync wouldn't be short.
-    package func writePromptly(
-        _ group: RaftGroupID, _ write: RaftLogWrite, _ client: any LogWriterClient
-    ) {
-        let job = LogJob.write(group, write, client)
-        if worker.runHere(job, if: { store.isSyncShort }) { return }
-        worker.submit(job)
+    /// Carries out prompt writes on the caller's thread, with one sync, and acknowledges them there;
+    /// hands them to the log thread when that has something to do by now, or the sync wouldn't be short.
+    package func runPromptly(_ jobs: [LogJob]) {
+        if worker.runHere(jobs, if: { store.isSyncShort }) { return }
+        for job in jobs { worker.submit(job) }
     }
 
     /// Carries out what was submitted, closes the store, and ends the thread. Blocks.

@@ -81,11 +81,11 @@ package final class SerialWorker<Job: Sendable>: Sendable {
     /// Whether a job that is handed over now would be the only one.
     var isIdle: Bool { queue.withLockedValue { $0.isWaiting && !$0.mustRetry && !$0.isStopping } }
 
-    /// Does a job on this thread, when the worker has nothing to do, nothing to try again, and the
+    /// Does jobs on this thread, when the worker has nothing to do, nothing to try again, and the
     /// condition holds (which nothing is done beside, either). Jobs that others hand over meanwhile
-    /// come after it.
-    /// - Returns: whether the job was done; if not, nothing has happened.
-    func runHere(_ job: Job, if condition: () -> Bool = { true }) -> Bool {
+    /// come after them.
+    /// - Returns: whether the jobs were done; if not, nothing has happened.
+    func runHere(_ jobs: [Job], if condition: () -> Bool = { true }) -> Bool {
         let isBorrowed = queue.withLockedValue { queue in
             guard queue.isWaiting, !queue.mustRetry, !queue.isStopping else { return false }
             queue.isWaiting = false
@@ -96,7 +96,7 @@ package final class SerialWorker<Job: Sendable>: Sendable {
         let isDone = condition()
         var mustRetry = false
         if isDone {
-            var jobs = [job]
+            var jobs = jobs
             mustRetry = process(&jobs)
         }
         let mustWake = queue.withLockedValue { queue in

@@ -349,7 +349,7 @@ struct LogWriterTests {
         let log = FaultyLog()
         let client = Client(log)
         let writer = try await fastWriter(log, client, Clock())
-        writer.writePromptly(1, write(31, [entry(31, term: 1)]), client)
+        writer.runPromptly([.write(1, write(31, [entry(31, term: 1)]), client)])
         #expect(client.events.last == .persisted(31, syncedIndex: 31))
         writer.stopAndJoin()
     }
@@ -405,7 +405,7 @@ struct LogWriterTests {
         log.setSyncShort(false)
         log.holdSync()
         // Were the sync here, it would wait for ever.
-        writer.writePromptly(1, write(31, [entry(31, term: 1)]), client)
+        writer.runPromptly([.write(1, write(31, [entry(31, term: 1)]), client)])
         log.releaseSync()
         _ = try await eventually("the acknowledgement") {
             client.events.last == .persisted(31, syncedIndex: 31) ? true : nil

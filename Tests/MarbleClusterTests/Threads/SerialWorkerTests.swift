@@ -137,7 +137,7 @@ struct SerialWorkerTests {
         let ended = DispatchSemaphore(value: 0)
         let thread = Thread {
             Thread.current.threadDictionary[Self.mark] = true
-            let done = worker.runHere(1) { condition }
+            let done = worker.runHere([1]) { condition }
             isDone.withLockedValue { $0 = done }
             ended.signal()
         }
@@ -181,15 +181,15 @@ struct SerialWorkerTests {
             rounds.withLockedValue { $0 == 1 ? true : nil }
         }
         #expect(!worker.isIdle)
-        #expect(!worker.runHere(1))
+        #expect(!worker.runHere([1]))
         gate.signal()
         _ = try await eventually("the worker sleeps") { worker.isIdle ? true : nil }
         // The second round asks to be called again.
-        #expect(worker.runHere(1))
+        #expect(worker.runHere([1]))
         #expect(!worker.isIdle)
-        #expect(!worker.runHere(1))
+        #expect(!worker.runHere([1]))
         worker.stop()
-        #expect(!worker.runHere(1))
+        #expect(!worker.runHere([1]))
         worker.join()
         #expect(rounds.withLockedValue { $0 } == 2)
     }
@@ -211,7 +211,7 @@ struct SerialWorkerTests {
         _ = try await eventually("the worker sleeps") { worker.isIdle ? true : nil }
         let borrowed = DispatchSemaphore(value: 0)
         DispatchQueue.global().async {
-            #expect(worker.runHere(1))
+            #expect(worker.runHere([1]))
             borrowed.signal()
         }
         entered.wait()

@@ -1,0 +1,249 @@
+internal import Logging
+internal import MarbleEnvironment
+internal import MarbleFlight
+package import MarbleRaft
+internal import NIOConcurrencyHelpers
+package import NIOCore
+
+/// Hosts a node's shards. They share the root's event loop, log, peer connections and voting eligibility.
+///
+/// There are none until the root's membership has a `ShardPool`.
+package final class RaftShards: @unchecked Sendable {
+    // Sendable: `running` has a lock, and what else changes is touched on the event loop only.
+
+    private struct Running {
+        var groups: [RaftGroup] = []
+        var workers: GroupWorkers?
+    }
+
+    private let root: RaftGroup
+    private let peers: RaftPeers
+    private let fileSystem: any FileSystem
+    private let dataDirectory: String
+    private let running = NIOLockedValueBox(Running())
+    /// The same as in `running`, without a lock.
+    private(set) var groupsOnLoop: [RaftGroup] = []
+    private(set) var coordinator: ShardCoordinator?
+    private var ticker: RepeatedTask?
+    private var isOpening = false
+
+    private static let pollInterval = Duration.milliseconds(5)
+
+    init(root: RaftGroup, peers: RaftPeers, fileSystem: any FileSystem, dataDirectory: String) {
+        self.root = root
+        self.peers = peers
+        self.fileSystem = fileSystem
+        self.dataDirectory = dataDirectory
+    }
+
+    // MARK: Lifecycle
+
+    /// Opens all shards of a pool. Blocking.
+    static func open(
+        _ pool: ShardPool, store: any RaftLogStore, fileSystem: any FileSystem,
+        dataDirectory: String
+    ) throws(RaftError) -> [OpenedShard] {
+        try (0..<pool.count).map { shard throws(RaftError) in
+            try OpenedShard(
+                shard, store: store, fileSystem: fileSystem, dataDirectory: dataDirectory)
+        }
+    }
+
+    /// Starts the shards if the root has committed a pool since the last call. On the loop.
+    func startIfDue() {
+        guard coordinator == nil, !isOpening, !root.isStopped,
+            let pool = root.driver?.committedMembers.shardPool
+        else { return }
+        isOpening = true
+        root.log.submit(
+            .call { [self] store in
+                let opened = Result { () throws(RaftError) in
+                    try Self.open(
+                        pool, store: store, fileSystem: fileSystem, dataDirectory: dataDirectory)
+                }
+                root.eventLoop.execute { self.didOpen(pool, opened) }
+            })
+    }
+
+    private func didOpen(_ pool: ShardPool, _ opened: Result<[OpenedShard], RaftError>) {
+        isOpening = false
+        switch opened {
+        case .success(let shards): start(pool, shards)
+        case .failure(let error) where error.damage != nil: root.logFailed(error)
+        case .failure(let error):
+            root.logger.error(
+                "the shards can't be opened; retrying", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// On the loop.
+    func start(_ pool: ShardPool, _ opened: [OpenedShard]) {
+        guard !root.isStopped else { return }
+        let workers = GroupWorkers(applyName: "marble-shards", snapshotName: "marble-trim")
+        groupsOnLoop = opened.enumerated().map { number, shard in
+            var logger = root.logger
+            logger[metadataKey: "shard"] = "\(number)"
+            let group = RaftGroup(
+                groupID: ShardPool.groupID(ofShard: number), eventLoop: root.eventLoop,
+                log: root.log, snapshots: shard.snapshots, stateMachine: shard.stateMachine,
+                link: self, workers: workers, transferThread: root.transferThread,
+                metrics: root.metrics, logger: logger, logLogger: root.logLogger)
+            group.start(
+                pool.configuration(ofShard: number, root: root.driver.configuration),
+                recovered: shard.recovered)
+            return group
+        }
+        running.withLockedValue { $0 = Running(groups: groupsOnLoop, workers: workers) }
+        coordinator = ShardCoordinator(
+            root: root.driver, shards: groupsOnLoop.map(\.driver), now: RaftGroup.now())
+        let interval = TimeAmount(root.driver.configuration.core.heartbeatInterval)
+        ticker = root.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { _ in
+            self.coordinate { $0.tick(now: RaftGroup.now()) }
+        }
+        root.logger.info("shards started", metadata: ["count": "\(pool.count)"])
+    }
+
+    /// Calls the coordinator, and carries out what follows. On the loop.
+    func coordinate(_ body: (ShardCoordinator) -> Void) {
+        guard let coordinator else { return }
+        guard !root.isStopped else { return stop() }
+        body(coordinator)
+        for group in groupsOnLoop { group.flush() }
+        root.flush()
+    }
+
+    /// Hands over all shards that this node leads, and waits for that at most for the given time.
+    func retire(waiting limit: Duration) async {
+        let deadline = ContinuousClock.now + limit
+        for group in groups { group.input { $0.retire(now: RaftGroup.now()) } }
+        while !groups.isEmpty, ContinuousClock.now < deadline {
+            let isHandingOver = try? await root.eventLoop.submit {
+                self.groupsOnLoop.contains { $0.driver.core.transferTarget != nil }
+            }.get()
+            guard isHandingOver == true, (try? await Task.sleep(for: Self.pollInterval)) != nil
+            else { return }
+        }
+    }
+
+    /// On the loop.
+    func stop() {
+        ticker?.cancel()
+        for group in groupsOnLoop { group.stop() }
+        running.withLockedValue { $0.workers }?.stop()
+    }
+
+    /// Blocks until the threads have ended.
+    func join() { running.withLockedValue { $0.workers }?.join() }
+
+    // MARK: Views, from any thread
+
+    var groups: [RaftGroup] { running.withLockedValue { $0.groups } }
+
+    func group(_ id: RaftGroupID) -> RaftGroup? {
+        guard let shard = ShardPool.shard(ofGroup: id) else { return nil }
+        return running.withLockedValue {
+            $0.groups.indices.contains(shard) ? $0.groups[shard] : nil
+        }
+    }
+
+    /// How many shards run on this node.
+    package var count: Int { running.withLockedValue { $0.groups.count } }
+
+    /// The leader of each shard, as far as this node knows.
+    package var leaders: [RaftNodeID?] {
+        groups.map { $0.published.withLockedValue { $0.leaderID } }
+    }
+
+    /// The root's term, if this node knows that term's leader.
+    package var rootTerm: RaftTerm? {
+        root.published.withLockedValue { $0.leaderID == nil ? nil : $0.term }
+    }
+
+    /// Where a member is reached.
+    package func endpoint(of member: RaftNodeID) -> String { peers.endpoint(of: member) }
+
+    /// This node's view of each shard.
+    package var statuses: [RaftStatus] {
+        get async throws {
+            try await root.eventLoop.submit { [self] in
+                groupsOnLoop.map { RaftStatus($0, peers: peers) }
+            }.get()
+        }
+    }
+
+    // MARK: Requests, from any thread
+
+    /// Has the root record a pool, unless it has one. Returns once the shards run on this node.
+    ///
+    /// - Throws: as a membership change does; it needs the root's leader.
+    package func create(count: Int) async throws {
+        try await MemberChange(group: root, peers: peers).addShards(count: count)
+        let deadline = ContinuousClock.now + root.changeTimeout
+        while self.count == 0 {
+            guard ContinuousClock.now < deadline else {
+                throw RaftError(
+                    .unavailable, "the shards haven't started on this node; check its log")
+            }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+    }
+
+    /// Appends payloads to shards that this node leads. The owner hears of each by its position, once it is committed.
+    package func propose(
+        _ pieces: [(shard: Int, payload: ByteBuffer)], owner: any RaftProposalOwner
+    ) {
+        root.eventLoop.execute { [self] in
+            for (token, piece) in pieces.enumerated() {
+                // A witness leads only to hand over what it has.
+                guard groupsOnLoop.indices.contains(piece.shard), !root.isWitness else {
+                    owner.proposalsFailed([UInt64(token)], Self.notLeader)
+                    continue
+                }
+                groupsOnLoop[piece.shard].propose(
+                    [piece.payload], owner: owner, firstToken: UInt64(token))
+            }
+        }
+    }
+
+    private static let notLeader = RaftError(.notLeader, "this node doesn't lead the shard")
+
+    /// Keeps the root's leader, if it is this node, from releasing entries that a slow write has yet to commit.
+    package func hold(_ links: [RaftLink]) {
+        root.eventLoop.execute { self.coordinator?.hold(links) }
+    }
+}
+
+extension RaftShards: RaftGroupLink {
+    var hasPeers: Bool { peers.hasPeers }
+
+    func send(_ batch: RaftBatch, group: RaftGroupID, to peer: RaftNodeID) -> Bool {
+        peers.send(batch, group: group, to: peer)
+    }
+
+    func flushed(_ group: RaftGroup) {
+        guard let shard = root.driver.awaitedLink?.shard,
+            group.groupID == ShardPool.groupID(ofShard: shard)
+        else { return }
+        root.input { _ in }
+    }
+
+    func fetchSnapshot(_ name: SnapshotStore.Name, group: RaftGroup, from peer: RaftNodeID)
+        async throws
+    {
+        let install = ShardSnapshotInstall(
+            root: root, download: peers.download(for: root), peer: peer,
+            endpoint: peers.endpoint(of: peer))
+        try await install.fetch(name, of: group)
+    }
+
+    func diverged(at index: RaftIndex, from core: RaftCore) {
+        peers.diverged(at: index, from: core)
+    }
+
+    func groupFailed(_ error: RaftError) {
+        // The root reports the failure of the shared log itself, if it has used the log.
+        root.eventLoop.execute { if !self.root.isStopped { self.root.logFailed(error) } }
+    }
+
+    func membersChanged(_ members: RaftMembers, isSettled: Bool) {}
+}
