@@ -212,6 +212,7 @@ let package = Package(
             resources: [
                 .embedInCode("Page/page.html"), .embedInCode("Page/page.css"),
                 .embedInCode("Page/page.js"),
+                .embedInCode("Page/shards.js"),
             ],
             swiftSettings: settings),
         .target(

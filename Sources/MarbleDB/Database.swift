@@ -112,6 +112,10 @@ public final class Database: RaftStateMachine {
     /// Changes on this node when a table comes or goes, or gets other columns.
     package var catalogVersion: Int { catalog.withLock { $0.version } }
 
+    package func hasTable(named name: String) -> Bool {
+        catalog.withLock { $0.byName[name] != nil }
+    }
+
     /// Whether a table with this name exists and is partitioned.
     package func isPartitioned(table name: String) -> Bool {
         catalog.withLock { $0.byName[name]?.partitioned != nil }

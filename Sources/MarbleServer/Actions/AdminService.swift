@@ -79,6 +79,7 @@ final class AdminService: Sendable {
                     try await router.pauseForLeader(until: deadline)
                 }
             case .there(let client, let endpoint):
+                if kind == .createTable { try tables.checkForwardedCreation(action.body) }
                 if let results = try await router.forward(kind, action, to: client, endpoint) {
                     return results
                 }

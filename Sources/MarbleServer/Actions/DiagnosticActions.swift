@@ -18,10 +18,11 @@ struct DiagnosticActions: Sendable {
     let logging: NodeLogging
     let statements: RunningStatements
 
-    /// `status`: what the node knows of its group.
+    /// `status`: what the node knows of its groups: the root, and then the shards.
     func status(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
-        let group = try await router.raft().status
+        let raft = try router.raft()
+        let groups = try await [raft.status] + (raft.shards?.statuses ?? [])
         let settings = self.settings.current
         return JSONWriter.object { writer in
             writer.member("cluster_id", router.configuration.clusterID)
@@ -36,13 +37,14 @@ struct DiagnosticActions: Sendable {
                 }
             }
             writer.key("groups")
-            writer.array([group]) { Self.write($1, to: &$0) }
+            writer.array(groups) { Self.write($1, to: &$0) }
         }
     }
 
     private static func write(_ group: RaftStatus, to writer: inout JSONWriter) {
         writer.object { writer in
             writer.member("group", group.groupID)
+            if let shard = ShardPool.shard(ofGroup: group.groupID) { writer.member("shard", shard) }
             writer.member("role", group.role.name)
             writer.member("term", group.term)
             writer.key("leader")

@@ -22,7 +22,7 @@ extension ServerAction {
             Declaration(
                 purpose: "Lists the tables with their columns and sizes.",
                 result:
-                    #"`{"tables": [{"name", "rows", "bytes", "primary_key": [column], "columns": [{"name", "type", "nullable"}]}]}`"#
+                    #"`{"tables": [{"name", "rows", "bytes", "primary_key": [column], "partition_by": [column] or null, "columns": [{"name", "type", "nullable"}]}]}`"#
             )
         case .createTable:
             Declaration(

@@ -13,7 +13,7 @@ struct TableActions: Sendable {
     let barrier: ReadBarrier
     let writes: WriteService
 
-    /// `tables`: `{}` → `{"tables": [{"name", "rows", "bytes", "primary_key", "columns": [{"name", "type", "nullable"}]}]}`.
+    /// `tables`: `{}` → `{"tables": [{"name", "rows", "bytes", "primary_key", "partition_by", "columns": [{"name", "type", "nullable"}]}]}`.
     func listTables(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
         try await barrier.linearize()
@@ -27,6 +27,12 @@ struct TableActions: Sendable {
                     writer.member("bytes", table.byteCount)
                     writer.key("primary_key")
                     writer.array(table.primaryKey) { $0.value($1) }
+                    writer.key("partition_by")
+                    if let columns = table.partitionColumns {
+                        writer.array(columns) { $0.value($1) }
+                    } else {
+                        writer.null()
+                    }
                     writer.key("columns")
                     writer.array(table.schema.fields) { writer, field in
                         writer.object { writer in
@@ -50,9 +56,19 @@ struct TableActions: Sendable {
         try reader.finish()
         guard let name = givenName else { throw reader.missing("table") }
         guard let schemaText = givenSchema else { throw reader.missing("schema") }
+        try await writes.shardSetup.prepareForNewTable()
         let command = try database.createTableCommand(
             name: name, schemaMessage: try Self.schemaMessage(schemaText), primaryKey: primaryKey)
         return Self.answer(table: name, index: try await writes.commit(command).index)
+    }
+
+    /// Throws if the leader can't be trusted with the body of `create_table`. Other flaws are left for the leader to report.
+    func checkForwardedCreation(_ body: ByteBuffer) throws(FlightError) {
+        guard
+            let text = (try? JSONValue(parsing: body, subject: "the body"))?["schema"]?.stringValue,
+            let schema = try? Self.schemaMessage(text)
+        else { return }
+        try writes.checkForwardedCreation(schema: schema)
     }
 
     /// `drop_table`: `{"table"}` → `{"table", "index"}`.
@@ -232,4 +248,9 @@ struct TableActions: Sendable {
             writer.member("index", index)
         }
     }
+}
+
+extension TableDescription {
+    /// The partition key as clients write it, with `*` for a table without a primary key.
+    var partitionColumns: [String]? { partitionBy.map { $0.isEmpty ? ["*"] : $0 } }
 }

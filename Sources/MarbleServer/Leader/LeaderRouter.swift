@@ -83,6 +83,11 @@ final class LeaderRouter: Sendable {
         return try ownClient()
     }
 
+    /// A client of another node.
+    func client(for endpoint: String) throws(FlightError) -> FlightClient {
+        try clients.client(for: endpoint)
+    }
+
     /// A client that calls this node within the process.
     func ownClient() throws(FlightError) -> FlightClient {
         guard let localClient = localClient.withLockedValue({ $0 }) else {

@@ -14,6 +14,15 @@ extension MetricCatalog {
             "process_open_fds",
             meaning: "Open file descriptors, including connections."),
         gauge("process_max_fds", meaning: "Maximum number of open file descriptors."),
+        gauge(
+            "shard_count",
+            meaning: "Number of shards; 0 until the first partitioned table is created."),
+        gauge("shard_leaders", meaning: "Shards that this node leads."),
+        gauge("shard_leaderless", meaning: "Shards for which this node knows no leader."),
+        gauge("shard_rows", by: "shard", meaning: "Rows of all partitioned tables, per shard."),
+        gauge(
+            "shard_bytes", by: "shard",
+            meaning: "Size of the rows of all partitioned tables, per shard."),
         gauge("tables", meaning: "Number of tables."),
         gauge(
             "table_rows", by: "table", meaning: "Rows per table, for the largest tables.",

@@ -25,9 +25,10 @@ struct NodeObservations: Sendable {
         let ofSystem = try? await NIOThreadPool.singleton.runIfActive { [backups] in
             Self.observeSystem(dataDirectory: directory) + backups.observations()
         }
+        let shards = try? await ShardReport(router.raft(), database)
         return metrics.families(
             adding: (ofSystem ?? []) + observeTables() + observeStorage()
-                + (await observeGroup()))
+                + (await observeGroup()) + (shards?.observations ?? []))
     }
 
     /// What the operating system says of the process and its disk. Blocking.

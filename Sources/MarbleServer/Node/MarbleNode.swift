@@ -149,7 +149,10 @@ public final class MarbleNode: Service {
             services.backups.loadLeases(
                 into: raft, byteCountMax: configuration.archiveLogByteCountMax)
             credentials.start(on: MultiThreadedEventLoopGroup.singleton.next())
-            Task { [services] in await services.readiness.becomeReady() }
+            Task { [services] in
+                await services.readiness.becomeReady()
+                await services.writes.shardSetup.ensureShardsOfExistingTables()
+            }
         } catch let error as RaftError {
             throw ServerError(Self.code(of: error), error.message, cause: error)
         } catch {

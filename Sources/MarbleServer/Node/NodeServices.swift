@@ -36,7 +36,7 @@ final class NodeServices: Sendable {
             logger: logging.logger(.flightClient))
         router = LeaderRouter(configuration: configuration, clients: clients)
         let barrier = ReadBarrier(router)
-        writes = WriteService(database, router: router, barrier: barrier)
+        writes = WriteService(database, router: router, barrier: barrier, logger: logger)
         let tableReads = TableReads(database, barrier: barrier)
 
         let sqlMetrics = SQLMetrics(factory: metrics)

@@ -7,6 +7,7 @@ enum NodePage {
         resource("/", "text/html", PackageResources.page_html),
         resource("/page.css", "text/css", PackageResources.page_css),
         resource("/page.js", "text/javascript", PackageResources.page_js),
+        resource("/shards.js", "text/javascript", PackageResources.shards_js),
     ]
 
     private static func resource(

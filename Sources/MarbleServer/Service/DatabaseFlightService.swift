@@ -65,6 +65,9 @@ struct DatabaseFlightService: FlightService {
     func doAction(
         _ action: FlightAction, writer: FlightWriter<FlightResult>, context: FlightCallContext
     ) async throws {
+        if let result = try await services.writes.shards.answer(action, context) {
+            return try await writer.gather(result)
+        }
         let results = try await answering {
             try await services.callLog.timing(action.body, action: action.type, context) {
                 try await perform(action, context)

@@ -62,6 +62,9 @@ struct NodeHealth {
                 )
             } ?? .healthy
         components.append(Component(name: "tables", status: files, isNeeded: false))
+        if let shards = ShardReport.health(of: raft) {
+            components.append(Component(name: "shards", status: shards, isNeeded: false))
+        }
         components.append(Component(name: "vote", status: Self.vote(raft), isNeeded: false))
         self.init(components: components.sorted { $0.name < $1.name })
     }

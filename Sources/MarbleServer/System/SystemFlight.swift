@@ -11,6 +11,7 @@ enum SystemFlight: String, CaseIterable {
     case members
     case metrics
     case pins
+    case shards
     case sstables
     case statements
     case tables
@@ -43,6 +44,7 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("purpose", .utf8, nullable: false),
                 ArrowField("remaining_seconds", .float64, nullable: false),
             ])
+        case .shards: ShardReport.schema
         case .sstables:
             ArrowSchema([
                 ArrowField("table", .utf8, nullable: false),
@@ -98,6 +100,7 @@ enum SystemFlight: String, CaseIterable {
                 ArrowField("primary_key", .utf8),
                 ArrowField("rows", .uint64, nullable: false),
                 ArrowField("created_index", .uint64, nullable: false),
+                ArrowField("partition_by", .utf8),
             ])
         }
     }

@@ -55,6 +55,7 @@ struct SystemFlightRows {
         case .metrics: try await emit(await metrics())
         case .tables: try await emit(tables())
         case .pins: try await emit(pins())
+        case .shards: try await emit(ShardReport(sources.router.raft(), sources.database).rows())
         case .sstables: try await emit(files())
         case .statements: try await emit(statements())
         case .compactions: try await emit(compactions())
@@ -166,6 +167,7 @@ struct SystemFlightRows {
                     ? nil : table.primaryKey.joined(separator: ","))
             columns[2].append(UInt64(table.rowCount))
             columns[3].append(table.createdIndex)
+            columns[4].append(optional: table.partitionColumns?.joined(separator: ","))
         }
         return builder.finish()
     }

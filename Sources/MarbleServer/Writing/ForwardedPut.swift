@@ -44,8 +44,9 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
     private var resultCount: UInt64 { replay.answeredCount }
 
     /// Opens the stream to the leader.
-    func open(_ leaderClient: FlightClient, resuming resumption: PutResumption?) {
+    func open(_ leaderClient: FlightClient, resuming resumption: PutResumption?, seed: UInt64) {
         var options = FlightCallOptions()
+        options.metadata.add(Forwarding.seedHeader, String(seed))
         if let resumption { options.metadata.add(Forwarding.resumptionHeader, resumption.header) }
         for entry in client.metadata.entries where !Self.isHopByHop(entry.name) {
             options.metadata.add(entry.name, entry.value)
@@ -63,7 +64,7 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
     private static func isHopByHop(_ name: String) -> Bool {
         switch name {
         case "user-agent", "host", "connection", "authorization", "auth-token-bin": true
-        case Forwarding.resumptionHeader: true
+        case Forwarding.resumptionHeader, Forwarding.seedHeader: true
         default: false
         }
     }

@@ -18,6 +18,10 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     static let inFlightByteCountShare = 256 << 10
     /// A stream fails when more bytes of PutResults than this wait for a client that doesn't read them.
     static let unreadResultByteCountMax = 32 << 20
+    static let unreadResults = FlightError(
+        .resourceExhausted,
+        "more than \(unreadResultByteCountMax) bytes of PutResults are unread by this"
+            + " client; read them while writing")
 
     private let stream: FlightStream
     private let writer: TableWriter
@@ -197,12 +201,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
             start = end
         }
         guard stream.pendingByteCount > Self.unreadResultByteCountMax else { return }
-        fail(
-            nextBatch,
-            FlightError(
-                .resourceExhausted,
-                "more than \(Self.unreadResultByteCountMax) bytes of PutResults are unread by this"
-                    + " client; read them while writing"))
+        fail(nextBatch, Self.unreadResults)
     }
 
     private func failed(_ tokens: [UInt64], _ error: FlightError) {

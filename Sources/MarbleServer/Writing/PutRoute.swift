@@ -4,7 +4,7 @@ internal import MarbleFlight
 
 /// Where a client's batches go.
 enum PutRoute: Sendable {
-    /// This node leads: into its log.
+    /// This node leads, or the table is partitioned, which needs no forwarding.
     case here(TableWriter, RaftServer)
     /// To the leader: a client for it, and its endpoint.
     case leader(FlightClient, String)
@@ -20,6 +20,8 @@ enum Forwarding {
     static let tableTrailer = "marble-table-id"
     /// The header of a stream that continues another leader's (`PutResumption`).
     static let resumptionHeader = "marble-resume"
+    /// The header with a number that selects the shard for a table without a key, which must not change when a stream is resumed.
+    static let seedHeader = "marble-seed"
 }
 
 /// Where a `do_put` stream continues after a change of leader (`docs/formats/forwarding.md`).

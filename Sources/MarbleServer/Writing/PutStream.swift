@@ -6,7 +6,7 @@ internal import NIOCore
 internal import NIOPosix
 
 /// A client's `do_put` call: finds out from the first messages which table it is about and who leads,
-/// then hands the stream to `LeaderPut` on the leader, to `ForwardedPut` elsewhere.
+/// then hands the stream to `LeaderPut` on the leader, to `ForwardedPut` elsewhere, or to `PartitionedPut` on any node.
 ///
 /// If the leadership changes, the node that the client has called routes the stream again, and sends the next leader the batches
 /// that had no effect.
@@ -24,6 +24,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         case checking(TableWriter)
         case leading(LeaderPut)
         case forwarding(ForwardedPut)
+        case partitioned(PartitionedPut)
         case sql(SQLPut)
         case ended
     }
@@ -50,6 +51,8 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     private var replay: PutReplay?
     /// Nil unless a leader has handed the stream over.
     private var resumption: PutResumption?
+    /// Selects the shard if the table is partitioned and has no key.
+    private let seed: UInt64
 
     init(_ call: FlightCall, writes: WriteService, flightSQL: FlightSQLService) {
         self.call = call
@@ -57,6 +60,8 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         self.writes = writes
         self.flightSQL = flightSQL
         isForwarded = stream.metadata.first(Forwarding.header) != nil
+        let forwardedSeed = isForwarded ? stream.metadata.first(Forwarding.seedHeader) : nil
+        seed = forwardedSeed.flatMap { UInt64($0) } ?? writes.nextStreamSeed()
     }
 
     /// Ends the stream because this node stops: it takes nothing more, and ends with the error once what it
@@ -70,6 +75,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
             switch self.state {
             case .leading(let put): put.end(error)
             case .forwarding(let put): put.end(error)
+            case .partitioned(let put): put.end(error)
             case .opening(let task) where !self.hasInputEnded:
                 task.cancel()
                 self.refuse(error)
@@ -85,6 +91,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         switch state {
         case .leading(let put): put.received(&messages)
         case .forwarding(let put): put.received(&messages)
+        case .partitioned(let put): put.received(&messages)
         case .sql(let put): put.received(&messages)
         case .waiting:
             held.append(contentsOf: messages)
@@ -102,6 +109,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         switch state {
         case .leading(let put): put.inputEnded()
         case .forwarding(let put): put.inputEnded()
+        case .partitioned(let put): put.inputEnded()
         case .sql(let put): put.inputEnded()
         case .waiting:
             end(
@@ -123,6 +131,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         switch state {
         case .leading(let put): put.closed()
         case .forwarding(let put): put.clientClosed()
+        case .partitioned(let put): put.closed()
         case .sql(let put): put.closed()
         case .opening(let task): task.cancel()
         case .waiting, .checking, .ended: break
@@ -250,6 +259,19 @@ extension PutStream {
         }
         hasFreshLeader = resumption == nil || replay?.isCaughtUp == true
         switch route {
+        case .here(let writer, let raft) where writer.isPartitioned:
+            // It follows changes of leader itself.
+            replay = nil
+            let put = PartitionedPut(
+                stream: stream, writer: writer, raft: raft, writes: writes,
+                firstBatch: resumption?.firstBatch ?? 0, seed: seed,
+                handOver: isForwarded
+                    ? { [weak self] in self?.handOver($0, table: table, tableID: writer.writeID) }
+                    : nil)
+            state = .partitioned(put)
+            messages.removeFirst(preambleCount)
+            put.received(&messages)
+            if hasInputEnded { put.inputEnded() }
         case .here(let writer, let raft):
             let put = LeaderPut(
                 stream: stream, writer: writer, raft: raft, writes: writes,
@@ -273,12 +295,13 @@ extension PutStream {
                 handOver(error, table: table, tableID: tableID)
             }
             state = .forwarding(put)
-            put.open(client, resuming: resumption)
+            put.open(client, resuming: resumption, seed: seed)
             put.received(&messages)
             if hasInputEnded { put.inputEnded() }
         }
         switch state {
         case .leading(let put) where !put.isPaused: stream.resumeReading()
+        case .partitioned(let put) where !put.isPaused: stream.resumeReading()
         case .forwarding(let put) where !put.isClientPaused: stream.resumeReading()
         default: break
         }

@@ -1,7 +1,9 @@
+internal import Logging
 internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
 internal import NIOCore
+internal import Synchronization
 
 /// Takes a node's writes to the leader's log: commands, and the batches of `do_put` streams.
 final class WriteService: Sendable {
@@ -12,15 +14,22 @@ final class WriteService: Sendable {
     let budget = WriteBudget()
     let largePutTurns = TurnQueue()
     let puts = OpenPuts()
+    let shards: ShardRouter
+    let shardSetup: ShardSetup
+    private let logger: Logger
+    private let streamSeed = Atomic(UInt64.random(in: 0...UInt64(UInt32.max)))
 
     /// How long streams may continue after the node was told to stop.
     private static let lastWritesLimit = Duration.seconds(2)
 
-    init(_ database: Database, router: LeaderRouter, barrier: ReadBarrier) {
+    init(_ database: Database, router: LeaderRouter, barrier: ReadBarrier, logger: Logger) {
+        self.logger = logger
         self.database = database
         self.router = router
         self.barrier = barrier
         gate = WriteGate(database)
+        shards = ShardRouter(router: router, gate: gate)
+        shardSetup = ShardSetup(database: database, router: router)
         Task { [weak self] in
             var tables = AbandonedStagingTables()
             while (try? await Task.sleep(for: AbandonedStagingTables.idleTimeMax / 12)) != nil {
@@ -48,7 +57,36 @@ final class WriteService: Sendable {
     /// Proposes a command, and throws the error that its outcome holds, if it failed.
     @discardableResult
     func commit(_ command: ByteBuffer) async throws -> WriteReceipt {
-        try await leaderWrites(router.raft()).propose(command)
+        let receipt = try await leaderWrites(router.raft()).propose(command)
+        if let creation = TableCreation(command: command) { await created(creation) }
+        return receipt
+    }
+
+    private func created(_ table: TableCreation) async {
+        if !table.unknownOptions.isEmpty {
+            logger.warning(
+                "a new table has unknown options, which have no effect",
+                metadata: [
+                    "table": "\(table.name)",
+                    "options": "\(table.unknownOptions.joined(separator: ", ").prefix(256))",
+                ])
+        }
+        // The table exists either way. If this fails, its first stream tries again, and reports why.
+        if table.isPartitioned { try? await shardSetup.ensureShards() }
+    }
+
+    /// Consecutive numbers, so that a node's streams take turns among the shards.
+    func nextStreamSeed() -> UInt64 { streamSeed.wrappingAdd(1, ordering: .relaxed).newValue }
+
+    /// Throws if a schema asks for a partitioned table while the leader may be of a release that would ignore that.
+    func checkForwardedCreation(schema: ByteBuffer) throws(FlightError) {
+        guard !database.membersHave(.shards), try router.raft().shards?.count == 0,
+            TableCreation.asksForPartitions(schema)
+        else { return }
+        throw FlightError(
+            .failedPrecondition,
+            "a partitioned table needs all nodes to run this version; upgrade the others",
+            reason: .upgradeRequired)
     }
 
     /// Drops abandoned staging tables, if this node leads.
@@ -74,9 +112,16 @@ final class WriteService: Sendable {
         table: String, schema: ByteBuffer, isValid: Bool, tableID: UInt64?,
         until deadline: ContinuousClock.Instant, isForwarded: Bool
     ) async throws(FlightError) -> PutRoute {
+        if !isForwarded,
+            let route = try await gatewayRoute(table: table, schema: schema, tableID: tableID)
+        {
+            return route
+        }
         while true {
             switch try await router.findLeader(until: deadline, isForwarded: isForwarded) {
-            case .there(let client, let endpoint): return .leader(client, endpoint)
+            case .there(let client, let endpoint):
+                if !database.hasTable(named: table) { try checkForwardedCreation(schema: schema) }
+                return .leader(client, endpoint)
             case .here(let raft):
                 do {
                     guard let term = raft.leadingTerm else { continue }
@@ -89,6 +134,9 @@ final class WriteService: Sendable {
                             "table \"\(table)\" was dropped or altered while the stream was open; check its columns, then write again",
                             reason: .tableAltered)
                     }
+                    if writer.isPartitioned, writer.preparation == nil {
+                        try await shardSetup.ensureShards()
+                    }
                     return .here(writer, raft)
                 } catch let error as RaftError where error.isLeaderChange {
                     // Creating a table that is there already does no harm, so asking again is safe.
@@ -100,9 +148,28 @@ final class WriteService: Sendable {
         }
     }
 
+    /// The route of a stream that this node can write to shards itself. Nil if it needs the leader: to create or alter its table,
+    /// to create the shards, or to report an error about a table that has changed.
+    private func gatewayRoute(
+        table: String, schema: ByteBuffer, tableID: UInt64?
+    ) async throws(FlightError) -> PutRoute? {
+        guard database.isPartitioned(table: table) else { return nil }
+        let raft = try router.raft()
+        guard !raft.isLeader, raft.shards?.count ?? 0 > 0 else { return nil }
+        try await barrier.linearize()
+        guard
+            let writer = try? database.commands.openWriter(
+                table: table, schemaMessage: schema, canAlter: true),
+            writer.isPartitioned, writer.preparation == nil,
+            tableID ?? writer.writeID == writer.writeID
+        else { return nil }
+        return .here(writer, raft)
+    }
+
     private func writer(
         _ raft: RaftServer, table: String, schema: ByteBuffer, isValid: Bool
     ) async throws -> TableWriter {
+        if isValid { try await shardSetup.prepareForNewTable() }
         while true {
             let writer = try database.commands.openWriter(
                 table: table, schemaMessage: schema,

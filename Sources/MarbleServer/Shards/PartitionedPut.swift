@@ -1,0 +1,140 @@
+internal import MarbleCluster
+internal import MarbleDB
+internal import MarbleFlight
+internal import NIOCore
+
+/// A `do_put` stream to a partitioned table, on the node that the client has called: answers each batch with a PutResult when it
+/// is committed, and reads no faster than that.
+final class PartitionedPut: @unchecked Sendable {
+    // Sendable because the splitter's thread carries it; the state is only touched on the stream's event loop.
+
+    private let stream: FlightStream
+    private let budget: WriteBudget
+    private let splitter: StreamSplitter
+    /// Nil once the stream has ended.
+    private var committer: StreamCommitter?
+    /// Takes over a forwarded stream that this node can't continue. No batch after the last answered one has had an effect.
+    private let handOver: ((FlightError) -> Void)?
+    /// The batch whose PutResult comes next.
+    private var nextResult: UInt64
+    /// Ends the stream once the batches before it are answered.
+    private var failure: FlightError?
+    private var hasInputEnded = false
+    /// What it has added to the node's budget, and to the memory for large messages.
+    private var budgetedByteCount = 0
+    private var keptByteCount = 0
+    /// Whether it has paused reading from the client.
+    private(set) var isPaused = false
+
+    /// - Parameters:
+    ///   - firstBatch: the client's number of the first batch.
+    ///   - seed: selects the shard of a table without a key.
+    init(
+        stream: FlightStream, writer: TableWriter, raft: RaftServer, writes: WriteService,
+        firstBatch: UInt64, seed: UInt64, handOver: ((FlightError) -> Void)?
+    ) {
+        self.stream = stream
+        self.handOver = handOver
+        budget = writes.budget
+        nextResult = firstBatch
+        splitter = StreamSplitter(writer: writer, seed: seed, eventLoop: stream.eventLoop)
+        committer = StreamCommitter(raft: raft, router: writes.shards, eventLoop: stream.eventLoop)
+        {
+            self.answer($0, then: $1)
+        }
+    }
+
+    func received(_ messages: inout [FlightData]) {
+        guard failure == nil, committer != nil else { return }
+        splitter.append(messages)
+        if splitter.byteCount > LargePut.byteCountMin, keptByteCount == 0 {
+            if stream.keepMemory(splitter.byteCount) {
+                keptByteCount = splitter.byteCount
+            } else {
+                failure = LargePut.noMemory
+            }
+        }
+        proceed()
+    }
+
+    func inputEnded() {
+        hasInputEnded = true
+        proceed()
+    }
+
+    /// Takes no more batches, and ends with the error once those that were taken are answered.
+    func end(_ error: FlightError) {
+        guard !hasInputEnded else { return }
+        failure = failure ?? error
+        proceed()
+    }
+
+    func closed() {
+        committer.take()?.stop()
+        account(for: 0)
+    }
+
+    private func take(_ output: StreamSplitter.Output) {
+        guard failure == nil else { return }
+        failure = output.failure
+        committer?.append(output.writes)
+    }
+
+    private func answer(_ receipts: [WriteReceipt], then error: FlightError?) {
+        for receipt in receipts {
+            var text = ByteBufferAllocator().buffer(capacity: 64)
+            receipt.writePutResult(into: &text)
+            stream.sendPutResult(appMetadata: text)
+        }
+        nextResult += UInt64(receipts.count)
+        if let error { return finish(error) }
+        if stream.pendingByteCount > LeaderPut.unreadResultByteCountMax {
+            failure = failure ?? LeaderPut.unreadResults
+        }
+        proceed()
+    }
+
+    /// Splits what has arrived, and ends the stream, or pauses or resumes reading.
+    private func proceed() {
+        guard let committer else { return }
+        while failure == nil,
+            let output = splitter.splitNext(completion: { output in
+                self.take(output)
+                self.proceed()
+            })
+        {
+            take(output)
+        }
+        if committer.count == 0, failure != nil || hasInputEnded && splitter.isIdle {
+            return finish(failure)
+        }
+        let byteCount = splitter.byteCount + committer.byteCount
+        account(for: byteCount)
+        let byteCountMax =
+            budget.isSpent ? LeaderPut.inFlightByteCountShare : LeaderPut.inFlightByteCountMax
+        let isFull = byteCount >= byteCountMax || committer.count >= LeaderPut.inFlightCountMax
+        let hasRoom =
+            byteCount < byteCountMax / 2 && committer.count < LeaderPut.inFlightCountMax / 2
+        if !isPaused, isFull || failure != nil {
+            isPaused = true
+            stream.pauseReading()
+        } else if isPaused, hasRoom, failure == nil {
+            isPaused = false
+            stream.resumeReading()
+        }
+    }
+
+    private func account(for byteCount: Int) {
+        budget.add(byteCount - budgetedByteCount)
+        budgetedByteCount = byteCount
+        guard keptByteCount > 0, byteCount < LargePut.byteCountMin / 2 else { return }
+        stream.giveMemoryBack(keptByteCount)
+        keptByteCount = 0
+    }
+
+    private func finish(_ error: FlightError?) {
+        closed()
+        guard let error = error?.inBatch(nextResult) else { return stream.finish(nil) }
+        if error.reason == .noLeader, let handOver { handOver(error) } else { stream.finish(error) }
+    }
+}

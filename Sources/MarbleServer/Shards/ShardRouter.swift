@@ -1,0 +1,154 @@
+internal import MarbleCluster
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleRaft
+internal import NIOCore
+
+/// Takes the pieces of writes to their shards' leaders, and their commits to the root's: by a function call if this node leads,
+/// else by an action between peers.
+struct ShardRouter: Sendable {
+    let router: LeaderRouter
+    let gate: WriteGate
+
+    private enum Action: String {
+        /// Pieces, each numbered with its shard → their results.
+        case park = "marble.park"
+        /// Root entries with links → their results.
+        case commit = "marble.commit_pieces"
+        /// Links that a slow write still needs → nothing.
+        case hold = "marble.hold_pieces"
+    }
+
+    typealias Completion = @Sendable (ProposalResults.Results) -> Void
+
+    private static let requestByteCountMax = 4 << 20
+
+    // MARK: The gateway
+
+    /// Sends pieces to their shards. `completion` is called once for each request, on any thread but never within this call.
+    func park(
+        _ parcels: [LinkedWriteQueue.Parcel], in shards: RaftShards,
+        completion: @escaping @Sendable ([LinkedWriteQueue.Parcel], ProposalResults.Results) -> Void
+    ) {
+        let leaders = shards.leaders
+        let byteCountMax = min(
+            Self.requestByteCountMax, router.configuration.messageByteCountMax / 2)
+        func send(_ request: [LinkedWriteQueue.Parcel], to leader: RaftNodeID) {
+            let pieces = request.map { (shard: $0.shard % leaders.count, payload: $0.payload) }
+            guard leader != router.nodeID else {
+                return shards.propose(
+                    pieces, owner: ProposalResults(count: pieces.count) { completion(request, $0) })
+            }
+            let items = pieces.map { (number: UInt64($0.shard), bytes: $0.payload) }
+            call(.park, items, at: shards.endpoint(of: leader)) { completion(request, $0) }
+        }
+        // A shard without a leader refuses its pieces here, like any shard that this node doesn't lead.
+        let byLeader = Dictionary(grouping: parcels) {
+            leaders[$0.shard % leaders.count] ?? router.nodeID
+        }
+        for (leader, parcels) in byLeader {
+            var request: [LinkedWriteQueue.Parcel] = []
+            var byteCount = 0
+            for parcel in parcels {
+                if !request.isEmpty, byteCount + parcel.payload.readableBytes > byteCountMax {
+                    send(request, to: leader)
+                    (request, byteCount) = ([], 0)
+                }
+                request.append(parcel)
+                byteCount += parcel.payload.readableBytes + 24
+            }
+            send(request, to: leader)
+        }
+    }
+
+    /// Proposes entries with links to the root, all or none. `completion` is called on any thread, but never within this call.
+    func commit(_ payloads: [ByteBuffer], to raft: RaftServer, completion: @escaping Completion) {
+        guard let leader = raft.leader, leader.nodeID != router.nodeID else {
+            return commitHere(payloads, raft, completion: completion)
+        }
+        call(.commit, payloads.map { (0, $0) }, at: leader.endpoint, completion: completion)
+    }
+
+    /// Asks the root's leader not to release parked pieces yet. If that fails, they may have to be parked again.
+    func hold(_ links: [RaftLink], in raft: RaftServer) {
+        guard !links.isEmpty, let leader = raft.leader else { return }
+        guard leader.nodeID != router.nodeID else {
+            raft.shards?.hold(links)
+            return
+        }
+        let trailer = RaftLinks(rootTerm: 0, links: links).appended(to: ByteBuffer())
+        call(.hold, [(0, trailer)], at: leader.endpoint) { _ in }
+    }
+
+    private func call(
+        _ action: Action, _ items: [ShardMessages.Item], at endpoint: String,
+        completion: @escaping Completion
+    ) {
+        Task {
+            let failure: RaftError
+            do throws(FlightError) {
+                let request = FlightAction(type: action.rawValue, body: ShardMessages.encode(items))
+                let body = try await router.client(for: endpoint).doAction(request).first?.body
+                return completion(
+                    try ShardMessages.results(in: body ?? ByteBuffer(), count: items.count))
+            } catch {
+                failure =
+                    error.isUnprocessed
+                    ? RaftError(
+                        .unavailable, "\(endpoint) can't be reached: \(error.reasonForNode)")
+                    : RaftError(
+                        .outcomeUnknown,
+                        "the call to the leader \(endpoint) failed (\(error.reasonForNode)), so the outcome is unknown; write the batch again with a session and the same sequence number, which makes the retry idempotent"
+                    )
+            }
+            completion(items.map { _ in .failure(failure) })
+        }
+    }
+
+    // MARK: The leaders
+
+    /// Answers another node's action; nil for an action that isn't one of these.
+    func answer(_ request: FlightAction, _ context: FlightCallContext) async throws -> FlightResult?
+    {
+        guard let action = Action(rawValue: request.type) else { return nil }
+        try context.require(.peer, for: "the action \(action.rawValue)")
+        let items = try ShardMessages.items(in: request.body)
+        let raft = try router.raft()
+        let results: ProposalResults.Results = await withCheckedContinuation { continuation in
+            guard let shards = raft.shards else {
+                return continuation.resume(returning: items.map { _ in .failure(Self.notLeader) })
+            }
+            switch action {
+            case .park:
+                shards.propose(
+                    items.map { (Int(clamping: $0.number), $0.bytes) },
+                    owner: ProposalResults(count: items.count) {
+                        continuation.resume(returning: $0)
+                    })
+            case .commit:
+                commitHere(items.map(\.bytes), raft) { continuation.resume(returning: $0) }
+            case .hold:
+                shards.hold(items.flatMap { RaftLinks.split($0.bytes)?.trailer.links ?? [] })
+                continuation.resume(returning: [])
+            }
+        }
+        return FlightResult(body: ShardMessages.encode(results))
+    }
+
+    private static let notLeader = RaftError(.notLeader, "this node is not the leader")
+
+    private func commitHere(
+        _ payloads: [ByteBuffer], _ raft: RaftServer, completion: @escaping Completion
+    ) {
+        guard raft.isLeader, !raft.isWitness else {
+            Task { completion(payloads.map { _ in .failure(Self.notLeader) }) }
+            return
+        }
+        let owner = ProposalResults(count: payloads.count, gate: gate, completion: completion)
+        gate.submit(
+            WriteGate.Proposal(
+                payloads, owner: ObjectIdentifier(owner), firstToken: 0,
+                stream: ObjectIdentifier(owner)
+            ) { raft.propose(payloads, owner: owner, firstToken: 0, haveLinks: true) })
+    }
+}
