@@ -55,6 +55,9 @@ struct MarbleSim: AsyncParsableCommand {
     @Flag(help: "Simulate the validation of concurrent transactions instead of a cluster.")
     var commits = false
 
+    @Flag(help: "Simulate a cluster with partitioned tables; a run needs about 20000 steps.")
+    var shards = false
+
     @Option(help: "The number of concurrent runs.")
     var jobs: Int = 2
 
@@ -74,11 +77,16 @@ struct MarbleSim: AsyncParsableCommand {
         guard !commits || plant == nil && !outcomesOnly && !database && !stale && !verbose else {
             throw ValidationError("--commits accepts only --seed, --seeds, --steps and --duration")
         }
+        guard !shards || plant == nil && !outcomesOnly && !database && !stale && !commits else {
+            throw ValidationError(
+                "--shards accepts only --seed, --seeds, --steps, --duration and --verbose")
+        }
         guard jobs >= 1 else { throw ValidationError("--jobs is \(jobs); specify 1 or more") }
     }
 
     func run() async throws {
         guard !commits else { return try runCommits() }
+        guard !shards else { return try runShards() }
         var batch = SimulationBatch(
             firstSeed: seed, seedCount: seeds, stepCount: steps, nodeCount: nodes,
             plantedBug: plant, checksOutcomesOnly: outcomesOnly, jobCount: verbose ? 1 : jobs)
@@ -104,6 +112,13 @@ struct MarbleSim: AsyncParsableCommand {
             throw ExitCode(1)
         }
         if !result.failures.isEmpty { throw ExitCode(1) }
+    }
+
+    private func runShards() throws {
+        let runs = ShardRuns(
+            firstSeed: seed, seedCount: seeds, stepCount: steps,
+            deadline: duration.map { .now + .seconds($0) }, isVerbose: verbose)
+        guard runs.run() else { throw ExitCode(1) }
     }
 
     private func runCommits() throws {

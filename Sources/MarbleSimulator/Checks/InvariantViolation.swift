@@ -23,6 +23,12 @@ package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
         case progress = "progress after healing"
         case callsAreAnswered = "every call is answered"
         case recovery = "a node restarts from the contents of its disk"
+        case wholeBatches = "a batch is visible whole or not at all"
+        case sessionOnce = "a session's batch takes effect once"
+        case streamOrder = "a stream's batches are committed in order"
+        case linksResolve = "a link names the piece that was parked"
+        case linksAboveFloors = "no entry links at or below a floor"
+        case linkedEntriesStay = "linked entries are not discarded"
     }
 
     package var invariant: Invariant

@@ -11,11 +11,11 @@ struct WireMessage: Sendable {
 
     private enum Part { case envelope, header, body }
 
-    init(_ batch: RaftBatch) {
-        let envelope = RaftEnvelope(group: NodeProcess.groupID, messages: batch.messages)
+    init(_ batch: RaftBatch, group: RaftGroupID = NodeProcess.groupID) {
+        let envelope = RaftEnvelope(group: group, messages: batch.messages)
         parts = [(.envelope, envelope.encoded())]
         guard !batch.entries.isEmpty else { return }
-        let (header, body) = RaftEntryBatch.encode(batch.entries, group: NodeProcess.groupID)
+        let (header, body) = RaftEntryBatch.encode(batch.entries, group: group)
         parts += [(.header, header), (.body, body)]
     }
 
@@ -41,11 +41,13 @@ struct WireMessage: Sendable {
     /// Reads the bytes as a node does.
     ///
     /// - Returns: nil for what a node passes over: messages of another group, or not from `sender` to `receiver`.
-    func batch(from sender: RaftNodeID, to receiver: RaftNodeID) throws(RaftError) -> RaftBatch? {
+    func batch(
+        from sender: RaftNodeID, to receiver: RaftNodeID, group: RaftGroupID = NodeProcess.groupID
+    ) throws(RaftError) -> RaftBatch? {
         let envelope = try RaftEnvelope(decoding: bytes(.envelope))
         let batch = try envelope.batch(header: bytes(.header), body: bytes(.body))
         let isOurs = batch.messages.allSatisfy { $0.from == sender && $0.to == receiver }
-        return envelope.group == NodeProcess.groupID && isOurs ? batch : nil
+        return envelope.group == group && isOurs ? batch : nil
     }
 
     private func bytes(_ kind: Part) -> ByteBuffer {

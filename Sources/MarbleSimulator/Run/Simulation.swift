@@ -15,7 +15,7 @@ package final class Simulation {
     let profile: FaultProfile
     var now: VirtualNanoseconds = 0
     var step = 0
-    var queue = EventQueue()
+    var queue = EventQueue<SimulationEvent>()
     var network: VirtualNetwork
     /// In the order of their IDs: the founders, and those that have joined.
     private(set) var nodes: [SimulatedNode] = []

@@ -1,6 +1,6 @@
 /// What is to happen, in the order of time; what is due at the same time happens in the order in
 /// which it was scheduled.
-struct EventQueue {
+struct EventQueue<Event> {
     private struct Slot {
         var due: VirtualNanoseconds
         var order: UInt64
@@ -13,13 +13,13 @@ struct EventQueue {
 
     /// A binary heap: the earliest slot comes first. Events stay where they are while slots move.
     private var heap: [Slot] = []
-    private var events: [SimulationEvent?] = []
+    private var events: [Event?] = []
     private var freePositions: [Int] = []
     private var nextOrder: UInt64 = 0
 
     var count: Int { heap.count }
 
-    mutating func schedule(_ event: SimulationEvent, at due: VirtualNanoseconds) {
+    mutating func schedule(_ event: Event, at due: VirtualNanoseconds) {
         let position: Int
         if let free = freePositions.popLast() {
             position = free
@@ -34,7 +34,7 @@ struct EventQueue {
     }
 
     /// Takes the next event out.
-    mutating func next() -> (due: VirtualNanoseconds, event: SimulationEvent)? {
+    mutating func next() -> (due: VirtualNanoseconds, event: Event)? {
         guard let first = heap.first, let event = events[first.position] else { return nil }
         events[first.position] = nil
         freePositions.append(first.position)

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct EventQueueTests {
     @Test func `events come in the order of time, and of scheduling within a time`() {
-        var queue = EventQueue()
+        var queue = EventQueue<SimulationEvent>()
         var random = SplitMix64(seed: 1)
         var expected: [(due: UInt64, client: Int)] = []
         for client in 0..<500 {
@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test func `a place that an event has left is used again`() {
-        var queue = EventQueue()
+        var queue = EventQueue<SimulationEvent>()
         for round in 0..<100 {
             queue.schedule(.fault, at: UInt64(round))
             queue.schedule(.clientStart(client: round), at: UInt64(round))

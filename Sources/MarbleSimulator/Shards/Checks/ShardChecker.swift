@@ -1,0 +1,137 @@
+internal import MarbleDB
+internal import MarbleRaft
+internal import MarbleReplication
+internal import NIOCore
+
+/// Compares what nodes commit, apply, answer and discard with the committed logs and the model of the tables.
+final class ShardChecker {
+    var log = CommittedLogs()
+    var history = BatchHistory()
+    private unowned let world: ShardWorld
+    private var model = TableModel()
+    private var stateHashes: [RaftIndex: UInt64] = [:]
+    /// By node, the last link that was counted as awaited.
+    private var awaitedLinks: [RaftNodeID: RaftLink] = [:]
+
+    init(world: ShardWorld) { self.world = world }
+
+    /// To be called after each flush of a replica.
+    func observe(_ replica: GroupReplica) {
+        let (shard, commitIndex) = (replica.shard, replica.driver.core.commitIndex)
+        do throws(InvariantViolation) {
+            while case let next = RaftIndex(log.entries(of: shard).count + 1), next <= commitIndex {
+                let entry = try log.commit(
+                    term: replica.driver.core.term(at: next) ?? 0, shard: shard)
+                if shard == nil { try addToModel(entry) }
+            }
+        } catch {
+            return world.fail(error.invariant, "\(replica.name): \(error.detail)")
+        }
+        if commitIndex > 0,
+            replica.driver.core.term(at: commitIndex)
+                != log.entries(of: shard)[Int(commitIndex) - 1].term
+        {
+            world.fail(.stateMachineSafety, "\(replica.name) commits another entry \(commitIndex)")
+        }
+        if let link = replica.driver.awaitedLink { countWait(for: link, in: replica.process) }
+    }
+
+    private func addToModel(_ entry: RaftEntry) throws(InvariantViolation) {
+        guard let linked = log.batch(of: entry) else { return model.skipEntry() }
+        switch try model.apply(linked) {
+        case .applied: world.meet(.batchCommitted)
+        case .repeated: world.meet(.batchRepeated)
+        case .refused: world.meet(.batchRefused)
+        }
+        if linked.pieces.count > 1 { world.meet(.batchInSeveralShards) }
+    }
+
+    private func countWait(for link: RaftLink, in process: ShardProcess) {
+        guard awaitedLinks.updateValue(link, forKey: process.id) != link else { return }
+        let term = process.replica(of: link.shard)?.driver.core.term(at: link.index)
+        if term != link.term { world.meet(term == nil ? .linkAwaited : .linkOtherTerm) }
+    }
+
+    // MARK: Tables
+
+    func checkApplied(_ entries: [RaftEntry], outcomes: [ByteBuffer], on process: ShardProcess) {
+        for (entry, outcome) in zip(entries, outcomes) {
+            guard let linked = log.batch(of: entry) else { continue }
+            guard entry.attachments == linked.pieces,
+                let outcome = try? WriteOutcome(decoding: outcome)
+            else {
+                return world.fail(
+                    .linksResolve,
+                    "node \(process.id) applies entry \(entry.index) with other pieces")
+            }
+            checkAnswer(outcome, to: linked.batch)
+        }
+    }
+
+    /// A receipt names the one index at which the batch took effect. A refused batch has none.
+    func checkAnswer(_ outcome: WriteOutcome, to batch: SimulatedBatch) {
+        let expected = model.effectIndexes[batch.value]
+        switch outcome {
+        case .done(let receipt) where receipt.index != expected:
+            world.fail(
+                batch.session == nil ? .acknowledgedIsCommitted : .sessionOnce,
+                "batch \(batch.value) is acknowledged at \(receipt.index), not \(expected ?? 0)")
+        case .failed(let error) where expected != nil:
+            world.fail(.refusedHasNoEffect, "batch \(batch.value) is refused: \(error.message)")
+        case .done, .failed: break
+        }
+    }
+
+    func checkState(of process: ShardProcess, at index: RaftIndex) {
+        guard let tables = process.tables else { return }
+        let subject = "node \(process.id) at index \(index)"
+        do {
+            guard try tables.contents() == model.contents[Int(index)] else {
+                return world.fail(.wholeBatches, "\(subject) has other rows than the model")
+            }
+        } catch {
+            return world.fail(.wholeBatches, "\(subject) can't be read: \(error)")
+        }
+        let hash = tables.database.stateHash()
+        guard !process.machine.disk.isStopped else { return }
+        if stateHashes.updateValue(hash, forKey: index) ?? hash != hash {
+            world.fail(.sameState, "\(subject) has another state hash than an earlier node")
+        }
+    }
+
+    // MARK: Retention
+
+    /// A node's own snapshot of a shard gives up only entries that no entry of its root log links to.
+    func checkDiscarding(through index: RaftIndex, by replica: GroupReplica) {
+        check(replica, losesThrough: index, needsFrom: replica.process.root.driver.core.firstIndex)
+    }
+
+    /// A peer's snapshot of a shard replaces only entries whose effect is in the node's durable root snapshot.
+    func checkInstalling(through index: RaftIndex, by replica: GroupReplica) {
+        guard replica.shard != nil else { return }
+        let covered = (try? replica.process.root.snapshots.current())?.index ?? 0
+        check(replica, losesThrough: index, needsFrom: covered + 1)
+    }
+
+    private func check(
+        _ replica: GroupReplica, losesThrough index: RaftIndex, needsFrom rootIndex: RaftIndex
+    ) {
+        guard let shard = replica.shard, replica.process.tables != nil else { return }
+        let (floor, linking) = (
+            log.floors[shard] ?? 0, log.lastLinkingIndex(shard: shard, through: index)
+        )
+        guard index > floor || linking >= rootIndex else { return }
+        world.fail(
+            .linkedEntriesStay,
+            """
+            \(replica.name) discards through \(index); the floor is \(floor), root entry \
+            \(linking) links there, and the node needs the root's entries from \(rootIndex)
+            """)
+    }
+
+    func checkHistory() {
+        let contradiction = history.registers.contradiction
+        guard !contradiction.isEmpty else { return }
+        world.fail(.linearizableHistory, contradiction.map(\.description).joined(separator: "; "))
+    }
+}

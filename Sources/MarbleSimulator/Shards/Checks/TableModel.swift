@@ -1,0 +1,53 @@
+internal import MarbleRaft
+
+/// What the tables must contain at each index of the root's log.
+struct TableModel {
+    enum Effect { case applied, repeated, refused }
+
+    /// By root index.
+    private(set) var contents = [SimulatedTables.Contents()]
+    /// By a batch's value, the index at which it took effect.
+    private(set) var effectIndexes: [Int64: RaftIndex] = [:]
+    private var committedCounts: [UInt64: Int] = [:]
+    private var refusedStreams: Set<UInt64> = []
+    private var lastSequences: [String: Int] = [:]
+
+    /// Adds an entry that has no batch.
+    mutating func skipEntry() { contents.append(contents[contents.count - 1]) }
+
+    mutating func apply(_ linked: LinkedBatch) throws(InvariantViolation) -> Effect {
+        skipEntry()
+        let (batch, index) = (linked.batch, contents.count - 1)
+        let expected = committedCounts[linked.stream] ?? 0
+        guard linked.position == expected else {
+            throw .init(
+                invariant: .streamOrder,
+                detail: "entry \(index) has batch \(linked.position) of its stream, not \(expected)"
+            )
+        }
+        committedCounts[linked.stream] = expected + 1
+        if batch.operation == .insert,
+            batch.keys.contains(where: { contents[index].keyed[$0] != nil })
+        {
+            refusedStreams.insert(linked.stream)
+        }
+        guard !refusedStreams.contains(linked.stream) else { return .refused }
+        guard effectIndexes[batch.value] == nil else { return .repeated }
+        if let (name, sequence) = batch.session {
+            guard sequence == (lastSequences[name] ?? 0) + 1 else {
+                throw .init(
+                    invariant: .streamOrder,
+                    detail: "entry \(index) has sequence \(sequence) of \(name) out of order")
+            }
+            lastSequences[name] = sequence
+        }
+        effectIndexes[batch.value] = RaftIndex(index)
+        for key in batch.keys {
+            switch batch.table {
+            case .keyed: contents[index].keyed[key] = batch.operation == .delete ? nil : batch.value
+            case .appended: contents[index].appended[key, default: []].append(batch.value)
+            }
+        }
+        return .applied
+    }
+}

@@ -1,0 +1,177 @@
+internal import MarbleDB
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+internal import NIOCore
+
+/// One stream on the node that a client has called. It sends what the production `LinkedWriteQueue` decides.
+final class GatewayStream {
+    private static let parkTimeout: VirtualNanoseconds = .milliseconds(250)
+    private static let commitTimeout: VirtualNanoseconds = .milliseconds(600)
+    private static let pollInterval: VirtualNanoseconds = .milliseconds(20)
+
+    let process: ShardProcess
+    /// Receives the outcome of each batch, in order.
+    var onOutcome: ((WriteOutcome) -> Void)?
+    private let id: UInt64
+    private let writer: TableWriter
+    private var queue = LinkedWriteQueue()
+    /// The writes in `queue`.
+    private var writes: [LinkedBatch] = []
+    private var writeCount = 0
+    private var isPolling = false
+    /// A batch was refused, or its outcome is unknown.
+    private var hasFailed = false
+    private var world: ShardWorld { process.world }
+
+    init(on process: ShardProcess, writer: TableWriter) {
+        (self.process, self.writer) = (process, writer)
+        id = process.world.random.next()
+    }
+
+    var isOpen: Bool { process.isRunning && !hasFailed }
+
+    func send(_ batch: SimulatedBatch) {
+        world.after(0, in: process) { [self] in
+            let (header, body, appMetadata) = batch.message
+            do {
+                guard
+                    let write = try writer.pieces(
+                        dataHeader: header, dataBody: body, appMetadata: appMetadata, streamID: id,
+                        seed: id)
+                else { throw DatabaseError(.internalError, "the batch has no pieces") }
+                queue.append(write)
+                writes.append(
+                    LinkedBatch(
+                        batch: batch, stream: id, position: writeCount,
+                        pieces: write.pieces.map(\.payload)))
+                writeCount += 1
+            } catch {
+                return world.fail(.progress, "batch \(batch.value) can't be encoded: \(error)")
+            }
+            advance()
+        }
+    }
+
+    private func advance() {
+        guard isOpen, queue.count > 0 else { return }
+        let root = process.root.driver.core
+        if let leader = root.leader {
+            // Either order must be safe. Committing first sends links of an earlier term to a new leader.
+            if world.random.chance(1, in: 2) { commit(at: leader) }
+            for parcel in queue.takeParcels(rootTerm: root.term) { park(parcel) }
+            commit(at: leader)
+        }
+        guard !isPolling else { return }
+        isPolling = true
+        world.after(Self.pollInterval, in: process) { [self] in
+            isPolling = false
+            advance()
+        }
+    }
+
+    // MARK: Parking
+
+    private func park(_ parcel: LinkedWriteQueue.Parcel) {
+        guard let leader = process.replica(of: parcel.shard)?.driver.core.leader else {
+            return queue.parkingFailed(parcel)
+        }
+        RemoteCall<RaftLink>.make(from: process, to: leader, timeout: Self.parkTimeout) {
+            server, reply in
+            guard server.tables != nil, let shard = server.replica(of: parcel.shard) else {
+                return reply(nil)
+            }
+            ProposalResults.propose([parcel.payload], to: shard) { results in
+                reply(
+                    (try? results[0].get()).map {
+                        RaftLink(shard: parcel.shard, index: $0.index, term: $0.term)
+                    })
+                server.world.didStep(server.machine)
+            }
+            server.flush(shard)
+            server.world.didStep(server.machine)
+        } completion: { [self] link in
+            guard let link else {
+                world.meet(.parkingFailed)
+                return queue.parkingFailed(parcel)
+            }
+            queue.parked(parcel, at: link)
+            advance()
+            world.didStep(process.machine)
+        }
+    }
+
+    // MARK: Committing
+
+    private func commit(at leader: RaftNodeID) {
+        let payloads = queue.takeCommits()
+        guard !payloads.isEmpty else { return }
+        let batches = Array(writes.prefix(payloads.count))
+        let isLate =
+            !world.isHealed && world.random.chance(world.profile.lateCommitPerMille, in: 1000)
+        let delay = isLate ? world.random.next(below: .milliseconds(1500)) : 0
+        RemoteCall<ProposalResults.Results>.make(
+            from: process, to: leader,
+            timeout: Self.commitTimeout + world.random.pick([0, delay]), extraDelay: delay
+        ) { server, reply in
+            // A late request may be forwarded to a later leader.
+            guard isLate, let current = server.root.driver.core.leader else {
+                return Self.serveCommit(payloads, of: batches, on: server, reply: reply)
+            }
+            server.world.send(from: server, to: current) {
+                Self.serveCommit(payloads, of: batches, on: $0, reply: reply)
+            }
+        } completion: { [self] results in
+            commitEnded(results)
+        }
+    }
+
+    private static func serveCommit(
+        _ payloads: [ByteBuffer], of batches: [LinkedBatch], on server: ShardProcess,
+        reply: @escaping (ProposalResults.Results) -> Void
+    ) {
+        guard server.tables != nil else {
+            return reply([.failure(RaftError(.notLeader, "a witness accepts no writes"))])
+        }
+        let (world, root) = (server.world, server.root)
+        let (first, term) = (root.driver.core.lastIndex + 1, root.driver.core.term)
+        var isRefused = false
+        ProposalResults.propose(payloads, to: root, haveLinks: true) { results in
+            if case .failure(let error) = results[0] { isRefused = error.code == .superseded }
+            reply(results)
+            world.didStep(server.machine)
+        }
+        if root.driver.core.lastIndex >= first {
+            world.checker.log.record(batches, from: first, term: term)
+        } else if isRefused {
+            let isSameTerm = RaftLinks.split(payloads[0])?.trailer.rootTerm == term
+            world.meet(isSameTerm ? .lateForFloor : .otherTerm)
+        }
+        server.flush(root)
+        world.didStep(server.machine)
+    }
+
+    /// - Parameter results: nil if there was no reply.
+    private func commitEnded(_ results: ProposalResults.Results?) {
+        var appliedCount = 0
+        var isUnknown = results == nil
+        for result in results ?? [] where !hasFailed && !isUnknown {
+            switch result {
+            case .success(let applied):
+                guard let outcome = try? WriteOutcome(decoding: applied.outcome) else {
+                    return world.fail(.exactlyOnce, "entry \(applied.index) has no valid outcome")
+                }
+                appliedCount += 1
+                world.checker.checkAnswer(outcome, to: writes.removeFirst().batch)
+                if case .failed = outcome { hasFailed = true }
+                onOutcome?(outcome)
+            case .failure(let error): isUnknown = error.code == .outcomeUnknown
+            }
+        }
+        if isUnknown {
+            world.meet(.outcomeUnknown)
+            hasFailed = true
+        }
+        queue.commitEnded(appliedCount: appliedCount)
+    }
+}

@@ -1,0 +1,145 @@
+internal import MarbleDB
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+
+/// A node's replica of the root or of a shard: the production driver, whose requests become events.
+final class GroupReplica: RaftDriverPorts {
+    /// Nil for the root.
+    let shard: Int?
+    let stateMachine: any RaftStateMachine
+    let snapshots: SnapshotStore
+    private(set) var isApplying = false
+    // Both are set once, as soon as the objects that they need exist.
+    private(set) var driver: RaftDriver!
+    unowned var process: ShardProcess!
+    private let logReports = LogReports()
+
+    init(
+        shard: Int?, stateMachine: any RaftStateMachine, snapshots: SnapshotStore,
+        configuration: RaftDriver.Configuration, recovered: RaftDriver.Recovered, now: RaftInstant
+    ) {
+        (self.shard, self.stateMachine, self.snapshots) = (shard, stateMachine, snapshots)
+        driver = RaftDriver(
+            configuration: configuration, recovered: recovered, ports: self, now: now)
+    }
+
+    var world: ShardWorld { process.world }
+
+    var groupID: RaftGroupID { shard.map(ShardPool.groupID(ofShard:)) ?? NodeProcess.groupID }
+
+    var name: String { "node \(process.id)'s \(shard.map { "shard \($0)" } ?? "root")" }
+
+    /// The tables, if this replica's entries are applied to them.
+    var tables: SimulatedTables? { shard == nil ? process.tables : nil }
+
+    /// Gives the driver an input, and flushes it.
+    func input(_ body: (RaftDriver, RaftInstant) -> Void) {
+        body(driver, process.now)
+        process.flush(self)
+    }
+
+    // MARK: Log
+
+    func write(_ write: RaftLogWrite) {
+        world.checker.log.record(write.entries, shard: shard)
+        if shard != nil, write.compactThrough != nil { world.meet(.shardLogCut) }
+        process.log.submit(.write(groupID, write, logReports), in: process)
+    }
+
+    func read(_ read: RaftLogRead) {
+        if read.purpose == .link { world.meet(.linkReadFromDisk) }
+        process.log.submit(.read(groupID, read, logReports), in: process)
+    }
+
+    func takeLogReports() {
+        if let failure = logReports.failure {
+            return world.fail(.recovery, "the log of \(name) fails: \(failure)")
+        }
+        let reports = logReports.take()
+        guard !reports.isEmpty else { return }
+        input { driver, now in
+            for report in reports {
+                switch report {
+                case .persisted(let sequence, let lastIndex):
+                    driver.logPersisted(sequence: sequence, through: lastIndex, now: now)
+                case .read(let read, let entries): driver.logRead(read, entries: entries, now: now)
+                case .space(let isLow): driver.logSpaceChanged(isLow: isLow, now: now)
+                }
+            }
+        }
+    }
+
+    // MARK: Peers
+
+    func send(_ batch: RaftBatch, to peer: RaftNodeID) -> Bool {
+        let (sender, shard, group) = (process.id, shard, groupID)
+        guard !world.mutedChannels.contains(.init(node: sender, group: group)),
+            !world.mutedChannels.contains(.init(node: peer, group: group))
+        else { return true }
+        // Only entries go through the codec: encoding every heartbeat would dominate the run time.
+        let message = batch.entries.isEmpty ? nil : WireMessage(batch, group: group)
+        for _ in 0..<(world.network.doubles() ? 2 : 1) {
+            world.send(from: process, to: peer) { receiver in
+                var batch = batch
+                if let message {
+                    guard let decoded = try? message.batch(from: sender, to: peer, group: group)
+                    else { return receiver.world.fail(.wholeMessagesAreRead, "\(message)") }
+                    batch = decoded
+                }
+                receiver.replica(of: shard)?.input { $0.receive(batch, now: $1) }
+            }
+        }
+        return true
+    }
+
+    func roleChanged(role: RaftRole, term: RaftTerm, leader: RaftNodeID?) {
+        guard role == .leader else { return }
+        world.note("\(name) leads in term \(term)")
+        world.didStep(process.machine)
+    }
+
+    // MARK: State
+
+    func apply(_ entries: [RaftEntry], through: RaftIndex) {
+        isApplying = true
+        let delayMax = shard == nil ? world.profile.base.applyDelayMax : 1
+        world.within(delayMax, in: process) { [self] in
+            isApplying = false
+            let outcomes = stateMachine.apply(entries)
+            if let tables {
+                world.checker.checkApplied(entries, outcomes: outcomes, on: process)
+                world.checker.checkState(of: process, at: through)
+                if world.random.chance(1, in: 4) { tables.database.runFileJobs() }
+            }
+            guard !process.machine.disk.isStopped else { return }
+            input { $0.applied(outcomes: outcomes, now: $1) }
+        }
+    }
+
+    func makeSnapshot(index: RaftIndex, term: RaftTerm) {
+        world.checker.checkDiscarding(through: index, by: self)
+        let members = driver.members(at: index)
+        let capture = Result { try stateMachine.snapshot() }
+        world.within(4 * world.profile.base.diskDelayMax, in: process) { [self] in
+            let name = SnapshotStore.Name(index: index, term: term)
+            do {
+                tables?.finishFiles()
+                guard !process.machine.disk.isStopped else { return }
+                try snapshots.write(
+                    name, capture.get(), members: members, keeping: driver.offeredIndices)
+                world.note("\(self.name) has a snapshot at \(index)")
+                input { $0.snapshotMade(index: index, now: $1) }
+                try snapshots.removeOlder(
+                    than: name, keeping: driver.offeredIndices, keepsPrevious: false)
+                tables?.database.snapshotsKept(try snapshots.indices())
+            } catch {
+                world.fail(.recovery, "\(self.name) can't write snapshot \(index): \(error)")
+            }
+        }
+    }
+
+    func installSnapshot(from peer: RaftNodeID, index: RaftIndex, term: RaftTerm) {
+        SnapshotInstall(.init(index: index, term: term), from: peer, into: self).begin()
+    }
+}

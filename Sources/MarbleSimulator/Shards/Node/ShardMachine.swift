@@ -1,0 +1,72 @@
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+
+/// A clock and a disk, on which processes start and crash.
+final class ShardMachine {
+    let id: RaftNodeID
+    /// The members that the node was configured with, or was told when it joined.
+    let initialMembers: RaftMembers
+    let clock: NodeClock
+    let disk = VirtualFileSystem()
+    private(set) var process: ShardProcess?
+    /// It was removed or lost, and never starts again.
+    private(set) var isOff = false
+    private unowned let world: ShardWorld
+    private var armedOperation: Int?
+
+    init(id: RaftNodeID, members: RaftMembers, world: ShardWorld) {
+        self.id = id
+        self.world = world
+        initialMembers = members
+        clock = NodeClock(
+            origin: world.random.next(below: .seconds(1000)),
+            skewPerMille: world.random.next(below: world.profile.base.clockSkewPerMilleMax + 1))
+    }
+
+    func start() {
+        guard process == nil, !isOff else { return }
+        do {
+            let started = try ShardProcess(machine: self, world: world)
+            process = started
+            world.note("node \(id) starts at root index \(started.root.driver.appliedIndex)")
+            world.after(0, in: started) { started.begin() }
+        } catch {
+            world.fail(.recovery, "node \(id) doesn't start: \(error)")
+        }
+    }
+
+    /// Ends the process, with or without the unsynced data, and restarts it later.
+    func crash() {
+        guard let process else { return }
+        self.process = nil
+        process.end()
+        disarm()
+        if disk.isStopped || world.random.chance(1, in: 2) {
+            let crash = world.random.pick(VirtualCrash.allCases)
+            world.note("node \(id) crashes, its disk \(crash)")
+            disk.crash(crash, random: &world.random)
+        } else {
+            world.note("node \(id)'s process ends")
+            disk.kill()
+        }
+        world.within(.milliseconds(world.random.pick([100, 100, 500, 2500]))) { self.start() }
+    }
+
+    func switchOff() {
+        isOff = true
+        process.take()?.end()
+    }
+
+    /// Cuts the power during one of the process's next disk operations.
+    func armPowerFailure() {
+        guard process != nil, armedOperation == nil else { return }
+        let operation = disk.operationCount + Int(world.random.next(below: 40))
+        disk.setFault(.stop, atOperation: operation)
+        armedOperation = operation
+    }
+
+    func disarm() {
+        if let operation = armedOperation.take() { disk.setFault(nil, atOperation: operation) }
+    }
+}

@@ -1,0 +1,93 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleEnvironment
+internal import MarbleReplication
+internal import NIOCore
+
+/// A node's production database, with a partitioned table that has a key and another that has none.
+struct SimulatedTables {
+    enum Table: String, CaseIterable {
+        case keyed, appended
+
+        var schema: ArrowSchema {
+            ArrowSchema(
+                [ArrowField("id", .int64, nullable: false), ArrowField("value", .int64)],
+                metadata: ["marble.partition_by": self == .keyed ? "id" : "*"])
+        }
+
+        var schemaMessage: ByteBuffer { ByteBuffer(bytes: ArrowIPC.encodeSchema(schema)) }
+    }
+
+    /// The rows of both tables.
+    struct Contents: Equatable {
+        var keyed: [Int64: Int64] = [:]
+        /// The values of each ID, in the order of a scan.
+        var appended: [Int64: [Int64]] = [:]
+    }
+
+    let database: Database
+
+    init(disk: VirtualFileSystem, profile: ShardProfile) {
+        database =
+            profile.sealedRowCount.map {
+                Database(
+                    configuration: DatabaseConfiguration(), fileSystem: disk,
+                    directory: "/node/tables", sealedRowCount: $0, hasThreads: false)
+            } ?? Database()
+        database.commands.setShardCount(profile.shardCount)
+    }
+
+    func has(_ table: Table) -> Bool { database.isPartitioned(table: table.rawValue) }
+
+    func createCommand(_ table: Table) throws -> ByteBuffer {
+        try database.createTableCommand(
+            name: table.rawValue, schemaMessage: table.schemaMessage,
+            primaryKey: table == .keyed ? ["id"] : [], ifNotExists: true)
+    }
+
+    func writer(_ table: Table) throws -> TableWriter {
+        try database.writer(table: table.rawValue, schemaMessage: table.schemaMessage)
+    }
+
+    func contents() throws -> Contents {
+        if let failure = database.failure { throw failure }
+        var contents = Contents()
+        try scan(.keyed) { id, value in
+            guard contents.keyed.updateValue(value, forKey: id) == nil else {
+                throw DatabaseError(.dataLoss, "a scan returns key \(id) twice")
+            }
+        }
+        try scan(.appended) { contents.appended[$0, default: []].append($1) }
+        return contents
+    }
+
+    private func scan(_ table: Table, row visit: (Int64, Int64) throws -> Void) throws {
+        guard has(table) else { return }
+        let scan = try database.scan(ScanRequest(table: table.rawValue))
+        while let batch = try scan.next() {
+            for row in 0..<batch.rowCount {
+                try visit(batch.columns[0].int64(at: row), batch.columns[1].int64(at: row))
+            }
+        }
+    }
+
+    // MARK: Files
+
+    /// Writes the files that a snapshot would wait for.
+    func finishFiles() {
+        // A merge can wait for the output of another.
+        for _ in 0..<4 where database.storage.compactions.contains(where: { $0.state != .done }) {
+            database.runFileJobs()
+        }
+    }
+
+    func copyFiles(namedBy snapshot: any RaftSnapshotSource, from peer: SimulatedTables?) throws {
+        for file in try database.missingFiles(for: snapshot) {
+            guard let peer else { throw RaftError(.transport, "the peer has stopped") }
+            let offset = try database.receivedByteCount(of: file)
+            let rest = try peer.database.readFile(file.name, at: offset, byteCountMax: 1 << 20)
+            try database.receive(rest, of: file, at: offset)
+            try database.finishReceiving(file)
+        }
+    }
+}

@@ -1,0 +1,113 @@
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+
+/// Injects faults at random times, and immediately after steps of the commit protocol.
+final class ShardFaults {
+    enum Kind: CaseIterable {
+        case crash, crashRootLeader, freeze
+        /// The power fails during one of a node's next disk operations.
+        case crashWithinDiskOperation
+        /// All nodes crash at once.
+        case powerFailure
+        case partition, isolate, oneWay
+        /// One node loses the messages of one group, while its other groups continue.
+        case muteGroup
+        /// The same for a shard's leader, which keeps appending entries that will be replaced.
+        case muteShardLeader
+        case healNetwork
+        case transferRootLeadership
+        case changeMembers
+        case loseMachine
+    }
+
+    private unowned let world: ShardWorld
+    private let administrator: ShardOperator
+
+    init(world: ShardWorld, administrator: ShardOperator) {
+        (self.world, self.administrator) = (world, administrator)
+    }
+
+    func begin() {
+        world.didStep = { self.considerFault(afterStepOf: $0) }
+        scheduleFault()
+    }
+
+    /// Ends all faults but the loss of machines.
+    func heal() {
+        world.isHealed = true
+        world.note("healing")
+        world.network.becomeReliable()
+        world.mutedChannels = []
+        administrator.wantedChangeCount = 0
+        for machine in world.machines {
+            machine.disarm()
+            machine.start()
+        }
+    }
+
+    private func scheduleFault() {
+        world.within(2 * world.profile.base.faultIntervalMax) { [self] in
+            guard !world.isHealed else { return }
+            inject(world.random.pick(world.profile.faults), at: world.random.pick(world.machines))
+            scheduleFault()
+        }
+    }
+
+    private func considerFault(afterStepOf machine: ShardMachine) {
+        guard !world.isHealed, machine.process != nil,
+            world.random.chance(world.profile.faultAtStepPerMille, in: 1000)
+        else { return }
+        world.meet(.faultAtStep)
+        world.after(0) { [self] in inject(world.random.pick([.crash, .freeze]), at: machine) }
+    }
+
+    private func inject(_ kind: Kind, at machine: ShardMachine) {
+        world.note("fault \(kind), node \(machine.id)")
+        let all = world.machines.map(\.id)
+        switch kind {
+        case .crash: machine.crash()
+        case .crashRootLeader: leader(of: nil)?.machine.crash()
+        case .freeze:
+            machine.process?.frozenUntil = world.now + world.random.next(below: .milliseconds(1500))
+        case .crashWithinDiskOperation: machine.armPowerFailure()
+        case .powerFailure: for machine in world.machines { machine.crash() }
+        case .partition:
+            let side = all.filter { _ in world.random.chance(1, in: 2) }
+            world.network.heal()
+            world.network.cut(between: side, and: all.filter { !side.contains($0) })
+        case .isolate:
+            world.network.heal()
+            world.network.cut(between: [machine.id], and: all)
+        case .oneWay: world.network.cut(from: machine.id, to: world.random.pick(all))
+        case .muteGroup:
+            mute(machine.id, shard: world.random.chance(1, in: 4) ? nil : randomShard())
+        case .muteShardLeader:
+            let shard = randomShard()
+            if let leader = leader(of: shard) { mute(leader.id, shard: shard) }
+        case .healNetwork: world.network.heal()
+        case .transferRootLeadership:
+            guard let leader = leader(of: nil) else { return }
+            world.after(0, in: leader) {
+                leader.root.input { _ = $0.transferLeadership(to: machine.id, now: $1) }
+            }
+        case .changeMembers: administrator.wantedChangeCount += world.random.pick([1, 3])
+        case .loseMachine: administrator.lose(machine)
+        }
+    }
+
+    private func randomShard() -> Int {
+        Int(world.random.next(below: UInt64(world.profile.shardCount)))
+    }
+
+    private func leader(of shard: Int?) -> ShardProcess? {
+        world.processes.first { $0.replica(of: shard)?.driver.core.role == .leader }
+    }
+
+    private func mute(_ node: RaftNodeID, shard: Int?) {
+        let channel = ShardWorld.Channel(
+            node: node, group: shard.map(ShardPool.groupID(ofShard:)) ?? NodeProcess.groupID)
+        world.mutedChannels.insert(channel)
+        world.within(.seconds(3)) { self.world.mutedChannels.remove(channel) }
+    }
+}

@@ -1,0 +1,102 @@
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+
+/// Administers the cluster through whichever node leads the root: creates the pool and the tables, and changes the members.
+final class ShardOperator {
+    /// How many membership changes are still to be started.
+    var wantedChangeCount = 0
+    /// Whether it appends entries that change nothing, which make the nodes snapshot and trim the root's log.
+    var fillsRootLog = false
+    private unowned let world: ShardWorld
+    /// Every set of voters that was proposed. Each keeps a majority that isn't lost.
+    private var voterSets: [[RaftNodeID]]
+    private var lost: [RaftNodeID] = []
+
+    init(world: ShardWorld) {
+        self.world = world
+        voterSets = [world.profile.founders.membership.voters]
+    }
+
+    func run() {
+        for process in world.dataProcesses where process.root.driver.core.role == .leader {
+            world.after(0, in: process) { self.administer(process) }
+        }
+        world.after(.milliseconds(20)) { self.run() }
+    }
+
+    /// Destroys a machine, unless a quorum might depend on it.
+    func lose(_ machine: ShardMachine) {
+        guard !machine.isOff, voterSets.allSatisfy({ survives($0, losing: lost + [machine.id]) })
+        else { return }
+        lost.append(machine.id)
+        machine.switchOff()
+        world.note("node \(machine.id) is lost permanently")
+        world.meet(.machineLost)
+    }
+
+    private func survives(_ voters: [RaftNodeID], losing lost: [RaftNodeID]) -> Bool {
+        2 * voters.count(where: lost.contains) < voters.count
+    }
+
+    private func administer(_ leader: ShardProcess) {
+        let root = leader.root
+        guard root.driver.core.role == .leader, root.driver.areMembersSettled,
+            let tables = leader.tables
+        else { return }
+        var members = root.driver.members
+        guard members.shardPool != nil else {
+            members.shardPool = ShardPool(
+                count: world.profile.shardCount, founders: members.membership)
+            return root.input { _ = $0.changeMembers(to: members, now: $1) }
+        }
+        startAndStopMachines(for: members)
+        let missing = SimulatedTables.Table.allCases.filter { fillsRootLog || !tables.has($0) }
+        if !missing.isEmpty, root.driver.appliedIndex == root.driver.core.lastIndex {
+            ProposalResults.propose(missing.compactMap { try? tables.createCommand($0) }, to: root)
+            {
+                _ in
+            }
+            leader.flush(root)
+        }
+        if wantedChangeCount > 0, leader.coordinator?.haveRootVoters == true {
+            change(members, at: root)
+        }
+    }
+
+    private func startAndStopMachines(for members: RaftMembers) {
+        for machine in world.machines where !machine.isOff && members.hasRemoved(machine.id) {
+            world.note("node \(machine.id) is removed")
+            world.meet(.memberRemoved)
+            machine.switchOff()
+        }
+        guard members.lastNodeID > world.machines.count else { return }
+        let joined = ShardMachine(
+            id: RaftNodeID(world.machines.count + 1), members: members, world: world)
+        world.machines.append(joined)
+        joined.start()
+    }
+
+    /// Adds a learner, removes one, or promotes or demotes a member.
+    private func change(_ members: RaftMembers, at root: GroupReplica) {
+        var targets = members.members.flatMap { member in
+            member.kind == .voter
+                ? [members.changing(member.nodeID, to: .learner)]
+                : Array(repeating: members.changing(member.nodeID, to: .voter), count: 3)
+                    + Array(repeating: members.removing(member.nodeID), count: 2)
+        }
+        if members.lastNodeID < ShardProfile.machineCountMax {
+            targets += repeatElement(members.adding(""), count: 2)
+        }
+        let target = world.random.pick(targets)
+        let (voters, witnesses) = (target.membership.voters, target.membership.witnesses)
+        guard voters.count(where: { !witnesses.contains($0) }) >= 2, survives(voters, losing: lost),
+            root.driver.changeMembers(to: target, now: root.process.now) == nil
+        else { return }
+        wantedChangeCount -= 1
+        voterSets.append(voters)
+        world.note("\(root.name) changes the members to \(target.membership)")
+        if voters != members.membership.voters { world.meet(.votersChanged) }
+        root.process.flush(root)
+    }
+}

@@ -1,0 +1,130 @@
+internal import MarbleRaft
+internal import MarbleReplication
+
+/// Simulates a cluster with partitioned tables: the production drivers of the root and the shards, their coordinator, the commit
+/// protocol and the database, with faults. A run is determined by its seed and step count.
+package final class ShardSimulation {
+    /// The result of a run.
+    package struct Report: Sendable {
+        package var violation: InvariantViolation?
+        /// The step at which the run ended.
+        package var step: Int
+        package var situations: [ShardSituation: Int]
+        /// Covers the time and node of every event.
+        package var traceHash: UInt64
+        package var traceTail: [String]
+    }
+
+    /// Twice the longest grace period, and time to catch up.
+    private static let phaseTimeMax: VirtualNanoseconds = .seconds(60)
+
+    private let world: ShardWorld
+    private let administrator: ShardOperator
+    private let faults: ShardFaults
+    private let clients: [ShardClient]
+
+    /// - Parameter onTraceLine: receives elections, faults and snapshots as they happen.
+    package init(seed: UInt64, onTraceLine: ((String) -> Void)? = nil) {
+        let world = ShardWorld(seed: seed, onTraceLine: onTraceLine)
+        self.world = world
+        administrator = ShardOperator(world: world)
+        faults = ShardFaults(world: world, administrator: administrator)
+        clients = (0..<world.profile.clientCount).map { ShardClient(number: $0, world: world) }
+    }
+
+    /// Runs this many events with faults, then heals the cluster and checks that it recovers. To be called once.
+    package func run(stepCount: Int) -> Report {
+        let founders = world.profile.founders
+        world.note("\(world.profile.shardCount) shards on \(founders.membership)")
+        world.machines = founders.members.map {
+            ShardMachine(id: $0.nodeID, members: founders, world: world)
+        }
+        for machine in world.machines { machine.start() }
+        for client in clients { client.run() }
+        administrator.run()
+        faults.begin()
+        while world.step < stepCount, world.violation == nil { world.runNextEvent() }
+        if world.violation == nil { checkRecovery() }
+        world.checker.checkHistory()
+        if world.checker.log.hasReleasedAbandonedPiece { world.meet(.pieceAbandoned) }
+        defer { world.end() }
+        return Report(
+            violation: world.violation, step: world.step, situations: world.situations,
+            traceHash: world.trace.value, traceTail: world.trace.tailLines)
+    }
+
+    // MARK: Liveness
+
+    private func checkRecovery() {
+        faults.heal()
+        let committedCount = world.checker.log.entries(of: nil).count
+        wait(until: "all nodes have caught up, and the shards have the root's members") {
+            world.processes.allSatisfy { $0.root.driver.appliedIndex >= committedCount }
+                && haveSameMembers
+        }
+        let start = world.now
+        wait(until: "every client has written") {
+            clients.allSatisfy { $0.lastAcknowledgedStart > start }
+        }
+        for client in clients { client.isActive = false }
+        wait(until: "every batch is answered") { clients.allSatisfy(\.isIdle) }
+        wait(until: "the leaders are spread evenly") { areLeadersEven }
+        let shards = 0..<world.profile.shardCount
+        let checker = world.checker
+        wait(until: "the floors have reached every piece") {
+            shards.allSatisfy { checker.log.floors[$0] ?? 0 >= checker.log.lastPiece(of: $0) }
+        }
+        administrator.fillsRootLog = true
+        wait(until: "every piece is discarded") {
+            world.dataProcesses.allSatisfy { process in
+                process.shards.enumerated().allSatisfy {
+                    $1.driver.core.firstIndex > checker.log.lastPiece(of: $0)
+                }
+            }
+        }
+        administrator.fillsRootLog = false
+        wait(until: "all nodes have applied the whole log") {
+            let count = checker.log.entries(of: nil).count
+            return world.processes.allSatisfy { $0.root.driver.appliedIndex == count }
+        }
+    }
+
+    private var haveSameMembers: Bool {
+        let memberships = world.processes.flatMap(\.replicas).map(\.driver.members.membership)
+        return memberships.allSatisfy { $0 == memberships[0] && !$0.isJoint }
+            && world.processes.allSatisfy { $0.coordinator?.haveRootVoters == true }
+    }
+
+    private var areLeadersEven: Bool {
+        let counts = world.dataProcesses.filter(\.root.driver.core.isElector).map { process in
+            process.shards.count { $0.driver.core.role == .leader }
+        }
+        return counts.reduce(0, +) == world.profile.shardCount
+            && (counts.max() ?? 0) - (counts.min() ?? 0) <= 1
+    }
+
+    private func wait(until goal: String, _ isReached: () -> Bool) {
+        let deadline = world.now + Self.phaseTimeMax
+        while world.violation == nil, !isReached() {
+            guard world.now < deadline else {
+                for replica in world.processes.flatMap(\.replicas) { world.note(replica.summary) }
+                return world.fail(.progress, "timed out waiting until \(goal)")
+            }
+            let pause = world.now + ShardProfile.heartbeatInterval
+            while world.now < pause, world.violation == nil { world.runNextEvent() }
+        }
+        if world.violation == nil { world.note(goal) }
+    }
+}
+
+extension GroupReplica {
+    fileprivate var summary: String {
+        let core = driver.core
+        return """
+            \(name): \(core.role) in term \(core.term), log \(core.firstIndex) to \(core.lastIndex), \
+            committed \(core.commitIndex), applied \(driver.appliedIndex), snapshot \
+            \(core.snapshotIndex), voters \(core.membership.voters), learners \
+            \(core.membership.learners)\(driver.awaitedLink.map { ", awaits \($0)" } ?? "")
+            """
+    }
+}

@@ -1,0 +1,121 @@
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+
+/// The environment of a run with shards: virtual time, the network, the machines, and the record of what happened.
+final class ShardWorld {
+    private struct Event {
+        /// The process in which the action runs; nil for clients and faults.
+        var process: ShardProcess?
+        var action: () -> Void
+    }
+
+    /// One group's messages to and from one node.
+    struct Channel: Hashable {
+        var node: RaftNodeID
+        var group: RaftGroupID
+    }
+
+    let profile: ShardProfile
+    var random: SplitMix64
+    var network: VirtualNetwork
+    /// Their messages are lost, so that a node's groups fall behind each other.
+    var mutedChannels: Set<Channel> = []
+    /// In the order of their IDs.
+    var machines: [ShardMachine] = []
+    var isHealed = false
+    /// Called after each step of the commit protocol, with the machine that took it.
+    var didStep: (ShardMachine) -> Void = { _ in }
+    private(set) lazy var checker = ShardChecker(world: self)
+
+    private(set) var now: VirtualNanoseconds = 0
+    private(set) var step = 0
+    private(set) var trace: Trace
+    private(set) var situations: [ShardSituation: Int] = [:]
+    private(set) var violation: InvariantViolation?
+    private var queue = EventQueue<Event>()
+    private var current: ShardProcess?
+
+    init(seed: UInt64, onTraceLine: ((String) -> Void)?) {
+        random = SplitMix64(seed: seed)
+        profile = ShardProfile(random: &random)
+        network = VirtualNetwork(
+            nodeCount: ShardProfile.machineCountMax, profile: profile.base, random: random.split())
+        trace = Trace(onLine: onTraceLine)
+    }
+
+    var processes: [ShardProcess] { machines.compactMap(\.process) }
+
+    /// The processes that have a database.
+    var dataProcesses: [ShardProcess] { processes.filter { $0.tables != nil } }
+
+    func process(of node: RaftNodeID) -> ShardProcess? {
+        machines.first { $0.id == node }?.process
+    }
+
+    // MARK: Events
+
+    /// Schedules an action. An action of a process waits while that is frozen, and is dropped once it has ended.
+    func after(
+        _ delay: VirtualNanoseconds, in process: ShardProcess? = nil, _ action: @escaping () -> Void
+    ) {
+        queue.schedule(Event(process: process, action: action), at: now + delay)
+    }
+
+    /// Schedules an action after a random delay.
+    func within(
+        _ delayMax: VirtualNanoseconds, in process: ShardProcess? = nil,
+        _ action: @escaping () -> Void
+    ) {
+        after(random.next(below: delayMax) + 1, in: process, action)
+    }
+
+    /// Runs an action on another node, unless the message is lost. A node's messages to itself always arrive.
+    func send(
+        from sender: ShardProcess, to node: RaftNodeID, extraDelay: VirtualNanoseconds = 0,
+        _ action: @escaping (ShardProcess) -> Void
+    ) {
+        guard sender.isRunning,
+            let delay = sender.id == node ? 1 : network.delay(from: sender.id, to: node)
+        else { return }
+        after(delay + extraDelay) { [unowned self] in
+            guard let receiver = process(of: node) else { return }
+            after(0, in: receiver) { action(receiver) }
+        }
+    }
+
+    func runNextEvent() {
+        guard let (due, event) = queue.next() else { return }
+        now = due
+        guard let process = event.process else { return event.action() }
+        guard process.isRunning else { return }
+        guard process.frozenUntil <= now else {
+            return queue.schedule(event, at: process.frozenUntil)
+        }
+        step += 1
+        trace.add(words: now, process.id)
+        current = process
+        event.action()
+        current = nil
+        if process.machine.disk.isStopped { process.machine.crash() }
+    }
+
+    /// Breaks the reference cycles of a finished run.
+    func end() {
+        for machine in machines { machine.switchOff() }
+        queue = EventQueue()
+        didStep = { _ in }
+    }
+
+    // MARK: Record
+
+    func note(_ text: String) { trace.add(note: text, at: now, step: step) }
+
+    func meet(_ situation: ShardSituation) { situations[situation, default: 0] += 1 }
+
+    /// Records the first violation. A machine that has lost power in this event has no visible behavior.
+    func fail(_ invariant: InvariantViolation.Invariant, _ detail: String) {
+        guard violation == nil, current?.machine.disk.isStopped != true else { return }
+        violation = InvariantViolation(invariant: invariant, detail: detail)
+    }
+}
