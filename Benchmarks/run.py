@@ -136,7 +136,7 @@ def main():
         elif name == "tables":
             run_tables(min(arguments.rounds, 3))
         elif name == "partitions":
-            run_partitions(rounds)
+            run_partitions(arguments.rounds)
         elif name == "failover":
             run_failover(min(arguments.rounds, 3))
         elif name == "sql":
