@@ -2,13 +2,14 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 from urllib.parse import urlsplit
 
 import pyarrow as pa
 import pytest
-from rig.client import Access, write
+from rig.client import Access, read_system, write
 from rig.processes import binary, wait_until
 from selenium import webdriver
 from selenium.webdriver.common.keys import Keys
@@ -231,6 +232,36 @@ def test_the_cluster_is_shown(cluster, open_page):
     leader = cluster.leader().number
     page.wait(lambda: f"Node {leader} is the leader" in page.text("#cluster-note"), "the leader")
     page.wait(lambda: "commits/s" in page.text("#rates"), "rates")
+    assert not page.texts("#shards")
+
+
+def test_shards_and_partition_keys_are_shown(make_cluster, open_page):
+    cluster = make_cluster()
+    node = cluster.nodes[0]
+    write(node, "ordinary", pa.table({"id": [1]}))
+    keys = {"marble.primary_key": f"{HOSTILE},id", "marble.partition_by": f"{HOSTILE},id"}
+    write(node, "orders", pa.table({HOSTILE: range(600), "id": range(600)}, metadata=keys))
+    page = open_page(node)
+    page.wait(lambda: len(page.texts("#tables .name")) == 2, "the tables")
+    assert page.texts("#tables .partition") == [f"partitioned by {HOSTILE}, id"]
+
+    def shards():
+        return [row.split("\t") for row in page.texts("#shards tbody tr")]
+
+    spread = "12 of 12 shards have a leader: 4 on node 1, 4 on node 2, 4 on node 3."
+    wait_until(lambda: page.text("#shards p") == spread, 60, "the page shows even leaders")
+    expected = [
+        [str(each["shard"]), f"node {each['leader']}", str(each["rows"]), "healthy"]
+        for each in read_system(node, "shards").to_pylist()
+    ]
+    assert [[*row[:3], row[4]] for row in shards()] == expected
+    assert sum(int(row[2]) for row in shards()) == 600
+    assert all(re.fullmatch(r"[1-9][\d.]* (B|KiB)", row[3]) for row in shards())
+
+    for other in cluster.nodes[1:]:
+        other.kill()
+    page.wait(lambda: page.text("#shards p") == "0 of 12 shards have a leader.", "no leaders")
+    assert {(row[1], row[4]) for row in shards()} == {("none", "no leader")}
 
 
 def test_a_node_that_is_gone_is_named_so(make_cluster, open_page):

@@ -205,6 +205,8 @@ def test_prometheus_scrapes_a_cluster(cluster, table, tmp_path):
         return [each["value"][1] for each in answer["data"]["result"]]
 
     write(cluster.leader(), table, events(0, 10))
+    partitioned = events(0, 10).replace_schema_metadata({"marble.partition_by": "*"})
+    write(cluster.leader(), f"{table}_partitioned", partitioned)
     act(cluster.leader(), "compact", {"table": table})
     location = [tmp_path / "backups", "--endpoint", cluster.leader().endpoint]
     subprocess.run([binary("marble"), "backup", *location], check=True, timeout=60)
@@ -212,12 +214,18 @@ def test_prometheus_scrapes_a_cluster(cluster, table, tmp_path):
     try:
         wait_until(lambda: query('up{job="marble"}') == ["1"] * 3, 60, "all nodes are scraped")
         wait_until(
-            lambda: query('sum(raft_role{role="leader"})') == ["1"], 60, "one leader is seen"
+            lambda: query('sum(raft_role{group="1",role="leader"})') == ["1"],
+            60,
+            "one leader is seen",
         )
+        # The panel shows the root's leader, not those of the shards.
+        panels = {panel["title"]: panel for panel in json.loads(DASHBOARD.read_text())["panels"]}
+        wait_until(lambda: query("sum(shard_leaders)") == ["12"], 60, "all shards have a leader")
+        assert query(panels["Leader"]["targets"][0]["expr"]) == ["1"]
         assert query("count(log_sync_duration_seconds_bucket) > 0")
         # An expression that Prometheus can't read is an error, and none of the alerts is for a healthy cluster.
         assert query('ALERTS{alertname!="MarbleDiskFillsUp"}') == []
-        for panel in json.loads(DASHBOARD.read_text())["panels"]:
+        for panel in panels.values():
             for target in panel["targets"]:
                 expression = target["expr"].replace("$__rate_interval", "5s")
                 # Nothing has failed, and a cluster may elect its leader at once.
