@@ -123,8 +123,8 @@ public struct MarbleTable: Sendable, Hashable, Codable {
     public var name: String
     /// The primary key columns, in order; empty if the table has no key.
     public var key: [String]
-    /// The partition key: primary key columns, or `["*"]` for a partitioned table without a key;
-    /// `nil` if the table isn't partitioned.
+    /// The partition key: primary key columns in key order, or `["*"]` for a partitioned table
+    /// without a key; `nil` if the table isn't partitioned.
     public var partitionBy: [String]?
     /// The number of rows.
     public var rowCount: Int

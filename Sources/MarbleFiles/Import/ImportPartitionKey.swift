@@ -42,12 +42,12 @@ struct ImportPartitionKey {
         }
     }
 
-    /// The names as the table spells them; nil if they are not a valid partition key.
+    /// The names as the primary key spells and orders them; nil if they are not a valid partition key.
     private static func resolve(_ names: [String], key: [String]) -> [String]? {
         if names == ["*"] { return key.isEmpty ? names : nil }
         let fields = key.map { ArrowField($0, .null) }
         let positions = names.compactMap(fields.position(matching:))
-        return Set(positions).count == names.count ? positions.map { key[$0] } : nil
+        return Set(positions).count == names.count ? positions.sorted().map { key[$0] } : nil
     }
 
     private static func list(_ names: [String]) -> String {

@@ -90,19 +90,6 @@ struct TableChangeRun: Sendable {
             reads: creation.reads, tables: [])
     }
 
-    /// The schema of a new table, with its partition key.
-    private func schema(
-        of creation: SQLCreation, _ columns: ArrowSchema, primaryKey: [String]
-    ) throws -> ArrowSchema {
-        guard let partitionKey = creation.partitionKey else { return columns }
-        let schema = try partitionKey.applied(to: columns, primaryKey: primaryKey)
-        // A leader of an earlier release would ignore the metadata, so this node checks that all members support it.
-        let change = CatalogChange.create(
-            table: creation.table, schema: schema, primaryKey: primaryKey)
-        try withStatus { () throws(DatabaseError) in try change.check(in: host.database) }
-        return schema
-    }
-
     private func createEmpty(
         _ creation: SQLCreation, _ publication: TablePublication, replaces: Bool
     ) async throws -> Int64 {
@@ -114,7 +101,7 @@ struct TableChangeRun: Sendable {
             from: try await find("SELECT * FROM \(SQLChange.target)").schema)
         let definition = try SQLTableDefinition(try await find(SQLTableDefinition.query))
         let primaryKey = definition.primaryKey(in: columns)
-        let schema = try schema(of: creation, definition.schema(columns), primaryKey: primaryKey)
+        let schema = try creation.schema(definition.schema(columns), primaryKey: primaryKey)
         func change(_ name: String) -> CatalogChange {
             .create(table: name, schema: schema, primaryKey: primaryKey)
         }
@@ -150,7 +137,7 @@ struct TableChangeRun: Sendable {
                         _ = try decoder.decode(data)
                         guard let found = decoder.schema else { return }
                         let columns = FlightSQLColumn.removed(from: found).withoutNullType
-                        let schema = try schema(of: creation, columns, primaryKey: [])
+                        let schema = try creation.schema(columns, primaryKey: [])
                         try await host.apply(
                             .create(table: stagingTable, schema: schema, primaryKey: []), context)
                     }
@@ -244,6 +231,13 @@ struct SQLColumnChanges {
             fields.append(kept)
         }
         schema = ArrowSchema(fields, metadata: table.metadata)
+    }
+}
+
+extension SQLCreation {
+    /// The schema of the new table, with its partition key.
+    fileprivate func schema(_ columns: ArrowSchema, primaryKey: [String]) throws -> ArrowSchema {
+        try partitionKey?.applied(to: columns, primaryKey: primaryKey) ?? columns
     }
 }
 
