@@ -40,6 +40,22 @@ enum PartitionKey {
             reason: .schemaMismatch)
     }
 
+    /// Throws for a name of a partition column that the option's value couldn't hold.
+    static func checkNames(_ columns: [String], table: String) throws(DatabaseError) {
+        for column in columns
+        where column.isEmpty || column == anyShard || Self.columns(in: column) != [column] {
+            throw DatabaseError(
+                .invalidArgument,
+                "table \"\(table)\": a partition column can't be named \(shown(column)); use a name without commas and surrounding spaces, other than *"
+            )
+        }
+    }
+
+    private static func columns(in text: String) -> [String] {
+        text.split(separator: ",", omittingEmptySubsequences: false)
+            .map { $0.trimmingCharacters(in: CharacterSet(charactersIn: " ")) }
+    }
+
     private static func keyMask(
         _ text: String, primaryKey: [String], table: String
     ) throws(DatabaseError) -> UInt16 {
@@ -48,8 +64,7 @@ enum PartitionKey {
                 .invalidArgument,
                 "table \"\(table)\" can't be partitioned by \(shown(text)): \(flaw)")
         }
-        let columns = text.split(separator: ",", omittingEmptySubsequences: false)
-            .map { $0.trimmingCharacters(in: CharacterSet(charactersIn: " ")) }
+        let columns = columns(in: text)
         guard !primaryKey.isEmpty else {
             guard columns == [anyShard] else {
                 throw refusal(
@@ -73,6 +88,7 @@ enum PartitionKey {
             }
             mask |= 1 << position
         }
+        try checkNames(columns, table: table)
         return mask
     }
 

@@ -77,7 +77,6 @@ package final class CommandBuilder: Sendable {
         let table = try catalog.find(name)
         let (schema, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "the stream to table \"\(name)\"")
-        try PartitionKey.check(schema, agreesWith: table)
         return try TableWriter(
             table: table, schema: schema, configuration: configuration, isRefused: isRefused,
             tableIDs: tableIDs)
@@ -119,7 +118,6 @@ package final class CommandBuilder: Sendable {
             definition = try TableDefinition(
                 name: name, schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(typed)),
                 primaryKey: table.primaryKey, partitioning: table.partitioning)
-            try PartitionKey.check(schema, agreesWith: table)
             preparation = .alter(table, definition)
         } else {
             definition = try self.definition(
@@ -193,6 +191,7 @@ package final class CommandBuilder: Sendable {
         if metadata[PartitionKey.metadataKey] != partitionKey {
             try PartitionKey.check(schema, agreesWith: table)
         }
+        try PartitionKey.checkNames(table.partitioning?.hashed(primaryKey) ?? [], table: name)
         if let partitionKey { metadata[PartitionKey.metadataKey] = partitionKey }
         let message = ByteBuffer(
             bytes: ArrowIPC.encodeSchema(ArrowSchema(schema.fields, metadata: metadata)))

@@ -52,6 +52,7 @@ public final class TableWriter: Sendable {
                     + "but table \"\(table.name)\" has (\(table.primaryKey.joined(separator: ", "))); "
                     + "leave out marble.primary_key, or write to another table")
         }
+        try PartitionKey.check(schema, agreesWith: table)
         hasMissingTypes = table.schema(typedAs: schema) != nil
         columns = try StreamColumns(schema, of: table, isNew: preparation?.createsTable ?? false)
     }
