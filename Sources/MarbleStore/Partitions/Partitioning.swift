@@ -17,26 +17,39 @@ package struct Partitioning: Sendable, Equatable {
     }
 
     /// The shard of the rows whose hashed columns have these key bytes.
+    ///
+    /// If those are the whole key, eight consecutive keys share a shard, and consecutive blocks of eight are spread evenly. Rows
+    /// with ascending keys are then split and merged in runs, and a block is too small to skew a shard.
+    ///
+    /// - Parameter keyColumnCount: how many columns the primary key has.
     @inline(__always)
-    func shard(ofKey key: UnsafeRawBufferPointer) -> Int {
+    func shard(ofKey key: UnsafeRawBufferPointer, keyColumnCount: Int) -> Int {
         var hash = UInt64(truncatingIfNeeded: key.count)
         var offset = 0
-        while key.count - offset >= 8 {
+        while key.count - offset > 8 {
             let word = key.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
             hash = Self.mix(hash ^ UInt64(bigEndian: word))
             offset += 8
         }
-        if offset < key.count {
-            hash = Self.mix(hash ^ key[offset...].reduce(0) { $0 << 8 | UInt64($1) })
+        let last =
+            key.count - offset == 8
+            ? UInt64(bigEndian: key.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+            : key[offset...].reduce(0) { $0 << 8 | UInt64($1) }
+        if keyMask.nonzeroBitCount == keyColumnCount {
+            hash = Self.mix(hash ^ (last >> 16)) &+ ((last & 0xFFFF) >> 3) &* Self.goldenRatio
+        } else {
+            hash = Self.mix(hash ^ last)
         }
         // Each shard has a range of the hashes, so that a shard can be split without moving the rows of others.
         return Int(hash.multipliedFullWidth(by: UInt64(shardCount)).high)
     }
 
+    private static let goldenRatio: UInt64 = 0x9E37_79B9_7F4A_7C15
+
     /// The output function of SplitMix64 (Steele, Lea and Flood, 2014). The Bloom filters use an unrelated hash.
     @inline(__always)
     private static func mix(_ value: UInt64) -> UInt64 {
-        var value = value &+ 0x9E37_79B9_7F4A_7C15
+        var value = value &+ goldenRatio
         value = (value ^ value >> 30) &* 0xBF58_476D_1CE4_E5B9
         value = (value ^ value >> 27) &* 0x94D0_49BB_1331_11EB
         return value ^ value >> 31
@@ -47,7 +60,9 @@ package struct Partitioning: Sendable, Equatable {
     /// - Parameter keyColumns: the positions of the primary key's columns in the batch, in key order.
     func shards(of batch: ArrowRecordBatch, keyColumns: [Int]) -> [UInt8] {
         let keys = ChunkKeys(of: batch, columns: hashed(keyColumns))
-        return (0..<keys.count).map { row in keys.withKey(row) { UInt8(shard(ofKey: $0)) } }
+        return (0..<keys.count).map { row in
+            keys.withKey(row) { UInt8(shard(ofKey: $0, keyColumnCount: keyColumns.count)) }
+        }
     }
 
     /// Divides a batch of a table with a key among the shards. Rows keep their order, and empty pieces are omitted.
@@ -59,29 +74,25 @@ package struct Partitioning: Sendable, Equatable {
         let shards = shards(of: batch, keyColumns: keyColumns)
         guard let first = shards.first else { return [] }
         if shards.allSatisfy({ $0 == first }) { return [ShardRows(shard: Int(first), rows: batch)] }
-        // A counting sort of the rows by shard.
-        var ends = [Int](repeating: 0, count: shardCount + 1)
-        for shard in shards { ends[Int(shard) + 1] += 1 }
-        for shard in 0..<shardCount { ends[shard + 1] += ends[shard] }
-        let starts = ends
-        let runs = [ArrowGather.Run](unsafeUninitializedCapacity: shards.count) { runs, count in
-            for (row, shard) in shards.enumerated() {
-                runs.initializeElement(
-                    at: ends[Int(shard)], to: .init(source: 0, start: Int32(row), count: 1))
-                ends[Int(shard)] += 1
-            }
-            count = shards.count
+        var runs = [[ArrowGather.Run]](repeating: [], count: shardCount)
+        var start = 0
+        for row in 1...shards.count where row == shards.count || shards[row] != shards[start] {
+            runs[Int(shards[start])].append(
+                ArrowGather.Run(source: 0, start: Int32(start), count: Int32(row - start)))
+            start = row
         }
         var pieces: [ShardRows] = []
         do throws(ArrowError) {
             var gather = ArrowGather(schema: batch.schema, rowCountMax: .max, byteCountMax: .max)
             let sources = [Int32(try gather.addSource(batch))]
-            for shard in 0..<shardCount where starts[shard] < ends[shard] {
-                var left = runs[starts[shard]..<ends[shard]]
+            for shard in 0..<shardCount where !runs[shard].isEmpty {
+                var left = runs[shard][...]
                 while !left.isEmpty {
                     left.removeFirst(
-                        gather.append(left, numbers: sources, runRowCountMax: 1, rowCountMax: .max)
-                            .runCount)
+                        gather.append(
+                            left, numbers: sources, runRowCountMax: .max, rowCountMax: .max
+                        )
+                        .runCount)
                 }
                 pieces.append(ShardRows(shard: shard, rows: try gather.finish()))
             }

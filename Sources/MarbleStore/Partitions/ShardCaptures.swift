@@ -19,7 +19,12 @@ package final class ShardCaptures: Sendable {
         guard let keys = condition.keyBounds(partitioning.hashed(keyColumns)).points else {
             return nil
         }
-        return capture(of: keys.map { $0.withUnsafeBytes(partitioning.shard(ofKey:)) })
+        return capture(
+            of: keys.map { key in
+                key.withUnsafeBytes {
+                    partitioning.shard(ofKey: $0, keyColumnCount: keyColumns.count)
+                }
+            })
     }
 
     /// The shards that can have rows with some keys, as one capture; nil if all can.
