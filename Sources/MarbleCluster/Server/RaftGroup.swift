@@ -254,7 +254,8 @@ final class RaftGroup: @unchecked Sendable {
         publishCommit(driver.core.commitIndex)
         publishLease(driver.core.leaseEnd)
         publishReads(driver.readProgress)
-        armTimer(driver.nextDeadline)
+        // `RaftShards` ticks the leaders of shards together, so that their heartbeats share a packet.
+        if !isShard || driver.core.role != .leader { armTimer(driver.nextDeadline) }
         if let index = driver.core.contradictedIndex {
             link?.diverged(at: index, from: driver.core)
         }
@@ -305,11 +306,16 @@ final class RaftGroup: @unchecked Sendable {
             deadline: .uptimeNanoseconds(deadline.nanoseconds)
         ) {
             self.timerDeadline = nil
-            guard let driver = self.driver, !self.isStopped else { return }
-            let now = Self.now()
-            if driver.nextDeadline <= now { driver.tick(now: now) }
-            self.flush()
+            self.tick()
         }
+    }
+
+    /// Lets the driver do what is due.
+    func tick() {
+        guard let driver, !isStopped else { return }
+        let now = Self.now()
+        if driver.nextDeadline <= now { driver.tick(now: now) }
+        flush()
     }
 
     // MARK: Apply thread

@@ -88,28 +88,29 @@ package final class RaftShards: @unchecked Sendable {
                 log: root.log, snapshots: shard.snapshots, stateMachine: shard.stateMachine,
                 link: self, workers: workers, transferThread: root.transferThread,
                 metrics: root.metrics, logger: logger, logLogger: root.logLogger)
-            group.start(
-                pool.configuration(ofShard: number, root: root.driver.configuration),
-                recovered: shard.recovered)
+            var configuration = pool.configuration(ofShard: number, root: root.driver.configuration)
+            // A heartbeat is due at every tick, even an early one.
+            configuration.core.heartbeatInterval /= 2
+            group.start(configuration, recovered: shard.recovered)
             return group
         }
         running.withLockedValue { $0 = Running(groups: groupsOnLoop, workers: workers) }
         coordinator = ShardCoordinator(
             root: root.driver, shards: groupsOnLoop.map(\.driver), now: RaftGroup.now())
+        for group in groupsOnLoop { group.flush() }
+        root.flush()
         let interval = TimeAmount(root.driver.configuration.core.heartbeatInterval)
         ticker = root.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { _ in
-            self.coordinate { $0.tick(now: RaftGroup.now()) }
+            self.tick()
         }
         root.logger.info("shards started", metadata: ["count": "\(pool.count)"])
     }
 
-    /// Calls the coordinator, and carries out what follows. On the loop.
-    func coordinate(_ body: (ShardCoordinator) -> Void) {
-        guard let coordinator else { return }
+    private func tick() {
         guard !root.isStopped else { return stop() }
-        body(coordinator)
-        for group in groupsOnLoop { group.flush() }
-        root.flush()
+        coordinator?.tick(now: RaftGroup.now())
+        for group in groupsOnLoop where group.driver.core.role == .leader { group.tick() }
+        if root.driver.core.role == .leader { root.flush() }
     }
 
     /// Hands over all shards that this node leads, and waits for that at most for the given time.
