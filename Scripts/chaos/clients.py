@@ -17,8 +17,10 @@ from rig.client import OPTIONS
 from .history import READ, WRITE, Operation
 from .nodes import IsolatedCluster, IsolatedNode
 
-TABLE = "registers"
-KEYS = range(8)
+PARTITIONED_TABLE = "partitioned_registers"
+#: The keys of each table. No key is in both, so one history covers both tables.
+TABLES = {"registers": range(8), PARTITIONED_TABLE: range(8, 16)}
+KEYS = [key for keys in TABLES.values() for key in keys]
 KEY_SCHEMA = pa.schema([pa.field("key", pa.int64(), nullable=False)])
 SCHEMA = KEY_SCHEMA.append(pa.field("value", pa.int64()))
 #: Seconds that one call may take, and for which a node is left alone after it has failed.
@@ -55,11 +57,19 @@ class Connections:
             each.close()
 
 
+def table_of(key: int) -> str:
+    return next(table for table, keys in TABLES.items() if key in keys)
+
+
 def read_rows(
-    client: flight.FlightClient, consistency: str, key: int | None = None, timeout: float = TIMEOUT
+    client: flight.FlightClient,
+    table: str,
+    consistency: str,
+    key: int | None = None,
+    timeout: float = TIMEOUT,
 ) -> dict[int, int]:
     """Reads all rows, or those with this key, as values by key."""
-    ticket: dict[str, Any] = {"table": TABLE, "consistency": consistency}
+    ticket: dict[str, Any] = {"table": table, "consistency": consistency}
     if key is not None:
         ticket |= {"where": "key = ?", "params": [key]}
     options = flight.FlightCallOptions(timeout=timeout)
@@ -125,23 +135,22 @@ class Client(threading.Thread):
                 draw = self.random.random()
                 key = self.random.choice(KEYS)
                 if draw < 0.5:
-                    self._read(key if draw < 0.48 else None)
+                    self._read(table_of(key), key if draw < 0.48 else None)
                 else:
                     self._write(key, None if draw < 0.55 else next(self.values))
             self.has_finished = True
         finally:
             self._connections.close()
 
-    def _read(self, key: int | None) -> None:
+    def _read(self, table: str, key: int | None) -> None:
         node = self._choose()
         start = time.monotonic_ns()
         try:
-            rows = self._answered(node, read_rows, self.consistency, key)
+            rows = self._answered(node, read_rows, table, self.consistency, key)
         except (Refused, Unanswered):
             return
-        self.history += seen(
-            rows, KEYS if key is None else [key], start, f"client {self.number}, node {node.number}"
-        )
+        keys = TABLES[table] if key is None else [key]
+        self.history += seen(rows, keys, start, f"client {self.number}, node {node.number}")
 
     def _write(self, key: int, value: int | None) -> None:
         metadata = {
@@ -160,7 +169,7 @@ class Client(threading.Thread):
             node = self._choose()
             asked.append(str(node.number))
             try:
-                self._answered(node, write_batch, TABLE, batch, metadata)
+                self._answered(node, write_batch, table_of(key), batch, metadata)
             except Unanswered:
                 continue
             except Refused:

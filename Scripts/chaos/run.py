@@ -16,17 +16,31 @@ import pyarrow as pa
 from pyarrow import flight
 from rig.client import connected, create_table
 from rig.processes import ROOT, wait_until
+from rig.shards import partitioned, shards_of
 
-from .clients import KEYS, SCHEMA, TABLE, TIMEOUT, Client, read_rows, seen
+from . import batches
+from .clients import PARTITIONED_TABLE, SCHEMA, TABLES, TIMEOUT, Client, read_rows, seen
 from .faults import KINDS, Faults, Planned, schedule
 from .history import READ, WRITE, Operation, report, save, violation
 from .network import run
 from .nodes import IsolatedCluster, IsolatedNode
 from .swift import SwiftClient
-from .transactions import SETUP, FinalState, Outcome, TransactionClient, anomalies, execute
+from .transactions import (
+    ORDINARY,
+    PARTITIONED,
+    FinalState,
+    Outcome,
+    Tables,
+    TransactionClient,
+    anomalies,
+    execute,
+)
 
 CLIENTS = [Client] * 5 + [SwiftClient] * 2
+#: For each set of tables.
 TRANSACTION_CLIENTS = 3
+#: The partitioned tables that receive numbered batches, with their primary keys.
+BATCH_TABLES = {"inserted_batches": batches.KEY, "appended_batches": []}
 #: Seconds that the cluster has to recover once everything is mended.
 RECOVERY = 120
 
@@ -80,9 +94,16 @@ class Run:
         ]
         self.history: list[Operation] = []
         self.sql_clients = [
-            TransactionClient(number, lambda: list(self.cluster.nodes), options.seed, TIMEOUT)
-            for number in range(TRANSACTION_CLIENTS)
+            TransactionClient(number, self._nodes, options.seed, TIMEOUT, tables)
+            for number, tables in enumerate([ORDINARY, PARTITIONED] * TRANSACTION_CLIENTS)
         ]
+        self.batch_workloads = [
+            batches.BatchWorkload(table, self._nodes, options.seed, TIMEOUT)
+            for table in BATCH_TABLES
+        ]
+
+    def _nodes(self) -> list[IsolatedNode]:
+        return list(self.cluster.nodes)
 
     @property
     def now(self) -> float:
@@ -94,28 +115,42 @@ class Run:
     def execute(self) -> int:
         try:
             self.cluster.start()
-            create_table(self.cluster.nodes[0], TABLE, SCHEMA, ["key"])
-            with connected(self.cluster.nodes[0]) as connection:
-                for statement in SETUP:
-                    execute(connection, statement)
+            self._create_tables()
             self.began = time.monotonic()
             for client in (*self.clients, *self.sql_clients):
                 client.start()
+            for workload in self.batch_workloads:
+                workload.start()
             self._make_trouble()
             self._recover()
+            self._check_batches()
             self._check_transactions()
-            self._compare()
+            for table in TABLES:
+                self._compare(table)
             problem = None
         except (Failure, TimeoutError, flight.FlightError, pa.ArrowException) as error:
             problem = str(error)
         finally:
             for client in (*self.clients, *self.sql_clients):
                 client.stopping.set()
+            for workload in self.batch_workloads:
+                workload.stop()
             self.cluster.stop()
             for client in self.clients:
                 if client.ident is not None:
                     client.join(RECOVERY)
         return self._judge(problem)
+
+    def _create_tables(self) -> None:
+        node = self.cluster.nodes[0]
+        for table in TABLES:
+            schema = partitioned(SCHEMA, "key") if table == PARTITIONED_TABLE else SCHEMA
+            create_table(node, table, schema, ["key"])
+        for table, key in BATCH_TABLES.items():
+            create_table(node, table, partitioned(batches.SCHEMA, *key), key)
+        with connected(node) as connection:
+            for statement in (*ORDINARY.setup(), *PARTITIONED.setup()):
+                execute(connection, statement)
 
     # While it runs
 
@@ -168,6 +203,12 @@ class Run:
         for node in self.cluster.nodes:
             wait_until(lambda node=node: self._serves(node), RECOVERY, f"node {node.number} serves")
         self.say("all nodes serve")
+        for node in self.cluster.nodes:
+            wait_until(
+                lambda node=node: all(shard["healthy"] for shard in shards_of(node)),
+                RECOVERY,
+                f"the shards of node {node.number} are healthy",
+            )
         written = [len(each.history) for each in self.clients]
         for client, before in zip(self.clients, written, strict=True):
             wait_until(
@@ -188,6 +229,22 @@ class Run:
         except (flight.FlightError, pa.ArrowException):
             return False
 
+    def _check_batches(self) -> None:
+        """The clients must resume after the faults, and every node must have all batches."""
+        clients = [each for workload in self.batch_workloads for each in workload.clients]
+        for client, before in [(each, each.count) for each in clients]:
+            wait_until(
+                lambda client=client, before=before: client.count > before,
+                RECOVERY,
+                f"client {client.number} of {client.table} resumes",
+            )
+        for workload in self.batch_workloads:
+            found = workload.finish(RECOVERY)
+            written = sum(each.count for each in workload.writers)
+            self.say(f"{workload.table}: {written} batches, {workload.reader.count} reads")
+            if found:
+                raise Failure("\n".join(found[:10]))
+
     def _check_transactions(self) -> None:
         for client in self.sql_clients:
             client.stopping.set()
@@ -195,25 +252,32 @@ class Run:
             client.join(RECOVERY)
             if not client.has_finished:
                 raise Failure(f"SQL client {client.number} has not finished")
+        for tables in (ORDINARY, PARTITIONED):
+            self._check_isolation(tables)
+
+    def _check_isolation(self, tables: Tables) -> None:
         with connected(self.cluster.nodes[0]) as connection:
-            final = FinalState.read(connection)
-        history = [each for client in self.sql_clients for each in client.history]
+            final = FinalState.read(connection, tables)
+        clients = [each for each in self.sql_clients if each.tables == tables]
+        history = [each for client in clients for each in client.history]
         outcomes = Counter(each.outcome for each in history)
-        self.say(f"transactions: {', '.join(f'{outcomes[o]} {o.value}' for o in Outcome)}")
+        counts = ", ".join(f"{outcomes[o]} {o.value}" for o in Outcome)
+        kind = "partitioned" if tables.is_partitioned else "ordinary"
+        self.say(f"transactions on {kind} tables: {counts}")
         found = anomalies(history, final)
         if found or not any(final.lists.values()):
             raise Failure("\n".join(found[:10]) or "no transaction has committed")
 
-    def _compare(self) -> None:
+    def _compare(self, table: str) -> None:
         """All nodes must have the same rows; what they say belongs to the history."""
         self.cluster.wait_applied(RECOVERY)
         contents = {}
         for node in self.cluster.nodes:
             with connected(node) as client:
                 start = time.monotonic_ns()
-                rows = read_rows(client, "linearizable", timeout=60)
-                self.history += seen(rows, KEYS, start, f"the end, node {node.number}")
-                contents[node.number] = read_rows(client, "stale", timeout=60)
+                rows = read_rows(client, table, "linearizable", timeout=60)
+                self.history += seen(rows, TABLES[table], start, f"the end, node {node.number}")
+                contents[node.number] = read_rows(client, table, "stale", timeout=60)
         if any(each != rows for each in contents.values()):
             lines = [f"  node {number}: {rows}" for number, rows in contents.items()]
             raise Failure("\n".join(["the nodes have different rows:", *lines]))
@@ -233,9 +297,11 @@ class Run:
             if client.ident is not None and not client.has_finished:
                 problems.append(f"client {client.number} has not finished")
         problems += sorted({text for client in self.clients for text in client.surprises})[:10]
+        for workload in self.batch_workloads:
+            problems += [each for each in workload.problems[:10] if each not in (problem or "")]
         self._summarise(history)
         if not problems:
-            print("verdict      good: linearizable, isolated, and all nodes have the same rows")
+            print("verdict      good: linearizable, atomic, isolated, and all nodes have the same rows")
             return 0
         print(f"verdict      FAILED with --seed {self.options.seed}")
         print("\n".join(problems))

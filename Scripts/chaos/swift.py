@@ -8,7 +8,7 @@ from typing import Any
 
 from rig.processes import binary
 
-from .clients import KEYS, PAUSE, TABLE, Client, seen
+from .clients import PAUSE, TABLES, Client, seen, table_of
 from .history import WRITE, Operation
 
 
@@ -25,8 +25,8 @@ class SwiftClient(Client):
         ) as self._process:
             super().run()
 
-    def _read(self, key: int | None) -> None:
-        key = self.random.choice(KEYS) if key is None else key
+    def _read(self, table: str, key: int | None) -> None:
+        key = self.random.choice(TABLES[table]) if key is None else key
         start = time.monotonic_ns()
         answer = self._ask("read", key, None)
         if "code" not in answer:
@@ -44,7 +44,7 @@ class SwiftClient(Client):
     def _ask(self, operation: str, key: int, value: int | None) -> dict[str, Any]:
         request = {
             "endpoints": [node.endpoint for node in self.cluster.nodes],
-            "table": TABLE,
+            "table": table_of(key),
             "operation": operation,
             "row": {"key": key, "value": value},
         }

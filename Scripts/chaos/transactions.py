@@ -26,21 +26,45 @@ from pyarrow import flight
 from rig.client import OPTIONS
 
 LISTS, GROUPS, ACCOUNTS, BALANCE = 6, 3, 8, 100
-SETUP = [
-    "create table lists (id int primary key, items varchar)",
-    f"insert into lists select range, '' from range({LISTS})",
-    "create table tickets (token bigint primary key, grp int, number bigint)",
-    "create table accounts (id int primary key, balance bigint)",
-    f"insert into accounts select range, {BALANCE} from range({ACCOUNTS})",
-]
 #: The ways to append the token $1 to the list $2.
 APPENDS = [
-    "update lists set items = items || $1 where id = $2",
-    "insert or replace into lists select id, items || $1 from lists where id = $2",
-    "insert into lists values ($2, $1) on conflict do update set items = items || excluded.items",
+    "update {lists} set items = items || $1 where id = $2",
+    "insert or replace into {lists} select id, items || $1 from {lists} where id = $2",
+    "insert into {lists} values ($2, $1) on conflict do update set items = items || excluded.items",
 ]
 ERRORS = (flight.FlightError, pa.ArrowException)
 Rows = list[tuple[Any, ...]]
+
+
+@dataclass(frozen=True)
+class Tables:
+    """One set of the workloads' tables."""
+
+    is_partitioned: bool = False
+
+    def named(self, sql: str) -> str:
+        """The statement with this set's names in place of `{lists}`, `{tickets}` and `{accounts}`."""
+        prefix = "partitioned_" if self.is_partitioned else ""
+        return sql.format_map({name: prefix + name for name in ("lists", "tickets", "accounts")})
+
+    def setup(self) -> list[str]:
+        """The statements that create and fill the tables."""
+
+        def by(key: str) -> str:
+            return f" partitioned by ({key})" if self.is_partitioned else ""
+
+        statements = [
+            "create table {lists} (id int primary key, items varchar)" + by("id"),
+            f"insert into {{lists}} select range, '' from range({LISTS})",
+            "create table {tickets} (token bigint primary key, grp int, number bigint)" + by("token"),
+            "create table {accounts} (id int primary key, balance bigint)" + by("id"),
+            f"insert into {{accounts}} select range, {BALANCE} from range({ACCOUNTS})",
+        ]
+        return [self.named(each) for each in statements]
+
+
+ORDINARY, PARTITIONED = Tables(), Tables(is_partitioned=True)
+SETUP = ORDINARY.setup()
 
 
 class Location(Protocol):
@@ -99,9 +123,17 @@ def is_conflict(error: Exception) -> bool:
 class TransactionClient(threading.Thread):
     """Runs one random transaction after the other on random nodes, until `stopping` is set."""
 
-    def __init__(self, number: int, nodes: Callable[[], Sequence[Location]], seed: int, timeout: float = 60) -> None:
+    def __init__(
+        self,
+        number: int,
+        nodes: Callable[[], Sequence[Location]],
+        seed: int,
+        timeout: float = 60,
+        tables: Tables = ORDINARY,
+    ) -> None:
         super().__init__(daemon=True)
         self.number = number
+        self.tables = tables
         self.history: list[Transaction] = []
         #: Errors other than the conflict of a transaction. Without faults there are none.
         self.errors: list[str] = []
@@ -153,7 +185,7 @@ class TransactionClient(threading.Thread):
             client = flight.FlightClient(self._location, generic_options=OPTIONS)
             self._clients[self._location] = client
         client = self._clients[self._location]
-        return execute(client, sql, parameters, self._transaction, self._timeout)
+        return execute(client, self.tables.named(sql), parameters, self._transaction, self._timeout)
 
     def _begin(self, options: str = "") -> None:
         self._transaction = self._sql(f"begin {options}")[0][0]
@@ -170,9 +202,9 @@ class TransactionClient(threading.Thread):
 
     def _read_lists(self, record: Transaction, key: int | None) -> None:
         if key is None:
-            rows = self._sql("select id, items from lists")
+            rows = self._sql("select id, items from {lists}")
         else:
-            rows = self._sql("select id, items from lists where id = ?", key)
+            rows = self._sql("select id, items from {lists} where id = ?", key)
         for id_, items in rows:
             seen = tokens(items)
             own = record.appends.get(id_)
@@ -197,24 +229,24 @@ class TransactionClient(threading.Thread):
     def _take_ticket(self, record: Transaction) -> None:
         group, record.ticket = self._random.randrange(GROUPS), next(self._tokens)
         if self._random.random() < 0.6:
-            sql = "insert into tickets select $1, $2, count(*) from tickets where grp = $2"
+            sql = "insert into {tickets} select $1, $2, count(*) from {tickets} where grp = $2"
             self._commit(record, sql, record.ticket, group)
             return
         self._begin("isolation level serializable")
-        [(number,)] = self._sql("select count(*) from tickets where grp = ?", group)
-        self._sql("insert into tickets values (?, ?, ?)", record.ticket, group, number)
+        [(number,)] = self._sql("select count(*) from {tickets} where grp = ?", group)
+        self._sql("insert into {tickets} values (?, ?, ?)", record.ticket, group, number)
         self._commit(record)
 
     def _transfer(self, record: Transaction) -> None:
         source, target = self._random.sample(range(ACCOUNTS), 2)
         amount = self._random.randint(1, 20)
         self._begin()
-        self._sql("update accounts set balance = balance - ? where id = ?", amount, source)
-        self._sql("update accounts set balance = balance + ? where id = ?", amount, target)
+        self._sql("update {accounts} set balance = balance - ? where id = ?", amount, source)
+        self._sql("update {accounts} set balance = balance + ? where id = ?", amount, target)
         self._commit(record)
 
     def _audit(self, record: Transaction) -> None:
-        record.sums.append(sum(balance for (balance,) in self._sql("select balance from accounts")))
+        record.sums.append(sum(balance for (balance,) in self._sql("select balance from {accounts}")))
         self._read_lists(record, None)
         record.outcome = Outcome.COMMITTED
 
@@ -229,10 +261,11 @@ class FinalState:
     balance_sum: int
 
     @staticmethod
-    def read(client: flight.FlightClient) -> "FinalState":
+    def read(client: flight.FlightClient, tables: Tables = ORDINARY) -> "FinalState":
         name = execute(client, "begin read only")[0][0]
         lists, tickets, balances = (
-            execute(client, f"from {table}", transaction=name) for table in ("lists", "tickets", "accounts")
+            execute(client, tables.named(sql), transaction=name)
+            for sql in ("from {lists}", "from {tickets}", "from {accounts}")
         )
         execute(client, "rollback", transaction=name)
         return FinalState(
