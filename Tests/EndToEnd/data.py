@@ -21,7 +21,10 @@ BEGIN = datetime.datetime(2024, 1, 1, tzinfo=datetime.timezone.utc)
 
 def events(first, count):
     """`count` rows of EVENTS from id `first` on; their contents follow from the id."""
-    ids = range(first, first + count)
+    return events_with_ids(range(first, first + count))
+
+
+def events_with_ids(ids):
     columns = [
         pa.array(ids, pa.int64()),
         pa.array([None if i % 7 == 0 else f"name {i}" for i in ids], pa.utf8()),

@@ -13,8 +13,10 @@ import pytest
 from data import EVENTS, events
 from load import Client, Writing, check_rows, start_writers, wait_for_calls, wait_for_progress
 from pyarrow import flight
-from rig.client import TIMEOUT, act, connected, create_table, read, status_of, write
+from rig.client import TIMEOUT, act, connected, create_table, keyed, read, status_of, write
 from rig.processes import binary, wait_until
+from rig.shards import partitioned, shards_of, wait_balanced
+from test_error_reasons import put, reason_of
 
 EARLIER = [Path(each) for each in os.environ.get("MARBLE_EARLIER", "").split(":") if each]
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
@@ -254,6 +256,51 @@ def test_both_versions_lead_and_follow(make_cluster, earlier):
         node.kill()
     cluster.start()
     assert ids(cluster.nodes[2]) == list(range(first))
+
+
+@release_before
+def test_partitioned_tables_need_all_nodes_upgraded(make_cluster, earlier):
+    cluster = old_cluster(make_cluster, earlier)
+    write(cluster.nodes[0], "ordinary", events(0, 10))
+    batch = events(0, 1000).cast(partitioned(keyed(EVENTS, "id")))
+
+    def upgrade(node):
+        assert node.terminate() == 0
+        node.program = None
+        node.start()
+        wait_until(node.is_serving, 60, f"{node.endpoint} serves")
+
+    first, second, last = cluster.nodes
+    upgrade(first)
+    upgrade(second)
+    # A leader of the earlier release would ignore the metadata and create an ordinary table.
+    for leader in (last, first):
+        if cluster.leader() is not leader:
+            hand_over(cluster.leader(), leader)
+        wait_until(lambda leader=leader: cluster.leader() is leader, 30, "it leads")
+        for node in (first, second):
+            assert reason_of(node, put("rows", batch)) == "upgrade_required"
+            with pytest.raises(ValueError, match="(?i)upgrade"):
+                create_table(node, "rows", batch.schema, ["id"])
+            assert [each["name"] for each in act(node, "tables")["tables"]] == ["ordinary"]
+            assert shards_of(node) == []
+
+    upgrade(last)
+
+    def is_accepted():
+        try:
+            return write(second, "rows", batch)
+        except ValueError as error:
+            # The leader learns the release of a node shortly after that node starts.
+            assert "upgrade" in str(error).lower()
+            return None
+
+    wait_until(is_accepted, 30, "the table is created")
+    assert wait_balanced(cluster) == {1: 4, 2: 4, 3: 4}
+    for node in cluster.nodes:
+        assert ids(node) == list(range(1000))
+        assert sum(each["rows"] for each in shards_of(node)) == 1000
+        assert read(node, "ordinary").num_rows == 10
 
 
 @pytest.mark.parametrize("earlier", BEFORE_0_2, ids=name)
