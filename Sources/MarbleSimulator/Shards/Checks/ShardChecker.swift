@@ -106,11 +106,12 @@ final class ShardChecker {
         check(replica, losesThrough: index, needsFrom: replica.process.root.driver.core.firstIndex)
     }
 
-    /// A peer's snapshot of a shard replaces only entries whose effect is in the node's durable root snapshot.
+    /// A peer's snapshot of a shard replaces only entries that the node's durable root snapshot covers, and its root log doesn't link to.
     func checkInstalling(through index: RaftIndex, by replica: GroupReplica) {
         guard replica.shard != nil else { return }
         let covered = (try? replica.process.root.snapshots.current())?.index ?? 0
-        check(replica, losesThrough: index, needsFrom: covered + 1)
+        let firstIndex = replica.process.root.driver.core.firstIndex
+        check(replica, losesThrough: index, needsFrom: min(covered + 1, firstIndex))
     }
 
     private func check(

@@ -6,13 +6,13 @@ internal import NIOCore
 
 /// One stream on the node that a client has called. It sends what the production `LinkedWriteQueue` decides.
 final class GatewayStream {
-    private static let parkTimeout: VirtualNanoseconds = .milliseconds(250)
+    private static let holdInterval: VirtualNanoseconds = .milliseconds(75)
     private static let commitTimeout: VirtualNanoseconds = .milliseconds(600)
     private static let pollInterval: VirtualNanoseconds = .milliseconds(20)
 
     let process: ShardProcess
     /// Receives the outcome of each batch, in order.
-    var onOutcome: ((WriteOutcome) -> Void)?
+    private var onOutcome: ((WriteOutcome) -> Void)?
     private let id: UInt64
     private let writer: TableWriter
     private var queue = LinkedWriteQueue()
@@ -20,16 +20,27 @@ final class GatewayStream {
     private var writes: [LinkedBatch] = []
     private var writeCount = 0
     private var isPolling = false
-    /// A batch was refused, or its outcome is unknown.
+    /// Doubles with each timeout, so that retries don't overload a slow shard.
+    private var parkTimeout: VirtualNanoseconds = .milliseconds(250)
+    /// When a slow stream next asks for its pieces to be held.
+    private var holdDue: VirtualNanoseconds = 0
+    /// A batch was refused, its outcome is unknown, or the client has left.
     private var hasFailed = false
     private var world: ShardWorld { process.world }
 
-    init(on process: ShardProcess, writer: TableWriter) {
-        (self.process, self.writer) = (process, writer)
+    init(on process: ShardProcess, writer: TableWriter, onOutcome: @escaping (WriteOutcome) -> Void)
+    {
+        (self.process, self.writer, self.onOutcome) = (process, writer, onOutcome)
         id = process.world.random.next()
     }
 
     var isOpen: Bool { process.isRunning && !hasFailed }
+
+    /// The client leaves. The gateway notices that late, and may still commit what it has.
+    func abandon() {
+        onOutcome = nil
+        world.within(.seconds(1), in: process) { self.hasFailed = true }
+    }
 
     func send(_ batch: SimulatedBatch) {
         world.after(0, in: process) { [self] in
@@ -40,6 +51,7 @@ final class GatewayStream {
                         dataHeader: header, dataBody: body, appMetadata: appMetadata, streamID: id,
                         seed: id)
                 else { throw DatabaseError(.internalError, "the batch has no pieces") }
+                if queue.count == 0 { holdDue = world.now + Self.holdInterval }
                 queue.append(write)
                 writes.append(
                     LinkedBatch(
@@ -61,6 +73,7 @@ final class GatewayStream {
             if world.random.chance(1, in: 2) { commit(at: leader) }
             for parcel in queue.takeParcels(rootTerm: root.term) { park(parcel) }
             commit(at: leader)
+            if holdDue <= world.now { hold(at: leader) }
         }
         guard !isPolling else { return }
         isPolling = true
@@ -76,7 +89,8 @@ final class GatewayStream {
         guard let leader = process.replica(of: parcel.shard)?.driver.core.leader else {
             return queue.parkingFailed(parcel)
         }
-        RemoteCall<RaftLink>.make(from: process, to: leader, timeout: Self.parkTimeout) {
+        let (start, timeout) = (world.now, parkTimeout)
+        RemoteCall<RaftLink>.make(from: process, to: leader, timeout: timeout) {
             server, reply in
             guard server.tables != nil, let shard = server.replica(of: parcel.shard) else {
                 return reply(nil)
@@ -93,12 +107,21 @@ final class GatewayStream {
         } completion: { [self] link in
             guard let link else {
                 world.meet(.parkingFailed)
+                if world.now - start >= timeout { parkTimeout = 2 * timeout }
                 return queue.parkingFailed(parcel)
             }
+            parkTimeout = max(2 * (world.now - start), .milliseconds(250))
             queue.parked(parcel, at: link)
             advance()
             world.didStep(process.machine)
         }
+    }
+
+    private func hold(at leader: RaftNodeID) {
+        holdDue = world.now + Self.holdInterval
+        let links = queue.earliestLinks
+        guard world.profile.holdsPieces || world.isHealed, !links.isEmpty else { return }
+        world.send(from: process, to: leader) { $0.coordinator?.hold(links) }
     }
 
     // MARK: Committing
@@ -154,8 +177,8 @@ final class GatewayStream {
     /// - Parameter results: nil if there was no reply.
     private func commitEnded(_ results: ProposalResults.Results?) {
         var appliedCount = 0
-        var isUnknown = results == nil
-        for result in results ?? [] where !hasFailed && !isUnknown {
+        var failure: RaftError.Code? = results == nil ? .outcomeUnknown : nil
+        for result in results ?? [] where !hasFailed && failure == nil {
             switch result {
             case .success(let applied):
                 guard let outcome = try? WriteOutcome(decoding: applied.outcome) else {
@@ -165,13 +188,13 @@ final class GatewayStream {
                 world.checker.checkAnswer(outcome, to: writes.removeFirst().batch)
                 if case .failed = outcome { hasFailed = true }
                 onOutcome?(outcome)
-            case .failure(let error): isUnknown = error.code == .outcomeUnknown
+            case .failure(let error): failure = error.code
             }
         }
-        if isUnknown {
+        if failure == .outcomeUnknown {
             world.meet(.outcomeUnknown)
             hasFailed = true
         }
-        queue.commitEnded(appliedCount: appliedCount)
+        queue.commitEnded(appliedCount: appliedCount, parksAgain: failure == .superseded)
     }
 }

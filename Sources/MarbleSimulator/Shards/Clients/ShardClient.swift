@@ -10,7 +10,6 @@ final class ShardClient: @unchecked Sendable {
     // Unchecked: a simulation has one thread.
 
     private static let windowSize = 4
-    private static let patience: VirtualNanoseconds = .milliseconds(900)
 
     /// Whether the client starts new operations.
     var isActive = true
@@ -35,11 +34,14 @@ final class ShardClient: @unchecked Sendable {
         table = number % 3 == 2 ? .appended : .keyed
     }
 
+    /// How long the client waits for an answer before it tries another node.
+    private var patience: VirtualNanoseconds { world.isHealed ? .seconds(10) : .milliseconds(900) }
+
     var isIdle: Bool { unanswered.isEmpty }
 
     func run() {
         if unanswered.isEmpty { lastProgress = world.now }
-        if stream?.isOpen != true || world.now - lastProgress > Self.patience { reconnect() }
+        if stream?.isOpen != true || world.now - lastProgress > patience { reconnect() }
         if isActive, let stream {
             let count = min(world.random.pick([1, 1, 3]), Self.windowSize - unanswered.count)
             for _ in 0..<count { stream.send(nextBatch()) }
@@ -51,16 +53,14 @@ final class ShardClient: @unchecked Sendable {
     // MARK: Writes
 
     private func reconnect() {
-        // The former gateway doesn't notice, and may still commit what it has.
-        stream.take()?.onOutcome = nil
+        stream.take()?.abandon()
         if session == nil { unanswered = [] }
         lastProgress = world.now
         let gateways = world.dataProcesses.filter { $0.tables?.has(table) == true }
         guard !gateways.isEmpty else { return }
         let gateway = world.random.pick(gateways)
         guard let writer = try? gateway.tables?.writer(table) else { return }
-        stream = GatewayStream(on: gateway, writer: writer)
-        stream?.onOutcome = { [unowned self] in answered($0) }
+        stream = GatewayStream(on: gateway, writer: writer) { [unowned self] in answered($0) }
         for pending in unanswered { stream?.send(pending.batch) }
     }
 

@@ -20,6 +20,8 @@ struct ShardProfile {
     let thinkTimeMax: VirtualNanoseconds
     /// How often a commit request is delayed past the grace period.
     let lateCommitPerMille: UInt64
+    /// Whether slow streams ask the root's leader to hold their pieces.
+    let holdsPieces: Bool
     /// How often a node fails immediately after a step of the commit protocol.
     let faultAtStepPerMille: UInt64
     /// The kinds of fault in this run; frequent kinds are repeated.
@@ -34,6 +36,7 @@ struct ShardProfile {
         clientCount = random.pick([2, 3, 4])
         thinkTimeMax = random.pick([.milliseconds(20), .milliseconds(60), .milliseconds(200)])
         lateCommitPerMille = random.pick([0, 30, 150])
+        holdsPieces = random.chance(1, in: 2)
         faultAtStepPerMille = random.pick([0, 0, 2, 10])
         faults =
             [.healNetwork, .healNetwork]
@@ -64,6 +67,8 @@ struct ShardProfile {
             core: core, snapshotDistance: snapshotDistance,
             trailingEntryCount: base.trailingEntryCount)
         driver.members = members
+        // A snapshot that was offered to a lost machine retains this much of the log.
+        driver.offeredByteCountMax = 8192
         driver.tailByteCountMax = base.tailByteCountMax
         driver.applyByteCountMax = base.sendByteCountMax
         driver.readRetryInterval = core.heartbeatInterval

@@ -78,7 +78,10 @@ package final class ShardSimulation {
         wait(until: "every piece is discarded") {
             world.dataProcesses.allSatisfy { process in
                 process.shards.enumerated().allSatisfy {
-                    $1.driver.core.firstIndex > checker.log.lastPiece(of: $0)
+                    // A snapshot that was offered to a lost machine retains the log after it, up to a limit.
+                    let (core, isRetained) = ($1.driver.core, !$1.driver.offeredIndices.isEmpty)
+                    return (isRetained ? core.snapshotIndex : core.firstIndex - 1)
+                        >= checker.log.lastPiece(of: $0)
                 }
             }
         }
