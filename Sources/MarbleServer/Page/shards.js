@@ -49,7 +49,7 @@ export function showShards(section, status, metrics, format) {
         const texts = [
             String(shard),
             leader === null ? "none" : `node ${leader}`,
-            // A witness stores no rows.
+            // The gauges may not cover a shard that has just been created.
             rows === undefined ? "–" : format.rows(rows),
             bytes === undefined ? "–" : format.bytes(bytes),
             leader === null ? "no leader" : "healthy",
