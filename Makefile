@@ -25,8 +25,9 @@ test-unit: ## build, and run the unit tests that match FILTER=MarbleClusterTests
 test-e2e: ## build, and run the end-to-end tests that ARGS='test_identity.py -k moves' selects
 	@Scripts/test.sh e2e $(ARGS)
 
-test-partitioned: ## build, and run the end-to-end tests with their tables partitioned (ARGS=test_writing.py: only those)
-	@MARBLE_TEST_PARTITIONED=1 Scripts/test.sh e2e -m 'not slow' --numprocesses 3 --dist loadfile $(ARGS)
+TABLE_TESTS := tables writing reading streams changes types backups archived_log restarts leader_changes sql_transactions
+test-partitioned: ## build, and run the end-to-end tests of tables with their tables partitioned (ARGS=test_witness.py: those instead)
+	@MARBLE_TEST_PARTITIONED=1 Scripts/test.sh e2e -m 'not slow' --numprocesses 3 --dist loadfile $(or $(ARGS),$(TABLE_TESTS:%=test_%.py))
 
 package: ## build a Debian package and an archive for other Linux in .build/packages, and test them in a fresh Debian (DUCKDB=PATH: DuckDB's release library)
 	@Scripts/setup.sh package

@@ -26,6 +26,14 @@ NOT_APPLICABLE = {
         "test_partitions_sql.py",
     ],
     "runs servers that have no partitioned tables": ["test_mixed_versions.py", "test_peers.py"],
+    "simulates a member of the first release, which a cluster with shards can't have": [
+        "test_streams.py::test_members_of_the_first_release_get_nothing_that_they_cannot_read",
+    ],
+    "expects a table without a key to keep the order of different streams or sessions": [
+        "test_archived_log.py::test_a_state_between_backups_is_restored_from_the_archived_log",
+        "test_writing.py::test_a_numbered_write_that_is_sent_again_gets_the_first_outcome",
+        "test_writing.py::test_a_table_without_a_key_keeps_rows_in_log_order",
+    ],
 }
 
 CREATE_TABLE = re.compile(
@@ -87,7 +95,7 @@ class PartitioningClient(flight.FlightClient):
         """A stream to an existing table need not name the primary key, so its partition key can't be derived."""
         try:
             self.get_schema(descriptor, flight.FlightCallOptions(timeout=2))
-        except (flight.FlightError, pa.ArrowException) as error:
+        except (flight.FlightError, pa.ArrowException, OSError) as error:
             return isinstance(error, KeyError)
         return False
 

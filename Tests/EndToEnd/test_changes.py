@@ -32,9 +32,10 @@ class Follower(threading.Thread):
         super().__init__(daemon=True)
         self.nodes, self.table = nodes, table
         self.index, self.breaks, self.rows = 0, 0, {}
+        self.stopping = threading.Event()
 
     def run(self):
-        while True:
+        while not self.stopping.is_set():
             node = self.nodes[self.breaks % len(self.nodes)]
             try:
                 with connected(node) as client:
@@ -127,7 +128,7 @@ def test_what_is_not_kept_is_refused_with_the_way_on(make_cluster):
             client.do_get(ticket("rows", follow=False)).read_all()
 
 
-def test_a_copy_elsewhere_follows_through_the_failure_of_nodes(make_cluster):
+def test_a_copy_elsewhere_follows_through_the_failure_of_nodes(make_cluster, request):
     cluster = make_cluster(
         flags=["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
     )
@@ -135,6 +136,8 @@ def test_a_copy_elsewhere_follows_through_the_failure_of_nodes(make_cluster):
     create_table(first, "rows", EVENTS, ["id"])
     write(first, "rows", events(0, 1000))
     follower = Follower(cluster.nodes, "rows")
+    # The ports of stopped nodes go to the servers of later tests.
+    request.addfinalizer(follower.stopping.set)
     follower.start()
     wait_until(lambda: len(follower.rows) == 1000, 30, "the first rows are there")
     first.kill()
