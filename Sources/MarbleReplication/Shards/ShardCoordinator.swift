@@ -105,17 +105,30 @@ package final class ShardCoordinator {
         guard !target.isJoint, shard.areMembersSettled, shard.members.membership != target,
             root.core.commitIndex >= shard.members.rootIndex ?? 0
         else { return }
-        let isCatchingUp = target.voters.contains { voter in
+        let next = Self.nextMembership(from: shard.members.membership, to: target)
+        let isCatchingUp = next.voters.contains { voter in
             guard !shard.core.membership.voters.contains(voter), voter != shard.core.nodeID
             else { return false }
             return shard.core.hears(voter, now: now)
                 && shard.core.progress(of: voter)?.matchIndex ?? 0 < knownCommitIndex ?? .max
         }
         guard !isCatchingUp else { return }
-        var members = RaftMembers(target)
+        var members = RaftMembers(next)
         members.rootIndex = root.core.commitIndex
         // If the shard isn't ready, the next tick tries again.
         _ = shard.changeMembers(to: members, now: now)
+    }
+
+    /// A shard may have missed that a voter joined as a learner. It adds the node as a learner first, which lets the node catch
+    /// up: with a witness, the core refuses voters that lack entries.
+    private static func nextMembership(from current: RaftMembership, to target: RaftMembership)
+        -> RaftMembership
+    {
+        let unknown = target.voters.filter { !current.members.contains($0) }
+        guard !unknown.isEmpty else { return target }
+        return RaftMembership(
+            voters: current.voters, learners: current.learners + unknown,
+            witnesses: current.witnesses + unknown.filter(target.witnesses.contains))
     }
 
     // MARK: Leaders

@@ -52,6 +52,7 @@ package struct ShardPool: Sendable, Equatable, Codable {
         configuration.core.commitNoticeDelay = root.core.heartbeatInterval
         configuration.core.inFlightByteCountMax = max(root.core.inFlightByteCountMax / 4, 1)
         configuration.tailByteCountMax = root.tailByteCountMax / count
+        configuration.offeredByteCountMax = root.offeredByteCountMax / UInt64(count)
         configuration.isStateDurable = false
         configuration.isIncompatible = { _ in false }
         if root.core.isWitness {
