@@ -87,7 +87,7 @@ final class ShardClient: @unchecked Sendable {
             (batch.operation, batch.keys, insertedKeys) = (.delete, insertedKeys, [])
             return
         }
-        let new = (0..<3).map { batch.value * 4 + $0 }
+        let new = (0..<3).map { (batch.value * 4 + $0) * SimulatedBatch.keyDistance }
         batch.operation = .insert
         batch.keys = new + insertedKeys.prefix(world.random.pick([0, 1]))
         insertedKeys = new

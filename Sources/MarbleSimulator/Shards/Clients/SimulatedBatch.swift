@@ -5,8 +5,10 @@ internal import NIOCore
 struct SimulatedBatch {
     enum Operation: String { case upsert, insert, delete }
 
+    /// Keys that are closer may share a shard.
+    static let keyDistance: Int64 = 8
     /// The keys of each register. A register is written as a whole, so it has one value unless a batch is partly visible.
-    static let registers: [[Int64]] = [[0], [1, 2, 3], Array(4..<16)]
+    static let registers: [[Int64]] = [0..<1, 1..<4, 4..<16].map { $0.map { $0 * keyDistance } }
 
     var value: Int64
     var table = SimulatedTables.Table.keyed
