@@ -72,6 +72,7 @@ RARE_METRICS = {
 
 def test_nodes_have_the_metrics_in_the_tables(cluster):
     write(cluster.nodes[0].location, "measured", events(0, 1))
+    write(cluster.nodes[0].location, "spread", events(0, 1).replace_schema_metadata({"marble.partition_by": "*"}))
     found = set()
     for node in cluster.nodes + cluster.nodes[:1]:
         get(node, "/metrics")

@@ -42,6 +42,7 @@ def demo(tmp_path):
         "README.md",
         "docs/usage/changes.md",
         "docs/usage/first-steps.md",
+        "docs/usage/partitions.md",
         "docs/usage/reading.md",
         "docs/usage/sql.md",
         "docs/usage/transactions.md",

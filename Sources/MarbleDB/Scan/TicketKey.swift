@@ -27,7 +27,7 @@ package enum TicketKey: String, CaseIterable, Sendable {
         case .condition: "A row filter: [a condition in SQL syntax](../reference/conditions.md)"
         case .parameters: "The values of the `?` placeholders in `where`"
         case .order:
-            #"`"key"` (ascending), `"-key"` (descending) or `"none"` (any order, fastest). The default is key order, or log order for a table without a primary key, which cannot be sorted"#
+            #"`"key"` (ascending), `"-key"` (descending) or `"none"` (any order, fastest). The default is key order, or log order for a table without a primary key, which cannot be sorted (if it is partitioned: within each stream)"#
         case .limit: "The maximum number of rows to return"
         case .offset: "The number of rows to skip (see [pagination](#pinned-snapshots))"
         case .consistency:

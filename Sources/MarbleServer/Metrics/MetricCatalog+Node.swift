@@ -15,7 +15,7 @@ extension MetricCatalog {
             meaning: "Open file descriptors, including connections."),
         gauge("process_max_fds", meaning: "Maximum number of open file descriptors."),
         gauge(
-            "shard_count",
+            "shards",
             meaning: "Number of shards; 0 until the first partitioned table is created."),
         gauge("shard_leaders", meaning: "Shards that this node leads."),
         gauge("shard_leaderless", meaning: "Shards for which this node knows no leader."),

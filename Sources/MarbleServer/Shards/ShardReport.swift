@@ -65,7 +65,7 @@ struct ShardReport {
 
     var observations: [MetricObservation] {
         [
-            MetricObservation("shard_count", Double(statuses.count)),
+            MetricObservation("shards", Double(statuses.count)),
             MetricObservation("shard_leaders", Double(statuses.count { $0.role == .leader })),
             MetricObservation("shard_leaderless", Double(statuses.count { $0.leader == nil })),
         ]
