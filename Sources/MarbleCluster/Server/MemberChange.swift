@@ -65,7 +65,7 @@ struct MemberChange: Sendable {
     /// - Parameter onlyChecks: throws as the promotion would, and changes nothing.
     func promote(_ nodeID: RaftNodeID, onlyChecks: Bool = false) async throws -> RaftMembers {
         try await waitUntilCounted(nodeID)
-        return try await change(onlyChecks: onlyChecks) { driver throws(RaftError) in
+        let members = try await change(onlyChecks: onlyChecks) { driver throws(RaftError) in
             let member = try Self.member(nodeID, driver)
             if nodeID != driver.core.nodeID {
                 try Self.checkCaughtUp(nodeID, driver, now: RaftGroup.now())
@@ -73,6 +73,8 @@ struct MemberChange: Sendable {
             guard member.kind != .voter else { return driver.members }
             return driver.members.changing(nodeID, to: .voter)
         }
+        if members.shardPool != nil, !onlyChecks { try await waitForShards(toPromote: nodeID) }
+        return members
     }
 
     /// Removes a member for good.
@@ -163,6 +165,22 @@ struct MemberChange: Sendable {
                 group.driver?.core.progress(of: nodeID)?.countsForQuorum ?? true
             }.get()
             if isCounted { return }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+    }
+
+    /// The cluster tolerates no additional failure before every shard has the new voter too.
+    private func waitForShards(toPromote nodeID: RaftNodeID) async throws {
+        let deadline = ContinuousClock.now + group.changeTimeout
+        while try await !group.eventLoop.submit({ [peers] in
+            peers.shards?.coordinator?.haveRootVoters == true
+        }).get() {
+            guard ContinuousClock.now < deadline else {
+                throw RaftError(
+                    .outcomeUnknown,
+                    "node \(nodeID) is a voter, but not yet in all shards, which promote it once it has caught up; repeat the promotion until it succeeds"
+                )
+            }
             try await Task.sleep(for: Self.pollInterval)
         }
     }
