@@ -651,6 +651,32 @@ def database():
     write("snapshots", header(0, 1) + parts + end(0))
     write("snapshots", header(1) + table(1, "k", 3, ["id"]) + batch(one) + end(3))
 
+    # Partitioned tables. In a log entry of an archive, the pieces follow their command.
+    def partitioned(key, mask, shard_count):
+        define = name("p") + struct.pack("<H", len(key)) + b"".join(name(column) for column in key)
+        return command(15, schema_message(TABLE), text=define, table=mask, sequence=shard_count)
+
+    def in_pieces(operation, *pieces, layout=0):
+        body = b""
+        for shard, message in pieces:
+            piece = command(operation, *message, table=3, layout=layout, sequence=shard, rows=2)[2:]
+            body += struct.pack("<Q", len(piece)) + pad(piece)
+        return command(operation, body=body, table=3, layout=layout | 0x40, rows=2 * len(pieces))
+
+    write("commands", partitioned(["id"], 1, 3) + command(1, *one, table=3) + command(2, *two, table=3))
+    write("commands", partitioned(["id"], 1, 1) + in_pieces(1, (0, one), (0, two)) + in_pieces(3, (0, key), layout=1))
+    write("commands", partitioned([], 0, 3) + in_pieces(2, (0, one), (2, two)))
+    write("commands", partitioned([], 0, 3) + in_pieces(1, (3, one)))
+    write("commands", partitioned(["id"], 2, 3) + partitioned(["id"], 1, 65))
+
+    def shards(mask, *counts):
+        first = chunk(1, b"MARBLEDB" + struct.pack("<IIQQ", 3, 1, 50, 0))
+        return first + chunk(9, struct.pack(f"<HH{len(counts)}Q", mask, len(counts), *counts))
+
+    write("snapshots", shards(1, 2) + table(1, "k", 2, ["id"]) + batch(one) + end(2))
+    write("snapshots", shards(0, 2, 0, 2) + table(1, "a", 4) + batch(one) + batch(two) + end(4))
+    write("snapshots", shards(0, 1, 3) + table(1, "a", 4) + batch(one) + batch(two) + end(4))
+
 
 def table_files():
     def section(kind, content):
