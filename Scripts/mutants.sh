@@ -7,6 +7,7 @@
 #   Scripts/mutants.sh NAME…    only these
 #
 # The simulator runs where the tests have caught nothing, for up to DURATION=120 seconds; with BOTH=1 always.
+# A bug whose name begins with shards- runs in the simulation of partitioned tables.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 
@@ -92,8 +93,9 @@ run_tests() {
 }
 
 # What the simulator catches; nothing when all promises are kept.
-run_simulator() {
-    local trap seeds
+run_simulator() { # NAME
+    local trap seeds options=(--steps 3000)
+    [[ $1 != shards-* ]] || options=(--shards --steps 20000)
     if ! swift build --package-path "$tree" --scratch-path "$work/scratch" -j 2 \
         -c release -debug-info-format none --product marble-sim >"$log" 2>&1; then
         echo "doesn't build"
@@ -101,7 +103,7 @@ run_simulator() {
     fi
     # It begins no further run after so many seconds, and the last ones end soon after.
     timeout --kill-after=5 $((seconds + 60)) "$work/scratch/release/marble-sim" \
-        --duration "$seconds" --steps 3000 >"$log" 2>&1
+        --duration "$seconds" "${options[@]}" >"$log" 2>&1
     case $? in
     0) return ;;
     124 | 137) echo "a run without end" && return ;;
@@ -128,7 +130,7 @@ catch() { # NAME
     fi
     if is_of_core "$1"; then caught=$(run_tests); fi
     if [ -z "$caught" ] || [ -n "${BOTH:-}" ]; then
-        found=$(run_simulator)
+        found=$(run_simulator "$1")
         [ -z "$found" ] || caught="$caught${caught:+; }simulator: $found"
     fi
     change --reverse "$patch"

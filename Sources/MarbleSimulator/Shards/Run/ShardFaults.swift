@@ -13,8 +13,8 @@ final class ShardFaults {
         case partition, isolate, oneWay
         /// One node loses the messages of one group, while its other groups continue.
         case muteGroup
-        /// The same for a shard's leader, which keeps appending entries that will be replaced.
-        case muteShardLeader
+        /// The same for all shards that a node leads. It keeps appending entries that will be replaced.
+        case muteLedShards
         case healNetwork
         case transferRootLeadership
         case changeMembers
@@ -59,7 +59,9 @@ final class ShardFaults {
             world.random.chance(world.profile.faultAtStepPerMille, in: 1000)
         else { return }
         world.meet(.faultAtStep)
-        world.after(0) { [self] in inject(world.random.pick([.crash, .freeze]), at: machine) }
+        world.after(0) { [self] in
+            inject(world.random.pick([.crash, .freeze, .muteLedShards]), at: machine)
+        }
     }
 
     private func inject(_ kind: Kind, at machine: ShardMachine) {
@@ -67,9 +69,11 @@ final class ShardFaults {
         let all = world.machines.map(\.id)
         switch kind {
         case .crash: machine.crash()
-        case .crashRootLeader: leader(of: nil)?.machine.crash()
+        case .crashRootLeader: rootLeader?.machine.crash()
         case .freeze:
-            machine.process?.frozenUntil = world.now + world.random.next(below: .milliseconds(1500))
+            // A second freeze must not end the first one early, which would reorder the waiting events.
+            let end = world.now + world.random.next(below: .milliseconds(1500))
+            machine.process?.frozenUntil = max(machine.process?.frozenUntil ?? 0, end)
         case .crashWithinDiskOperation: machine.armPowerFailure()
         case .powerFailure: for machine in world.machines { machine.crash() }
         case .partition:
@@ -82,12 +86,13 @@ final class ShardFaults {
         case .oneWay: world.network.cut(from: machine.id, to: world.random.pick(all))
         case .muteGroup:
             mute(machine.id, shard: world.random.chance(1, in: 4) ? nil : randomShard())
-        case .muteShardLeader:
-            let shard = randomShard()
-            if let leader = leader(of: shard) { mute(leader.id, shard: shard) }
+        case .muteLedShards:
+            for replica in machine.process?.shards ?? [] where replica.driver.core.role == .leader {
+                mute(machine.id, shard: replica.shard)
+            }
         case .healNetwork: world.network.heal()
         case .transferRootLeadership:
-            guard let leader = leader(of: nil) else { return }
+            guard let leader = rootLeader else { return }
             world.after(0, in: leader) {
                 leader.root.input { _ = $0.transferLeadership(to: machine.id, now: $1) }
             }
@@ -100,8 +105,8 @@ final class ShardFaults {
         Int(world.random.next(below: UInt64(world.profile.shardCount)))
     }
 
-    private func leader(of shard: Int?) -> ShardProcess? {
-        world.processes.first { $0.replica(of: shard)?.driver.core.role == .leader }
+    private var rootLeader: ShardProcess? {
+        world.processes.first { $0.root.driver.core.role == .leader }
     }
 
     private func mute(_ node: RaftNodeID, shard: Int?) {

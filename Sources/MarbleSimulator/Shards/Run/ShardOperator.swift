@@ -25,11 +25,12 @@ final class ShardOperator {
         world.after(.milliseconds(20)) { self.run() }
     }
 
-    /// Destroys a machine, unless a quorum might depend on it.
+    /// Destroys a machine, unless a quorum might depend on it. Most lost machines are then replaced.
     func lose(_ machine: ShardMachine) {
         guard !machine.isOff, voterSets.allSatisfy({ survives($0, losing: lost + [machine.id]) })
         else { return }
         lost.append(machine.id)
+        wantedChangeCount += world.random.pick([0, 4, 4])
         machine.switchOff()
         world.note("node \(machine.id) is lost permanently")
         world.meet(.machineLost)
@@ -77,8 +78,23 @@ final class ShardOperator {
         joined.start()
     }
 
+    /// The next step of replacing a lost member: add a learner, promote it, demote the lost member, and remove it.
+    private func replacement(in members: RaftMembers) -> RaftMembers? {
+        guard let dead = members.members.first(where: { lost.contains($0.nodeID) }) else {
+            return nil
+        }
+        guard dead.kind == .voter else { return members.removing(dead.nodeID) }
+        guard members.membership.voters.count <= world.profile.founderCount else {
+            return members.changing(dead.nodeID, to: .learner)
+        }
+        if let learner = members.membership.learners.first(where: { !lost.contains($0) }) {
+            return members.changing(learner, to: .voter)
+        }
+        return members.lastNodeID < ShardProfile.machineCountMax ? members.adding("") : nil
+    }
+
     /// Adds a learner, removes one, or promotes or demotes a member.
-    private func change(_ members: RaftMembers, at root: GroupReplica) {
+    private func randomChange(of members: RaftMembers) -> RaftMembers {
         var targets = members.members.flatMap { member in
             member.kind == .voter
                 ? [members.changing(member.nodeID, to: .learner)]
@@ -88,7 +104,11 @@ final class ShardOperator {
         if members.lastNodeID < ShardProfile.machineCountMax {
             targets += repeatElement(members.adding(""), count: 2)
         }
-        let target = world.random.pick(targets)
+        return world.random.pick(targets)
+    }
+
+    private func change(_ members: RaftMembers, at root: GroupReplica) {
+        let target = replacement(in: members) ?? randomChange(of: members)
         let (voters, witnesses) = (target.membership.voters, target.membership.witnesses)
         guard voters.count(where: { !witnesses.contains($0) }) >= 2, survives(voters, losing: lost),
             root.driver.changeMembers(to: target, now: root.process.now) == nil

@@ -37,7 +37,7 @@ struct ShardProfile {
         thinkTimeMax = random.pick([.milliseconds(20), .milliseconds(60), .milliseconds(200)])
         lateCommitPerMille = random.pick([0, 30, 150])
         holdsPieces = random.chance(1, in: 2)
-        faultAtStepPerMille = random.pick([0, 0, 2, 10])
+        faultAtStepPerMille = random.pick([0, 2, 5, 10])
         faults =
             [.healNetwork, .healNetwork]
             + ShardFaults.Kind.allCases.flatMap {
