@@ -619,6 +619,31 @@ def test_leaders_are_spread_evenly_and_return_after_a_failure(make_cluster):
         assert wait_balanced(cluster) == {1: 4, 2: 4, 3: 4}
 
 
+@pytest.mark.parametrize("moment", ["before", "after"])
+def test_the_first_partitioned_table_needs_only_a_majority(make_cluster, moment):
+    cluster = make_cluster(flags=FAST)
+    cluster.wait_applied()
+    gone, kept = cluster.leader(), cluster.followers()
+    if moment == "before":
+        gone.kill()
+    create_table(cluster.leader(), "rows", partitioned(batches.SCHEMA, *batches.KEY), batches.KEY)
+    gone.kill()
+    wait_balanced(cluster)
+    count = fill(kept[0], 0, 3)
+    gone.start()
+    assert wait_balanced(cluster) == {1: 4, 2: 4, 3: 4}
+    assert_batches(cluster.nodes, count)
+
+
+def test_a_promoted_node_counts_in_every_shard_at_once(make_cluster):
+    cluster = start(make_cluster, size=2)
+    count = fill(cluster.nodes[0], 0, 3)
+    promote(cluster.add())
+    cluster.nodes[0].kill()
+    assert wait_balanced(cluster) == {2: 6, 3: 6}
+    assert_batches(cluster.nodes[1:], fill(cluster.nodes[2], count, 3))
+
+
 def test_batches_are_whole_and_written_once_while_nodes_are_killed_and_frozen(make_cluster):
     cluster = start(make_cluster)
     with checked_writes(cluster) as wait_for_progress:
