@@ -9,7 +9,7 @@ final class ShardOperator {
     /// Whether it appends entries that change nothing, which make the nodes snapshot and trim the root's log.
     var fillsRootLog = false
     private unowned let world: ShardWorld
-    /// Every set of voters that was proposed. Each keeps a majority that isn't lost.
+    /// The sets of voters that a group may have. Each keeps a majority that isn't lost.
     private var voterSets: [[RaftNodeID]]
     private var lost: [RaftNodeID] = []
 
@@ -60,9 +60,10 @@ final class ShardOperator {
             }
             leader.flush(root)
         }
-        if wantedChangeCount > 0, leader.coordinator?.haveRootVoters == true {
-            change(members, at: root)
-        }
+        guard leader.coordinator?.haveRootVoters == true else { return }
+        // The last change is complete, so the cluster must survive the loss of any minority of its voters.
+        if voterSets.last == members.membership.voters { voterSets = [members.membership.voters] }
+        if wantedChangeCount > 0 { change(members, at: root) }
     }
 
     private func startAndStopMachines(for members: RaftMembers) {
@@ -114,9 +115,12 @@ final class ShardOperator {
             root.driver.changeMembers(to: target, now: root.process.now) == nil
         else { return }
         wantedChangeCount -= 1
-        voterSets.append(voters)
+        if voters != members.membership.voters {
+            voterSets.append(voters)
+            world.meet(.votersChanged)
+        }
         world.note("\(root.name) changes the members to \(target.membership)")
-        if voters != members.membership.voters { world.meet(.votersChanged) }
+
         root.process.flush(root)
     }
 }
