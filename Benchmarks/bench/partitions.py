@@ -1,7 +1,7 @@
 """A partitioned table against an ordinary table, on the same three nodes.
 
 Each round starts a cluster and runs every workload on both kinds of table, which take turns at going first. The client
-is pyarrow, connected to the root's leader.
+is pyarrow, connected to the root's leader unless the workload's name says otherwise.
 """
 
 import json
@@ -20,7 +20,7 @@ import numpy as np
 import pyarrow as pa
 from pyarrow import flight
 from rig.client import create_table, drop_table
-from rig.cluster import Cluster
+from rig.cluster import Cluster, Node
 from rig.processes import ROOT, Process
 from rig.shards import partitioned, wait_balanced
 
@@ -65,6 +65,8 @@ MEASURES = [
     Measure("pipelined_batches_per_s", "pipelined one-row batches, batches/s"),
     Measure("pipelined_cpu_us", "pipelined one-row batches, CPU µs per batch on all nodes"),
     Measure("pipelined_leader_cpu_us", "pipelined one-row batches, CPU µs per batch on the root's leader"),
+    Measure("ordering_leader_cpu_us", "empty batches sent to a follower, CPU µs per batch on the root's leader"),
+    Measure("ordering_follower_cpu_us", "empty batches sent to a follower, CPU µs per batch on the other follower"),
 ]
 
 
@@ -121,9 +123,9 @@ class Workloads:
         create_table(self.leader, table, SCHEMAS[self.kind], ["id"])
         return table
 
-    def stream(self, table: str, batches: Sequence[pa.RecordBatch]) -> float:
+    def stream(self, table: str, batches: Sequence[pa.RecordBatch], gateway: Node | None = None) -> float:
         """Writes without waiting for results, and returns the seconds until the last result."""
-        with flight.connect(self.leader.location) as client, ThreadPoolExecutor(1) as pool:
+        with flight.connect((gateway or self.leader).location) as client, ThreadPoolExecutor(1) as pool:
             writer, results = client.do_put(flight.FlightDescriptor.for_path(table), tables.SCHEMA)
             with writer:
                 began = time.perf_counter()
@@ -175,6 +177,19 @@ class Workloads:
             "pipelined_leader_cpu_us": used_us[self.cluster.nodes.index(self.leader)],
         }
 
+    def order(self) -> Values:
+        """The root's cost per batch. An empty batch has no pieces, and the gateway's work falls on another node."""
+        gateway, follower = (node for node in self.cluster.nodes if node is not self.leader)
+        table, batches = self.create("empty"), [one_row_batches(1)[0].slice(0, 0)] * PIPELINED_BATCHES
+        before = cpu_seconds(self.cluster)
+        self.stream(table, batches, gateway)
+        self.cluster.wait_applied()
+        used_us = [1e6 * (b - a) / len(batches) for a, b in zip(before, cpu_seconds(self.cluster), strict=True)]
+        return {
+            "ordering_leader_cpu_us": used_us[self.cluster.nodes.index(self.leader)],
+            "ordering_follower_cpu_us": used_us[self.cluster.nodes.index(follower)],
+        }
+
     def read(self, client: flight.FlightClient, expected_rows: int, **scan: object) -> None:
         ticket = flight.Ticket(json.dumps({"table": f"{self.kind}_trades", **scan}).encode())
         rows = sum(chunk.data.num_rows for chunk in client.do_get(ticket))
@@ -197,6 +212,7 @@ class Workloads:
 ORDER = [
     Workloads.commit,
     Workloads.pipeline,
+    Workloads.order,
     Workloads.load_ascending,
     Workloads.scan,
     Workloads.look_up,
