@@ -62,7 +62,7 @@ package final class ShardSimulation {
             world.processes.allSatisfy { $0.root.driver.appliedIndex >= committedCount }
                 && haveSameMembers
         }
-        let start = world.now
+        let (start, installCountBefore) = (world.now, installCount)
         wait(until: "every client has written") {
             clients.allSatisfy { $0.lastAcknowledgedStart > start }
         }
@@ -74,21 +74,36 @@ package final class ShardSimulation {
         wait(until: "the floors have reached every piece") {
             shards.allSatisfy { checker.log.floors[$0] ?? 0 >= checker.log.lastPiece(of: $0) }
         }
+        waitUntilPiecesAreDiscarded(installCountBefore: installCountBefore)
+        wait(until: "all nodes have applied the whole log") {
+            let count = checker.log.entries(of: nil).count
+            return world.processes.allSatisfy { $0.root.driver.appliedIndex == count }
+        }
+    }
+
+    private func waitUntilPiecesAreDiscarded(installCountBefore: Int) {
+        let lastPieces = (0..<world.profile.shardCount).map(world.checker.log.lastPiece)
         administrator.fillsRootLog = true
         wait(until: "every piece is discarded") {
-            world.dataProcesses.allSatisfy { process in
-                process.shards.enumerated().allSatisfy {
+            // A snapshot transfer can leave released pieces on both nodes, until the next write to their shard.
+            for client in clients { client.isActive = installCount > installCountBefore }
+            return world.dataProcesses.allSatisfy { process in
+                zip(process.shards, lastPieces).allSatisfy { shard, lastPiece in
                     // A snapshot that was offered to a lost machine retains the log after it, up to a limit.
-                    let (core, isRetained) = ($1.driver.core, !$1.driver.offeredIndices.isEmpty)
-                    return (isRetained ? core.snapshotIndex : core.firstIndex - 1)
-                        >= checker.log.lastPiece(of: $0)
+                    let (core, isRetained) = (
+                        shard.driver.core, !shard.driver.offeredIndices.isEmpty
+                    )
+                    return (isRetained ? core.snapshotIndex : core.firstIndex - 1) >= lastPiece
                 }
             }
         }
         administrator.fillsRootLog = false
-        wait(until: "all nodes have applied the whole log") {
-            let count = checker.log.entries(of: nil).count
-            return world.processes.allSatisfy { $0.root.driver.appliedIndex == count }
+        for client in clients { client.isActive = false }
+    }
+
+    private var installCount: Int {
+        [ShardSituation.shardSnapshotInstalled, .rootSnapshotInstalled, .skipped].reduce(0) {
+            $0 + (world.situations[$1] ?? 0)
         }
     }
 
