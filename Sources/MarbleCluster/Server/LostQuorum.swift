@@ -64,8 +64,13 @@ public struct LostQuorum: Sendable {
                 )
             }
             let alone = found.members.keeping(found.nodeID, endpoint: opened.identity.endpoint)
+            let shards = try found.members.shardPool.map { pool throws(RaftError) in
+                try RaftShards.open(
+                    pool, store: opened.store, fileSystem: opened.fileSystem,
+                    dataDirectory: dataDirectory, soleMember: found.nodeID)
+            }
             try opened.store.truncateSuffix(group: groupID, from: found.lastIndex + 1)
-            for (number, shard) in opened.shards.enumerated() {
+            for (number, shard) in (shards ?? []).enumerated() {
                 try append(
                     RaftMembers(RaftMembership(voters: [found.nodeID])),
                     to: ShardPool.groupID(ofShard: number), of: opened,
@@ -100,7 +105,6 @@ public struct LostQuorum: Sendable {
     }
 
     private struct Opened {
-        var shards: [OpenedShard]
         var fileSystem: any FileSystem
         var identity: NodeIdentity
         var store: DurableRaftLog
@@ -128,20 +132,16 @@ public struct LostQuorum: Sendable {
             stateMachine: Unread(lastApplied: snapshots.newestCheckpoint()?.name.index ?? 0),
             groupID: groupID)
         let members = recovered.members.last?.members ?? identity.lastMembers
-        let shards = try members.shardPool.map { pool throws(RaftError) in
-            try RaftShards.open(
-                pool, store: store, fileSystem: fileSystem, dataDirectory: dataDirectory)
-        }
         let log = try store.recovery(group: groupID)
         let unresolved =
-            try shards == nil || identity.isWitness
+            try members.shardPool == nil || identity.isWitness
             ? nil
             : StoredLinks(store).firstUnresolved(
                 ofGroup: groupID, from: recovered.snapshotIndex + 1, through: log.lastIndex)
         let lastIndex = unresolved.map { $0 - 1 } ?? log.lastIndex
         let result = try body(
             Opened(
-                shards: shards ?? [], fileSystem: fileSystem, identity: identity, store: store,
+                fileSystem: fileSystem, identity: identity, store: store,
                 term: recovered.hardState.term,
                 found: LostQuorum(
                     clusterID: identity.clusterID, nodeID: identity.nodeID,

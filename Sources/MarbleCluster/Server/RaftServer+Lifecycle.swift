@@ -104,10 +104,13 @@ extension RaftServer: Service {
         }
         // The identity has the last membership that this node knew to be committed.
         let pool = opened.identity.membership?.shardPool
+        let nodeID = opened.identity.nodeID
+        let isAlone = opened.identity.membership?.membership.members.allSatisfy { $0 == nodeID }
         let openedShards = try await NIOThreadPool.singleton.runIfActive { [self] in
             try pool.map {
                 try RaftShards.open(
-                    $0, store: opened.store, fileSystem: fileSystem, dataDirectory: dataDirectory)
+                    $0, store: opened.store, fileSystem: fileSystem, dataDirectory: dataDirectory,
+                    soleMember: isAlone == true ? nodeID : nil)
             }
         }
         let eventLoop = transport.eventLoopGroup.next()

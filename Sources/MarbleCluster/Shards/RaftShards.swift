@@ -41,11 +41,12 @@ package final class RaftShards: @unchecked Sendable {
     /// Opens all shards of a pool. Blocking.
     static func open(
         _ pool: ShardPool, store: any RaftLogStore, fileSystem: any FileSystem,
-        dataDirectory: String
+        dataDirectory: String, soleMember: RaftNodeID? = nil
     ) throws(RaftError) -> [OpenedShard] {
         try (0..<pool.count).map { shard throws(RaftError) in
             try OpenedShard(
-                shard, store: store, fileSystem: fileSystem, dataDirectory: dataDirectory)
+                shard, store: store, fileSystem: fileSystem, dataDirectory: dataDirectory,
+                soleMember: soleMember)
         }
     }
 

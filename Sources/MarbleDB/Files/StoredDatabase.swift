@@ -115,6 +115,10 @@ package struct StoredDatabase: Sendable {
             // A node that runs removes files once a newer snapshot doesn't name them.
         } while try !verification.flaws.isEmpty
             && newestSnapshot(dataDirectory, fileSystem)?.name.index != verification.index
+        let shards = try OpenedShard.verifySnapshots(
+            fileSystem: fileSystem, dataDirectory: dataDirectory)
+        verification.fileCount += shards.count
+        verification.flaws += shards.flaws
         return verification
     }
 }
