@@ -18,6 +18,11 @@ extension DatabaseError {
                 """,
                 reason: .duplicateKey)
         case .noKey: self.init(.failedPrecondition, error.message, reason: .noPrimaryKey)
+        case .piecesTooLarge:
+            self.init(
+                .resourceExhausted,
+                "table \"\(table)\": \(error.message); nothing of the batch was written; send smaller batches"
+            )
         case .gather, .noSpace, .inputOutput:
             self.init(.internalError, "table \"\(table)\": \(error.message)", cause: error)
         case .damaged:

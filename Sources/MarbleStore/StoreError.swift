@@ -9,6 +9,8 @@ package struct StoreError: Error, Sendable, CustomStringConvertible {
         case noKey
         /// Rows could not be gathered into a batch; `cause` says why.
         case gather
+        /// The pieces of a batch would exceed their limit; nothing was changed.
+        case piecesTooLarge
         /// The disk is full. Nothing is lost, and writing files goes on once there is space.
         case noSpace
         /// A file can't be read or written.

@@ -4,8 +4,10 @@ import base64
 import contextlib
 import json
 import random
+import shutil
 import signal
 import struct
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import partitioning
@@ -526,6 +528,36 @@ def test_the_change_feed_has_each_batch_at_its_index(cluster, table):
         assert changes(node, upsert["index"]) == expected[200:]
 
 
+def one_value_in_all_rows(row_count, byte_count):
+    run = pa.RunEndEncodedArray.from_arrays(pa.array([row_count], pa.int32()), pa.array(["z" * byte_count]))
+    return batch_of({"id": range(row_count), "text": run}, ["id"])
+
+
+def test_a_value_that_rows_share_is_logged_once_per_shard(make_cluster):
+    node = make_cluster(size=1).nodes[0]
+    write(node, "shared", one_value_in_all_rows(48, 2 << 20))
+    # 48 consecutive keys fall into at most six shards.
+    assert max(read_system(node, "log")["bytes"].to_pylist()) < 7 * (2 << 20)
+    assert ids(node, "shared", columns=["id"]) == list(range(48))
+
+
+def test_a_batch_that_its_shared_values_would_inflate_is_refused(make_cluster):
+    node = make_cluster(size=1, flags=["--max-message-bytes", str(32 << 20)]).nodes[0]
+    with pytest.raises(REFUSED, match="values that its rows share"):
+        write(node, "shared", one_value_in_all_rows(1000, 12 << 20))
+    write(node, "shared", one_value_in_all_rows(1, 12 << 20))
+    assert ids(node, "shared", columns=["id"]) == [0]
+
+
+def test_the_parts_of_a_large_ordinary_batch_do_not_repeat_a_shared_value_for_each_row(make_cluster):
+    node = make_cluster(size=1).nodes[0]
+    batch = one_value_in_all_rows(100, 3 << 20).append_column("filler", pa.array(["f" * (200 << 10)] * 100))
+    write(node, "parts", batch.replace_schema_metadata({"marble.primary_key": "id"}))
+    parts = [each for each in read_system(node, "log").to_pylist() if each["table"] == "parts" and each["rows"]]
+    assert 1 < len(parts) < 50
+    assert ids(node, "parts", columns=["id"]) == list(range(100))
+
+
 # Failures and operations
 
 
@@ -806,3 +838,38 @@ def test_a_cluster_is_recovered_from_one_of_three_disks(make_cluster):
     promote(cluster.add())
     assert wait_balanced(cluster) == {1: 6, 104: 6}
     assert_batches(cluster.nodes, fill(cluster.nodes[1], count, 5))
+
+
+def test_a_single_node_rewrites_shard_snapshots_that_are_corrupt_or_missing(make_cluster):
+    cluster = start(make_cluster, size=1)
+    node = cluster.nodes[0]
+    count = fill_until_trimmed([node], fill(node, 0, 5))
+    node.kill()
+    for file in (node.data_directory / "shards" / "3").iterdir():
+        content = bytearray(file.read_bytes())
+        content[len(content) // 2] ^= 255
+        file.write_bytes(content)
+    shutil.rmtree(node.data_directory / "shards" / "4")
+    verify = [binary("marble"), "store", "verify", node.data_directory]
+    damaged = subprocess.run(verify, capture_output=True, text=True, timeout=60, check=False)
+    assert damaged.returncode == 1
+    assert "shard 3" in damaged.stdout
+    node.start()
+    wait_until(node.is_serving, 30, "the node serves")
+    assert_batches([node], fill(node, count, 5))
+    assert "are intact" in marble(*verify[1:])
+
+
+def test_a_cluster_is_recovered_from_a_disk_without_shard_snapshots(make_cluster):
+    cluster = start(make_cluster)
+    count = fill_until_trimmed(cluster.nodes, fill(cluster.nodes[0], 0, 5))
+    cluster.wait_applied()
+    cluster.stop()
+    kept = cluster.nodes[0]
+    cluster.nodes = [kept]
+    shutil.rmtree(kept.data_directory / "shards")
+    recovered = recover(kept, "--yes")
+    assert recovered.returncode == 0, recovered.stderr
+    kept.start()
+    wait_until(kept.is_serving, 30, "the node serves")
+    assert_batches([kept], fill(kept, count, 5))

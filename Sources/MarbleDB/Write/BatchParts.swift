@@ -40,8 +40,16 @@ package struct BatchParts: Sendable {
         var encoded = encode(rowCount)
         // Rows differ in length.
         while encoded.bodyByteCount > Self.byteCountMax, rowCount > 1 {
-            rowCount = max(rowCount * Self.byteCountMax / encoded.bodyByteCount / 2, 1)
-            encoded = encode(rowCount)
+            let fewer = max(rowCount * Self.byteCountMax / encoded.bodyByteCount / 2, 1)
+            let smaller = encode(fewer)
+            // If the rows share their values, each smaller part would repeat them.
+            if encoded.bodyByteCount <= entryByteCountMax,
+                smaller.bodyByteCount + encode(rowCount - fewer, skipping: fewer).bodyByteCount
+                    > encoded.bodyByteCount / 4 * 5
+            {
+                break
+            }
+            (rowCount, encoded) = (fewer, smaller)
         }
         guard encoded.bodyByteCount <= entryByteCountMax else {
             throw DatabaseError(
@@ -65,8 +73,8 @@ package struct BatchParts: Sendable {
             rowCount: rowCount, header: header, body: body)
     }
 
-    private func encode(_ rowCount: Int) -> ArrowEncodedRecordBatch {
-        ArrowIPC.encodeRecordBatch(batch.slice(offset: nextRow, length: rowCount))
+    private func encode(_ rowCount: Int, skipping skipped: Int = 0) -> ArrowEncodedRecordBatch {
+        ArrowIPC.encodeRecordBatch(batch.slice(offset: nextRow + skipped, length: rowCount))
     }
 }
 

@@ -11,15 +11,19 @@ enum BatchPieces {
     /// - Parameters:
     ///   - message: the batch's own bytes, which serve as its piece if it needs only one.
     ///   - seed: selects the shard for a table without a key, unless the batch has a session.
+    ///   - batchByteCountMax: all pieces together may have twice as many bytes, and at least 128 MiB.
     static func encode(
         _ batch: ArrowRecordBatch, message: (header: ByteBuffer, body: ByteBuffer),
         layout: BatchLayout, options: WriteOptions, table: Table, partitioning: Partitioning,
-        seed: UInt64, entryByteCountMax: Int
+        seed: UInt64, entryByteCountMax: Int, batchByteCountMax: Int
     ) throws(DatabaseError) -> LinkedWriteQueue.Write {
+        let totalByteCountMax = 2 * max(batchByteCountMax, 64 << 20)
         var left: [ShardRows] = []
         if table.isKeyed {
             do throws(StoreError) {
-                left = try partitioning.split(batch, keyColumns: table.keyPositions(in: layout))
+                left = try partitioning.split(
+                    batch, keyColumns: table.keyPositions(in: layout),
+                    byteCountMax: totalByteCountMax)
             } catch {
                 throw DatabaseError(error, table: table.name)
             }
@@ -29,16 +33,14 @@ enum BatchPieces {
         }
         left.reverse()
         var pieces: [(shard: Int, payload: ByteBuffer)] = []
+        var totalByteCount = 0
         while let piece = left.popLast() {
-            let (rows, half) = (piece.rows, piece.rows.rowCount / 2)
+            let rows = piece.rows
             let encoded =
                 rows.rowCount == batch.rowCount ? nil : ArrowIPC.encodeRecordBatch(rows)
             let byteCount = encoded?.bodyByteCount ?? message.body.readableBytes
-            if byteCount > min(BatchParts.byteCountMax, entryByteCountMax), half > 0 {
-                for range in [half..<rows.rowCount, 0..<half] {
-                    let part = rows.slice(offset: range.lowerBound, length: range.count)
-                    left.append(ShardRows(shard: piece.shard, rows: part))
-                }
+            if let halves = halves(of: rows, byteCount, entryByteCountMax: entryByteCountMax) {
+                left += halves.reversed().map { ShardRows(shard: piece.shard, rows: $0) }
                 continue
             }
             guard byteCount <= entryByteCountMax else {
@@ -46,6 +48,10 @@ enum BatchPieces {
                     .resourceExhausted,
                     "table \"\(table.name)\": a row of the batch has \(byteCount) bytes, the limit for one row is \(entryByteCountMax); nothing of the batch was written"
                 )
+            }
+            totalByteCount += byteCount
+            guard totalByteCount <= totalByteCountMax else {
+                throw DatabaseError(Partitioning.tooLarge(totalByteCountMax), table: table.name)
             }
             var payload = CommandEncoder.piece(
                 ofShard: piece.shard, operation: options.operation, layout: layout,
@@ -73,6 +79,26 @@ enum BatchPieces {
                 options: options, rowCount: batch.rowCount, header: ByteBuffer(),
                 body: ByteBuffer()),
             pieces: pieces)
+    }
+
+    /// Halves rows that are too large for one piece; nil if they should stay together.
+    ///
+    /// Rows can share values, as views and runs do. Both halves then need those values, so such rows are divided only if they
+    /// exceed an entry.
+    private static func halves(
+        of rows: ArrowRecordBatch, _ byteCount: Int, entryByteCountMax: Int
+    ) -> [ArrowRecordBatch]? {
+        let half = rows.rowCount / 2
+        guard byteCount > min(BatchParts.byteCountMax, entryByteCountMax), half > 0 else {
+            return nil
+        }
+        let halves = [
+            rows.slice(offset: 0, length: half),
+            rows.slice(offset: half, length: rows.rowCount - half),
+        ]
+        guard byteCount <= entryByteCountMax else { return halves }
+        let halvedByteCount = halves.reduce(0) { $0 + ArrowIPC.encodeRecordBatch($1).bodyByteCount }
+        return halvedByteCount <= byteCount + byteCount / 4 ? halves : nil
     }
 
     /// Validates the pieces of a command, and returns their rows.

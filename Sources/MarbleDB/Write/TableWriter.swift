@@ -137,7 +137,7 @@ public final class TableWriter: Sendable {
         return try BatchPieces.encode(
             checked.batch, message: checked.message, layout: checked.layout, options: options,
             table: target, partitioning: partitioning, seed: seed,
-            entryByteCountMax: entryByteCountMax)
+            entryByteCountMax: entryByteCountMax, batchByteCountMax: batchByteCountMax)
     }
 
     /// Whether the message is a batch, of any size, that can be written; false for a dictionary batch.

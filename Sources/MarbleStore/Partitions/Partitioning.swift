@@ -67,9 +67,11 @@ package struct Partitioning: Sendable, Equatable {
 
     /// Divides a batch of a table with a key among the shards. Rows keep their order, and empty pieces are omitted.
     ///
-    /// - Parameter keyColumns: the positions of the primary key's columns in the batch, in key order.
+    /// - Parameters:
+    ///   - keyColumns: the positions of the primary key's columns in the batch, in key order.
+    ///   - byteCountMax: limits all pieces together. They exceed the batch if its rows share values, as views and runs do.
     package func split(
-        _ batch: ArrowRecordBatch, keyColumns: [Int]
+        _ batch: ArrowRecordBatch, keyColumns: [Int], byteCountMax: Int = .max
     ) throws(StoreError) -> [ShardRows] {
         let shards = shards(of: batch, keyColumns: keyColumns)
         guard let first = shards.first else { return [] }
@@ -82,10 +84,11 @@ package struct Partitioning: Sendable, Equatable {
             start = row
         }
         var pieces: [ShardRows] = []
+        var byteCount = 0
         do throws(ArrowError) {
             var gather = ArrowGather(schema: batch.schema, rowCountMax: .max, byteCountMax: .max)
             let sources = [Int32(try gather.addSource(batch))]
-            for shard in 0..<shardCount where !runs[shard].isEmpty {
+            for shard in 0..<shardCount where !runs[shard].isEmpty && byteCount <= byteCountMax {
                 var left = runs[shard][...]
                 while !left.isEmpty {
                     left.removeFirst(
@@ -94,12 +97,25 @@ package struct Partitioning: Sendable, Equatable {
                         )
                         .runCount)
                 }
-                pieces.append(ShardRows(shard: shard, rows: try gather.finish()))
+                let rows = try gather.finish()
+                byteCount += rows.byteCount
+                pieces.append(ShardRows(shard: shard, rows: rows))
             }
         } catch {
             throw StoreError(.gather, "rows can't be divided among the shards", cause: error)
         }
+        guard byteCount <= byteCountMax else { throw Self.tooLarge(byteCountMax) }
         return pieces
+    }
+
+    /// The error for a batch whose pieces exceed a limit.
+    package static func tooLarge(_ byteCountMax: Int) -> StoreError {
+        StoreError(
+            .piecesTooLarge,
+            """
+            the batch grows beyond \(byteCountMax) bytes when it is divided among the shards, \
+            because each piece needs a copy of the values that its rows share
+            """)
     }
 }
 
