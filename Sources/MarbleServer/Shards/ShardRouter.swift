@@ -3,6 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleRaft
 internal import NIOCore
+internal import Synchronization
 
 /// Takes the pieces of writes to their shards' leaders, and their commits to the root's: by a function call if this node leads,
 /// else by an action between peers.
@@ -21,16 +22,40 @@ struct ShardRouter: Sendable {
 
     typealias Completion = @Sendable (ProposalResults.Results) -> Void
 
+    /// A request that takes pieces to another node.
+    final class ParkCall: Sendable {
+        private let leader: RaftNodeID
+        private let shards: [Int]
+        /// Nil once the call has ended.
+        fileprivate let task = Mutex<Task<Void, Never>?>(nil)
+
+        fileprivate init(leader: RaftNodeID, shards: [Int]) {
+            self.leader = leader
+            self.shards = shards
+        }
+
+        var hasEnded: Bool { task.withLock { $0 == nil } }
+
+        /// Fails the call if one of its shards has another leader, because a node that hangs would answer only after a timeout.
+        func cancelIfOutdated(leaders: [RaftNodeID?]) {
+            guard shards.contains(where: { leaders[$0] ?? leader != leader }) else { return }
+            task.withLock { $0 }?.cancel()
+        }
+    }
+
     private static let requestByteCountMax = 4 << 20
 
     // MARK: The gateway
 
     /// Sends pieces to their shards. `completion` is called once for each request, on any thread but never within this call.
+    ///
+    /// - Returns: the requests to other nodes.
     func park(
         _ parcels: [LinkedWriteQueue.Parcel], in shards: RaftShards,
         completion: @escaping @Sendable ([LinkedWriteQueue.Parcel], ProposalResults.Results) -> Void
-    ) {
+    ) -> [ParkCall] {
         let leaders = shards.leaders
+        var calls: [ParkCall] = []
         let byteCountMax = min(
             Self.requestByteCountMax, router.configuration.messageByteCountMax / 2)
         func send(_ request: [LinkedWriteQueue.Parcel], to leader: RaftNodeID) {
@@ -40,7 +65,14 @@ struct ShardRouter: Sendable {
                     pieces, owner: ProposalResults(count: pieces.count) { completion(request, $0) })
             }
             let items = pieces.map { (number: UInt64($0.shard), bytes: $0.payload) }
-            call(.park, items, at: shards.endpoint(of: leader)) { completion(request, $0) }
+            let parkCall = ParkCall(leader: leader, shards: pieces.map(\.shard))
+            calls.append(parkCall)
+            parkCall.task.withLock { task in
+                task = call(.park, items, at: shards.endpoint(of: leader)) { results in
+                    parkCall.task.withLock { $0 = nil }
+                    completion(request, results)
+                }
+            }
         }
         // A shard without a leader refuses its pieces here, like any shard that this node doesn't lead.
         let byLeader = Dictionary(grouping: parcels) {
@@ -59,6 +91,7 @@ struct ShardRouter: Sendable {
             }
             send(request, to: leader)
         }
+        return calls
     }
 
     /// Proposes entries with links to the root, all or none. `completion` is called on any thread, but never within this call.
@@ -80,10 +113,11 @@ struct ShardRouter: Sendable {
         call(.hold, [(0, trailer)], at: leader.endpoint) { _ in }
     }
 
+    @discardableResult
     private func call(
         _ action: Action, _ items: [ShardMessages.Item], at endpoint: String,
         completion: @escaping Completion
-    ) {
+    ) -> Task<Void, Never> {
         Task {
             let failure: RaftError
             do throws(FlightError) {

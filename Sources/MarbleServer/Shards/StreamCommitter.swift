@@ -22,6 +22,7 @@ final class StreamCommitter: @unchecked Sendable {
     private var abandonment: FlightError?
     private var isPausing = false
     private var holdTimer: Scheduled<Void>?
+    private var parkCalls: [ShardRouter.ParkCall] = []
     private var answeredCount = 0
 
     private static let retryPause = TimeAmount.milliseconds(10)
@@ -59,7 +60,7 @@ final class StreamCommitter: @unchecked Sendable {
         }
         let parcels = queue.takeParcels(rootTerm: term)
         if !parcels.isEmpty {
-            router.park(parcels, in: shards) { parcels, results in
+            parkCalls += router.park(parcels, in: shards) { parcels, results in
                 self.onLoop { self.parked(parcels, results, shardCount: shards.count) }
             }
         }
@@ -158,12 +159,16 @@ final class StreamCommitter: @unchecked Sendable {
         }
     }
 
-    /// While a write takes long, keeps its parked pieces from being released.
+    /// While a write takes long, keeps its parked pieces from being released, and stops waiting for former leaders.
     private func scheduleHold() {
         guard holdTimer == nil, report != nil, queue.count > 0 else { return }
         let appendedCount = answeredCount + queue.count
         holdTimer = eventLoop.scheduleTask(in: TimeAmount(electionTimeout / 2)) {
             self.holdTimer = nil
+            self.parkCalls.removeAll(where: \.hasEnded)
+            if let leaders = self.raft.shards?.leaders {
+                for call in self.parkCalls { call.cancelIfOutdated(leaders: leaders) }
+            }
             if self.answeredCount < appendedCount {
                 self.router.hold(self.queue.earliestLinks, in: self.raft)
             }
