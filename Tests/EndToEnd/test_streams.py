@@ -181,3 +181,11 @@ def test_a_batch_past_the_limit_is_refused_with_what_to_do(make_cluster):
             write(node, "rows", blobs(300))
     write(cluster.nodes[0], "rows", blobs(19))
     assert read(cluster.nodes[1], "rows").num_rows == 19 * 16
+
+
+def test_a_small_message_limit_stops_neither_replication_nor_a_stream_that_creates_its_table(make_cluster):
+    cluster = make_cluster(flags=["--max-message-bytes", "65536"])
+    batches = [pa.record_batch([range(first, first + 500)], schema=IDS) for first in range(0, 500_000, 500)]
+    assert len(write(cluster.leader(), "rows", batches)) == len(batches)
+    for node in cluster.nodes:
+        assert read(node, "rows").num_rows == 500_000

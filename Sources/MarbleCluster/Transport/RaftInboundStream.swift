@@ -20,6 +20,10 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
     private var phase = Phase.waitingForHello
     private var early: [FlightData] = []
 
+    /// A leader's message carries all entries that are ready: its 16 MiB in flight, and one more entry of up to 60 MiB. The
+    /// limit for clients may be far lower.
+    private static let messageByteCountMax = 96 << 20
+
     init(_ stream: FlightStream, transport: ArrowFlightTransport) {
         self.stream = stream
         self.transport = transport
@@ -83,6 +87,7 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
             refuse(error)
         case .success(let reply):
             phase = .open(peer: hello.nodeID)
+            stream.acceptMessages(upTo: Self.messageByteCountMax)
             stream.send(FlightData(appMetadata: RaftEnvelope(hello: reply).encoded()))
             do throws(FlightError) {
                 let waiting = early

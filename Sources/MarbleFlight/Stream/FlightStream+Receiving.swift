@@ -5,6 +5,11 @@ extension FlightStream {
     /// An array for more messages than this isn't kept for the next read.
     private static let keptMessageCapacity = 8192
 
+    /// Accepts messages of this size from now on, even if the server's limit is lower. On the event loop.
+    package func acceptMessages(upTo byteCount: Int) {
+        assembler.messageByteCountMax = max(assembler.messageByteCountMax, byteCount)
+    }
+
     /// Stops the delivery of messages. What the peer may still send is bounded by the HTTP/2 window,
     /// which isn't replenished while reading is paused.
     public func pauseReading() {

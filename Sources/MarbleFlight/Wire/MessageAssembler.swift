@@ -25,7 +25,7 @@ struct MessageAssembler {
     /// many bytes.
     private static let decompressedAtOnce = 1 << 20
 
-    private let messageByteCountMax: Int
+    var messageByteCountMax: Int
     private let budget: BufferBudget
     private var partial: ByteBuffer?
     /// Prefix and message together, once the prefix is whole.

@@ -326,15 +326,7 @@ extension PutStream {
         guard !messages.isEmpty else {
             return hasInputEnded ? endWithoutBatch(writer) : stream.resumeReading()
         }
-        let byteCountMax = 2 * writes.router.configuration.messageByteCountMax
         heldByteCount += messages.reduce(0) { $0 + $1.byteCount + MemoryLayout<FlightData>.size }
-        guard heldByteCount <= byteCountMax else {
-            return end(
-                FlightError(
-                    .resourceExhausted,
-                    "more than \(byteCountMax) bytes were received up to the stream's first batch; "
-                        + "send fewer dictionaries, or plain columns"))
-        }
         isChecking = true
         stream.pauseReading()
         NIOThreadPool.singleton.runIfActive(eventLoop: stream.eventLoop) {
@@ -351,7 +343,14 @@ extension PutStream {
         guard case .checking = state else { return }
         switch hasBatch {
         case .success(true): prepare(writer)
-        case .success(false): check(by: writer)
+        case .success(false):
+            let byteCountMax = 2 * writes.router.configuration.messageByteCountMax
+            guard heldByteCount > byteCountMax else { return check(by: writer) }
+            end(
+                FlightError(
+                    .resourceExhausted,
+                    "more than \(byteCountMax) bytes were received up to the stream's first batch; "
+                        + "send fewer dictionaries, or plain columns"))
         case .failure(let error): end(FlightError(answering: error).inBatch(0))
         }
     }
