@@ -27,7 +27,7 @@ from rig.shards import partitioned, wait_balanced
 from . import tables
 
 ROWS = 4_000_000
-COMMITS, PIPELINED_BATCHES, LOOKUPS, SCANS = 2_000, 50_000, 2_000, 5
+COMMITS, PIPELINED_BATCHES, LOOKUPS, SCANS = 2_000, 50_000, 2_000, 20
 IDLE_S = 5.0
 IDLE_CPU_PERCENT_GOAL = 2.0
 SCHEMAS = {"ordinary": tables.SCHEMA, "partitioned": partitioned(tables.SCHEMA)}

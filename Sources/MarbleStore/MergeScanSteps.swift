@@ -327,8 +327,43 @@ struct MergeScanSteps {
         if others.reduce(0, { $0 + $1.items.count }) <= longest.items.count / 4 {
             append(merged(others), amid: longest, to: &steps)
         } else {
-            append(merged(parts), to: &steps)
+            append(merged(appendRuns(parts, to: &steps)), to: &steps)
         }
+    }
+
+    /// Merges many parts a run at a time, for as long as they take turns in runs of several items, as the shards of a table
+    /// with ascending keys do. Returns what is left of them.
+    private func appendRuns(_ parts: [Part], to steps: inout [ScanStep]) -> [Part] {
+        var parts = parts.filter { !$0.items.isEmpty }
+        guard parts.count > 3 else { return parts }
+        var positions = parts.map(\.items.startIndex)
+        var heads = parts.map { $0.items[$0.items.startIndex].prefix }
+        // A run costs about as much as merging four items; short runs use up this allowance.
+        var allowance = 256
+        while allowance > 0 {
+            var (first, least, second) = (0, UInt64.max, UInt64.max)
+            for (number, head) in heads.enumerated() {
+                second = min(second, max(least, head))
+                first = head < least ? number : first
+                least = min(least, head)
+            }
+            // Equal prefixes need the whole keys. A part that has ended has the greatest prefix.
+            guard least < second else { break }
+            let (start, isAsStored) = (positions[first], parts[first].isAsStored)
+            let base = parts[first].items.startIndex
+            parts[first].items.withUnsafeBufferPointer { items in
+                var end = start - base + 1
+                while end < items.count, items[end].prefix < second { end += 1 }
+                append(items, start - base..<end, isAsStored: isAsStored, to: &steps)
+                positions[first] = base + end
+                heads[first] = end < items.count ? items[end].prefix : .max
+            }
+            allowance += positions[first] - start - 4
+        }
+        for number in parts.indices {
+            parts[number].items = parts[number].items[positions[number]...]
+        }
+        return parts
     }
 
     /// Merges the two shortest parts until there is one.

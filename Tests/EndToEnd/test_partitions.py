@@ -528,6 +528,18 @@ def test_the_change_feed_has_each_batch_at_its_index(cluster, table):
         assert changes(node, upsert["index"]) == expected[200:]
 
 
+def test_rows_in_runs_and_scattered_rows_are_merged_in_key_order(make_cluster):
+    node = make_cluster(size=1).nodes[0]
+    scattered = random.Random(1).sample(range(10_000, 10**9), 5_000)
+    wanted = [-(2**63), *range(-3_000, 3_000), *scattered, *range(2**63 - 200, 2**63)]
+    write(node, "merged", batch_of({"id": wanted}, ["id"]))
+    deleted = range(-2_000, 2_000, 7)
+    write(node, "merged", batch_of({"id": deleted}, ["id"]), operation="delete")
+    expected = sorted(set(wanted) - set(deleted))
+    assert ids(node, "merged") == expected
+    assert ids(node, "merged", order="-key") == expected[::-1]
+
+
 def one_value_in_all_rows(row_count, byte_count):
     run = pa.RunEndEncodedArray.from_arrays(pa.array([row_count], pa.int32()), pa.array(["z" * byte_count]))
     return batch_of({"id": range(row_count), "text": run}, ["id"])
