@@ -52,7 +52,8 @@ extension RaftCore {
         if commitNoticeNanoseconds == 0 {
             makeCommitNoticeDue()
         } else if commitNoticeDeadline == nil {
-            commitNoticeDeadline = now.advanced(byNanoseconds: commitNoticeNanoseconds)
+            commitNoticeDeadline = now.advanced(
+                byNanoseconds: commitNoticeNanoseconds * commitNoticeDelayFactor)
         }
     }
 

@@ -34,6 +34,8 @@ public struct RaftCore: Sendable {
     let electionTimeoutNanoseconds: UInt64
     let heartbeatNanoseconds: UInt64
     let commitNoticeNanoseconds: UInt64
+    /// Multiplies the configured `commitNoticeDelay`, for entries that follow each other more slowly.
+    package var commitNoticeDelayFactor: UInt64 = 1
     var random: RaftRandom
 
     var votedFor: RaftNodeID?
