@@ -59,6 +59,8 @@ extension ErrorReason {
     public static let pinNotFound = ErrorReason("pin_not_found")
     /// No leader is known, or leadership changed. The refused request had no effect.
     public static let noLeader = ErrorReason("no_leader")
+    /// A shard that the request needs has no quorum, or no reachable copy. The request had no effect.
+    public static let shardUnavailable = ErrorReason("shard_unavailable")
     /// The write may or may not have taken effect.
     public static let outcomeUnknown = ErrorReason("outcome_unknown")
     /// Too many writes are waiting.
@@ -127,6 +129,10 @@ extension ErrorReason {
         (
             .noLeader, "UNAVAILABLE",
             "No leader is known, or leadership changed, and the refused request had no effect. Retry, possibly on another node."
+        ),
+        (
+            .shardUnavailable, "UNAVAILABLE",
+            "A shard that the request needs has no quorum or no reachable copy, and the request had no effect. The message names the shard and its nodes. Retry when they are up."
         ),
         (
             .outcomeUnknown, "UNAVAILABLE",

@@ -80,7 +80,9 @@ extension CatalogChange {
 extension DatabaseError {
     /// The error as clients receive it.
     package var status: FlightError {
-        let status = FlightStatusCode(rawValue: Int(code.rawValue)) ?? .unknown
+        let status =
+            reason == .shardUnavailable
+            ? .unavailable : FlightStatusCode(rawValue: Int(code.rawValue)) ?? .unknown
         return FlightError(isConflict ? .aborted : status, message, reason: reason, cause: self)
     }
 }

@@ -7,11 +7,30 @@ package struct ShardPool: Sendable, Equatable, Codable {
     package static let countMax = 64
     private static let firstGroupID: RaftGroupID = 2
 
-    package let count: Int
+    package private(set) var count: Int
+    /// By shard; nil while every shard is on every node, with the root's members.
+    package var placements: [ShardPlacement]?
+    /// The members that are to be emptied, because they are being removed.
+    package var draining: [RaftNodeID] {
+        get { drainingNodes ?? [] }
+        set { drainingNodes = newValue.isEmpty ? nil : Set(newValue).sorted() }
+    }
+    /// Whether an operator has stopped new moves.
+    package var isPaused: Bool {
+        get { paused ?? false }
+        set { paused = newValue ? true : nil }
+    }
+    private var drainingNodes: [RaftNodeID]?
+    private var paused: Bool?
     /// The initial membership of every shard.
     private let voters: [RaftNodeID]
     private let learners: [RaftNodeID]
     private let witnesses: [RaftNodeID]
+
+    private enum CodingKeys: String, CodingKey {
+        case count, voters, learners, witnesses, placements, paused
+        case drainingNodes = "draining"
+    }
 
     /// - Parameter founders: the root's membership, which is not joint.
     package init(count: Int, founders: RaftMembership) {
@@ -19,16 +38,67 @@ package struct ShardPool: Sendable, Equatable, Codable {
         (voters, learners, witnesses) = (founders.voters, founders.learners, founders.witnesses)
     }
 
-    /// Four shards for each voter that stores data, and at least as many as three nodes get.
+    /// A pool whose shards begin on the given nodes.
+    package init(_ placements: [ShardPlacement], root: RaftMembership) {
+        self.init(count: placements.count, founders: root)
+        self.placements = placements.map { placement in
+            var placement = placement
+            placement.founders = placement.replicas
+            return placement
+        }
+    }
+
+    /// The same number of shards for each node that stores tables: at least two, and at least 12 in all.
     package static func defaultCount(for membership: RaftMembership) -> Int {
-        min(4 * max(membership.voters.count { !membership.witnesses.contains($0) }, 3), countMax)
+        let nodeCount = max(membership.members.count { !membership.witnesses.contains($0) }, 1)
+        return min(nodeCount * max((12 + nodeCount - 1) / nodeCount, 2), countMax)
+    }
+
+    /// Whether `split` is possible: the shards are placed, none is being moved, and there is room for twice as many. No replica
+    /// may be a witness.
+    package var canSplit: Bool {
+        2 * count <= Self.countMax && placements?.allSatisfy(\.isSettled) == true
+    }
+
+    /// Doubles the shards. Shard `s + count` begins on the replicas of shard `s`. Requires `canSplit`.
+    package mutating func split() {
+        precondition(canSplit, "the pool can't be split")
+        for parent in placements ?? [] {
+            var child = ShardPlacement(replicas: parent.replicas, leader: parent.leader)
+            child.founders = parent.replicas
+            placements?.append(child)
+        }
+        count *= 2
+    }
+
+    /// Founds the log of a shard anew, with one node as its only replica.
+    package mutating func refound(_ shard: Int, on survivor: RaftNodeID) {
+        var placement = ShardPlacement(replicas: [survivor], leader: survivor)
+        placement.generation = (placements?[shard].generation ?? 0) + 1
+        placement.founders = [survivor]
+        placements?[shard] = placement
+    }
+
+    /// The shards that a node takes part in.
+    package func shards(of node: RaftNodeID) -> ShardSet {
+        guard let placements else { return .all(count) }
+        return ShardSet(shards: placements.indices.lazy.filter { placements[$0].includes(node) })
+    }
+
+    /// The membership of a shard before its first entry.
+    package func founders(ofShard shard: Int) -> RaftMembership {
+        guard let voters = placements?[shard].founders else { return founders }
+        return RaftMembership(voters: voters)
     }
 
     package var founders: RaftMembership {
         RaftMembership(voters: voters, learners: learners, witnesses: witnesses)
     }
 
-    var isWellFormed: Bool { (1...Self.countMax).contains(count) && founders.isWellFormed }
+    var isWellFormed: Bool {
+        (1...Self.countMax).contains(count) && founders.isWellFormed
+            && placements.map { $0.count == count && $0.allSatisfy(\.isWellFormed) } ?? true
+    }
 
     package static func groupID(ofShard shard: Int) -> RaftGroupID {
         firstGroupID + RaftGroupID(shard)
@@ -45,13 +115,14 @@ package struct ShardPool: Sendable, Equatable, Codable {
         ofShard shard: Int, root: RaftDriver.Configuration
     ) -> RaftDriver.Configuration {
         var configuration = root
-        configuration.members = RaftMembers(founders)
+        configuration.members = RaftMembers(founders(ofShard: shard))
         configuration.core.seed = root.core.seed &+ 0x9E37_79B9_7F4A_7C15 &* UInt64(shard + 1)
         configuration.core.honorsLeases = false
         // Links name the term of their entry, so no replica waits for the commit index.
         configuration.core.commitNoticeDelay = root.core.heartbeatInterval
         configuration.core.inFlightByteCountMax = max(root.core.inFlightByteCountMax / 4, 1)
-        configuration.tailByteCountMax = root.tailByteCountMax / count
+        let ownCount = max(shards(of: root.core.nodeID).count, min(count, 12))
+        configuration.tailByteCountMax = root.tailByteCountMax / ownCount
         configuration.offeredByteCountMax = root.offeredByteCountMax / UInt64(count)
         configuration.isStateDurable = false
         configuration.isIncompatible = { _ in false }

@@ -20,7 +20,11 @@ package struct RaftFeatures: OptionSet, Sendable, Codable {
     package static let witnesses = RaftFeatures(rawValue: 1 << 7)
     /// Hosts shards, and knows entries that link to them (`docs/formats/shards.md`).
     package static let shards = RaftFeatures(rawValue: 1 << 10)
+    /// Knows shards that are on some of the nodes only.
+    package static let placement = RaftFeatures(rawValue: 1 << 11)
 
     /// The features of replication that don't depend on a setting.
-    package static let replication: RaftFeatures = [.stateFiles, .members, .witnesses, .shards]
+    package static let replication: RaftFeatures = [
+        .stateFiles, .members, .witnesses, .shards, .placement,
+    ]
 }

@@ -80,7 +80,7 @@ public struct RaftMembers: Sendable, Equatable, Codable {
     public private(set) var outgoingVoters: [RaftNodeID]
     /// The last ID that was assigned to a member, even if that member has since been removed.
     public private(set) var lastNodeID: RaftNodeID
-    /// Of the root: the cluster's shards, if it has any. They never change.
+    /// Of the root: the cluster's shards, if it has any.
     package var shardPool: ShardPool?
     /// Of a shard: the root's commit index at which these were the root's members.
     var rootIndex: RaftIndex?

@@ -1,0 +1,87 @@
+package import MarbleRaft
+package import NIOCore
+
+/// The latest report of each member, as the root's leader has collected them.
+package struct ClusterView: Sendable, Equatable {
+    package struct Node: Sendable, Equatable {
+        /// Nil if this leader has had none.
+        package var report: NodeReport?
+        /// How long ago the report came; without one, how long this leader has waited for it.
+        package var silence: Duration
+        /// Whether the report is recent.
+        package var isLive: Bool
+
+        package init(report: NodeReport?, silence: Duration = .zero, isLive: Bool = true) {
+            self.report = report
+            self.silence = silence
+            self.isLive = isLive
+        }
+    }
+
+    package var nodes: [RaftNodeID: Node]
+
+    package init(nodes: [RaftNodeID: Node] = [:]) { self.nodes = nodes }
+
+    /// The reports of the live nodes, by ascending ID.
+    package var liveReports: [NodeReport] {
+        nodes.values.filter(\.isLive).compactMap(\.report).sorted { $0.nodeID < $1.nodeID }
+    }
+
+    /// The live nodes that have a current copy of a shard.
+    package func holders(of shard: Int) -> [RaftNodeID] {
+        liveReports.filter { $0.held[shard] }.map(\.nodeID)
+    }
+
+    /// The live node that leads a shard in the highest term that any live node knows, and its report of the shard.
+    package func leader(of shard: Int) -> (nodeID: RaftNodeID, report: NodeReport.Shard)? {
+        let reports = liveReports.compactMap { node in node[shard: shard].map { (node.nodeID, $0) }
+        }
+        let term = reports.map(\.1.term).max()
+        return reports.first { $0.1.isLeader && $0.1.term == term }
+    }
+
+    /// The highest commit index of a shard that any node has reported.
+    package func commitIndex(of shard: Int) -> RaftIndex {
+        nodes.values.compactMap { $0.report?[shard: shard]?.commitIndex }.max() ?? 0
+    }
+
+    /// The root index through which a majority of a shard's replicas has its rows durably. Until that includes an entry, the
+    /// replicas may still need the entry, and the pieces that it links to.
+    ///
+    /// - Parameter witnesses: those of the root, which have no rows.
+    package func securedIndex(of shard: Int, _ placement: ShardPlacement, witnesses: [RaftNodeID])
+        -> RaftIndex
+    {
+        let indexes = placement.replicas.filter { !witnesses.contains($0) }.map { replica in
+            nodes[replica]?.report.flatMap { $0.secured[shard] ? $0.appliedIndex : nil } ?? 0
+        }.sorted(by: >)
+        let needed = placement.replicas.count / 2 + 1 - (placement.replicas.count - indexes.count)
+        return indexes.isEmpty ? 0 : indexes[max(needed, 1) - 1]
+    }
+
+    // MARK: Bytes
+
+    package var encoded: ByteBuffer {
+        var buffer = ByteBuffer()
+        for (id, node) in nodes.sorted(by: { $0.key < $1.key }) {
+            let milliseconds = UInt64(max(node.silence / .milliseconds(1), 0))
+            buffer.writeVarints([id, milliseconds, node.isLive ? 1 : 0, node.report == nil ? 0 : 1])
+            node.report?.write(to: &buffer)
+        }
+        return buffer
+    }
+
+    /// Nil if the bytes are malformed.
+    package init?(decoding bytes: ByteBuffer) {
+        var buffer = bytes
+        nodes = [:]
+        while buffer.readableBytes > 0 {
+            guard let head = buffer.readVarints(4) else { return nil }
+            let report = head[3] == 1 ? NodeReport(reading: &buffer) : nil
+            guard report != nil || head[3] == 0 else { return nil }
+            nodes[head[0]] = Node(
+                report: report, silence: .milliseconds(UInt32(clamping: head[1])),
+                isLive: head[2] == 1)
+        }
+    }
+}
