@@ -12,6 +12,8 @@ package struct DatabaseState: Sendable {
     package var index: RaftIndex
     /// By the names that they were asked for by.
     var tables: [String: Captured] = [:]
+    /// The shards that are on other nodes; nil if `tables` has all rows. They are released with the last copy of the state.
+    package var remote: (any RemoteShards)?
 
     /// What statements need to know of a table.
     package struct TableOutline: Sendable {
@@ -49,7 +51,8 @@ package struct DatabaseState: Sendable {
     package var byOwnNames: DatabaseState {
         DatabaseState(
             index: index,
-            tables: Dictionary(tables.values.map { ($0.table.name, $0) }) { first, _ in first })
+            tables: Dictionary(tables.values.map { ($0.table.name, $0) }) { first, _ in first },
+            remote: remote)
     }
 
     /// Some of the tables.
@@ -57,7 +60,8 @@ package struct DatabaseState: Sendable {
     /// - Parameter names: as for `Database.state(of:)`.
     package func only(_ names: [String]?) throws(DatabaseError) -> DatabaseState {
         guard let names else { return self }
-        return DatabaseState(index: index, tables: try Self.select(names, from: tables))
+        return DatabaseState(
+            index: index, tables: try Self.select(names, from: tables), remote: remote)
     }
 
     /// What names of SQL stand for: one that isn't there exactly, for the only one that differs in case. Names that

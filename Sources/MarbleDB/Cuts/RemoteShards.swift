@@ -1,0 +1,23 @@
+package import MarbleArrow
+
+/// The shards of a `DatabaseState` that this node doesn't hold, as of the state's index.
+///
+/// Tables are specified by their own names. A read that needs a shard without a reachable holder throws an error with the reason
+/// `shardUnavailable`.
+package protocol RemoteShards: Sendable {
+    /// Whether a table has shards that this node doesn't hold.
+    func hasShards(of table: String) -> Bool
+
+    /// The number of rows in a table's remote shards; nil if one of them is unavailable.
+    func rowCount(of table: String) -> Int?
+
+    /// Calls `body` with the remote rows that meet the request's condition, one batch at a time and in any order.
+    ///
+    /// The batches have the requested columns. At most `limit` rows are returned; `order` and `offset` must not be set.
+    func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
+
+    /// Returns the rows in remote shards that have one of the keys, with all columns and in any order.
+    ///
+    /// - Parameter keys: the primary key's columns, in key order and of the same types.
+    func rows(withKeys keys: ArrowRecordBatch, of table: String) async throws -> ArrowRecordBatch
+}
