@@ -4,6 +4,7 @@ import itertools
 
 import partitioning
 import pytest
+from rig import placement
 from rig.cluster import Cluster
 
 numbers = itertools.count(1)
@@ -22,6 +23,14 @@ def partitioned_tables():
 def cluster(tmp_path_factory):
     """Three healthy nodes that the tests of one file share; none of them harms it."""
     with Cluster(tmp_path_factory.mktemp("cluster")) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def distributed_cluster(tmp_path_factory):
+    """Five healthy data nodes, three of them voters, with balanced shards; the tests of one file share them."""
+    with Cluster(tmp_path_factory.mktemp("distributed"), flags=placement.FLAGS) as running:
+        placement.distribute(running, 5)
         yield running
 
 
@@ -48,7 +57,7 @@ def table():
 
 def pytest_collection_modifyitems(items):
     """The longest files start first, so that no worker is left with one at the end."""
-    longest = ["test_partitions.py", "test_table_files.py", "test_repair.py", "test_member_changes.py", "test_security.py", "test_streams.py"]
+    longest = ["test_distributed.py", "test_partitions.py", "test_table_files.py", "test_repair.py", "test_member_changes.py", "test_security.py", "test_streams.py"]
     items.sort(key=lambda item: longest.index(item.path.name) if item.path.name in longest else len(longest))
 
 
@@ -61,7 +70,7 @@ def pytest_runtest_makereport(item, call):
     """A failed test shows the last lines that its nodes logged."""
     if call.excinfo is None or call.when != "call":
         return
-    fixture = item.funcargs.get("cluster")
+    fixture = item.funcargs.get("cluster") or item.funcargs.get("distributed_cluster")
     if fixture is None:
         return
     for node in fixture.nodes:
