@@ -46,6 +46,10 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.archiveLogByteCountMax) var archiveLogByteCountMax: Int?
     @Option(.logLevel) var logLevel: String?
     @Option(.logLevels) var logLevels: String?
+    @Option(.zone) var zone: String?
+    @Option(.shardReplicaCount) var shardReplicaCount: Int?
+    @Option(.repairDelay) var repairDelayMilliseconds: Int?
+    @Option(.moveBytesPerSecond) var moveBytesPerSecond: Int?
     @Option(.sqlLibraryPath) var sqlLibraryPath: String?
     @Option(.sqlMemoryByteCountMax) var sqlMemoryByteCountMax: Int?
     @Option(.sqlSpillByteCountMax) var sqlSpillByteCountMax: Int?
@@ -88,6 +92,10 @@ struct ServeCommand: AsyncParsableCommand {
         settings.logLevels = logLevels.map { list in
             list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
         }
+        settings.zone = zone
+        settings.shardReplicaCount = shardReplicaCount
+        settings.repairDelayMilliseconds = repairDelayMilliseconds
+        settings.moveBytesPerSecond = moveBytesPerSecond
         settings.sqlLibraryPath = sqlLibraryPath
         settings.sqlMemoryByteCountMax = sqlMemoryByteCountMax
         settings.sqlSpillByteCountMax = sqlSpillByteCountMax

@@ -56,6 +56,9 @@ extension NodeConfiguration {
         case .memoryByteCountMax: memoryByteCountMax = try setting.number(text)
         case .changesByteCountMax: changesByteCountMax = try setting.number(text)
         case .archiveLogByteCountMax: archiveLogByteCountMax = try setting.number(text)
+        case .shardReplicaCount: shardReplicaCount = try setting.number(text)
+        case .repairDelay: repairDelay = .milliseconds(try setting.number(text))
+        case .moveBytesPerSecond: moveBytesPerSecond = try setting.number(text)
         case .logLevel: logLevel = try Logger.Level(name: text, of: setting.rawValue)
         case .logLevels:
             let texts = text.split(separator: ",").map { SavedText.trimmed(String($0)) }
@@ -133,6 +136,10 @@ extension NodeConfiguration {
         case .logLevel: text(logLevel.rawValue)
         case .logLevels:
             .array(logLevels.map { "\($0.key.rawValue)=\($0.value)" }.sorted().map { .string($0) })
+        case .zone: text(zone.isEmpty ? nil : zone)
+        case .shardReplicaCount: number(shardReplicaCount)
+        case .repairDelay: milliseconds(repairDelay)
+        case .moveBytesPerSecond: number(moveBytesPerSecond)
         case .sqlLibraryPath: text(sql.libraryPath)
         case .sqlMemoryByteCountMax: number(sql.memoryByteCountMax)
         case .sqlSpillByteCountMax: number(sql.spillByteCountMax)

@@ -119,6 +119,14 @@ private struct NodeConfigurationLoader {
         if let byteCount = try await number(.archiveLogByteCountMax) {
             configuration.archiveLogByteCountMax = byteCount
         }
+        configuration.zone = try await string(.zone) ?? ""
+        configuration.shardReplicaCount =
+            try await number(.shardReplicaCount) ?? configuration.shardReplicaCount
+        configuration.repairDelay =
+            try await milliseconds(.repairDelay) ?? configuration.repairDelay
+        configuration.moveBytesPerSecond =
+            try await number(.moveBytesPerSecond) ?? configuration.moveBytesPerSecond
+        try configuration.validatePlacement()
         configuration.listenHost = try await string(.listenHost)
         configuration.allowedHosts = try await strings(.allowedHosts) ?? []
         if let host = configuration.allowedHosts.first(where: {

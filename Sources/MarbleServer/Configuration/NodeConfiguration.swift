@@ -43,6 +43,14 @@ public struct NodeConfiguration: Sendable {
     public var changesByteCountMax = 64 << 20
     /// The approximate size of the log that is retained for a lagging archiver, in bytes.
     public var archiveLogByteCountMax = Self.archiveLogByteCountMaxDefault
+    /// The node's failure domain; empty for none. A shard's replicas are placed in different zones.
+    public var zone = ""
+    /// The number of replicas of each shard, from 1 to 7. The cluster uses the highest value among its live nodes.
+    public var shardReplicaCount = Self.shardReplicaCountDefault
+    /// How long a node may be unreachable before its shard replicas are rebuilt on other nodes.
+    public var repairDelay = Self.repairDelayDefault
+    /// The rate limit for shard data that this node copies from other nodes, in bytes per second; 0 for no limit.
+    public var moveBytesPerSecond = Self.moveBytesPerSecondDefault
     public var logLevel: Logger.Level
     /// Per-component log levels, which override `logLevel`.
     public var logLevels: [LogComponent: Logger.Level]
@@ -58,6 +66,9 @@ public struct NodeConfiguration: Sendable {
     public static let electionTimeoutDefault = Duration.milliseconds(1500)
     public static let heartbeatIntervalDefault = Duration.milliseconds(300)
     static let archiveLogByteCountMaxDefault = 1 << 30
+    package static let shardReplicaCountDefault = 3
+    static let repairDelayDefault = Duration.seconds(300)
+    static let moveBytesPerSecondDefault = 64 << 20
     public static let snapshotDistanceDefault = 10_000
     public static let messageByteCountMaxDefault = messageByteCountMaxLimit
     /// A batch of 1 GiB, and the rest of its message.
@@ -139,12 +150,25 @@ public struct NodeConfiguration: Sendable {
                 + " heartbeat doesn't start an election")
     }
 
+    /// Checks the placement settings, which a program assigns after the initializer has run.
+    func validatePlacement() throws(ServerError) {
+        try NodeSetting.shardReplicaCount.check(shardReplicaCount)
+        try NodeSetting.repairDelay.check(Int(clamping: repairDelay.wholeMilliseconds))
+        try NodeSetting.moveBytesPerSecond.check(moveBytesPerSecond)
+        guard Self.isName(zone) else {
+            throw ServerError(
+                .configuration,
+                "zone (--zone) must be at most 255 bytes without spaces or control characters")
+        }
+    }
+
+    private static func isName(_ text: String) -> Bool {
+        text.utf8.count <= 255 && text.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F }
+    }
+
     /// Throws a configuration error for what can't be a cluster's ID.
     package static func check(clusterID: String) throws(ServerError) {
-        let isFit =
-            !clusterID.isEmpty && clusterID.utf8.count <= 255
-            && clusterID.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F }
-        guard !isFit else { return }
+        guard clusterID.isEmpty || !isName(clusterID) else { return }
         throw ServerError(
             .configuration,
             "cluster_id (--cluster-id) must be 1 to 255 bytes without spaces or control characters")

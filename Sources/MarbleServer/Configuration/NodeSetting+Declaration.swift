@@ -169,6 +169,35 @@ extension NodeSetting {
                 text:
                     "Log levels per component, such as raft=debug. The components are node, flight.server, flight.client, raft, log, calls and audit.",
                 canChange: true)
+        case .zone:
+            Declaration(
+                placeholder: "NAME",
+                text:
+                    "The node's failure domain, such as an availability zone or a rack. A shard's replicas are placed in different zones.",
+                details: "Up to 255 bytes, without spaces")
+        case .shardReplicaCount:
+            Declaration(
+                kind: .number(1...7), placeholder: "COUNT",
+                standard: "\(NodeConfiguration.shardReplicaCountDefault)",
+                text: "The number of replicas of each shard of the partitioned tables.",
+                details:
+                    "From 1 to 7. Set the same value on all nodes; the cluster uses the highest value among its live nodes",
+                canChange: true)
+        case .repairDelay:
+            Declaration(
+                kind: .number(1...Int(Int32.max)), placeholder: "MS",
+                standard: "\(NodeConfiguration.repairDelayDefault.wholeMilliseconds)",
+                text:
+                    "How long a node may be unreachable before its shard replicas are rebuilt on other nodes.",
+                details: "Set the same value on all nodes; the cluster uses the leader's value",
+                canChange: true)
+        case .moveBytesPerSecond:
+            Declaration(
+                kind: .number(0...Int.max), placeholder: "BYTES",
+                standard: "\(NodeConfiguration.moveBytesPerSecondDefault)",
+                text:
+                    "The rate limit for shard data that this node copies from other nodes; 0 disables the limit.",
+                canChange: true)
         case .sqlLibraryPath:
             Declaration(
                 placeholder: "FILE", standard: "next to `marble`, then the system library path",

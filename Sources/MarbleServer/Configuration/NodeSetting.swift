@@ -31,6 +31,11 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case logLevel = "log_level"
     case logLevels = "log_levels"
 
+    case zone
+    case shardReplicaCount = "shard_replicas"
+    case repairDelay = "repair_after_ms"
+    case moveBytesPerSecond = "move_bytes_per_second"
+
     case sqlLibraryPath = "sql_library_path"
     case sqlMemoryByteCountMax = "sql_memory_bytes"
     case sqlSpillByteCountMax = "sql_spill_bytes"
@@ -117,6 +122,7 @@ extension NodeSetting {
         switch self {
         case .endpoint: "settings of the cluster"
         case .electionTimeout: "settings of limits and logs"
+        case .zone: "settings of shard placement"
         case .sqlLibraryPath: "settings of SQL"
         case .enableSSL: "settings of TLS and credentials"
         default: nil

@@ -26,6 +26,10 @@ public struct NodeSettings: Sendable {
     public var logLevel: String?
     /// Log levels per component, each in the form `component=level`.
     public var logLevels: [String]?
+    public var zone: String?
+    public var shardReplicaCount: Int?
+    public var repairDelayMilliseconds: Int?
+    public var moveBytesPerSecond: Int?
     public var sqlLibraryPath: String?
     public var sqlMemoryByteCountMax: Int?
     public var sqlSpillByteCountMax: Int?
@@ -75,6 +79,10 @@ public struct NodeSettings: Sendable {
         set(.archiveLogByteCountMax, archiveLogByteCountMax.map { .int($0) })
         set(.logLevel, logLevel.map { .string($0) })
         set(.logLevels, logLevels.map { .stringArray($0) })
+        set(.zone, zone.map { .string($0) })
+        set(.shardReplicaCount, shardReplicaCount.map { .int($0) })
+        set(.repairDelay, repairDelayMilliseconds.map { .int($0) })
+        set(.moveBytesPerSecond, moveBytesPerSecond.map { .int($0) })
         set(.sqlLibraryPath, sqlLibraryPath.map { .string($0) })
         set(.sqlMemoryByteCountMax, sqlMemoryByteCountMax.map { .int($0) })
         set(.sqlSpillByteCountMax, sqlSpillByteCountMax.map { .int($0) })
