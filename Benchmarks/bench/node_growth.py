@@ -1,0 +1,148 @@
+"""A cluster that grows from three nodes while every node receives a write stream."""
+
+import bisect
+import itertools
+import sys
+import threading
+import time
+from collections.abc import Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any
+
+import pyarrow as pa
+from rig import placement
+from rig.client import create_table
+from rig.cluster import Node
+from rig.shards import partitioned
+
+from .node_clients import Stream
+from .node_cluster import VOTERS, LimitedCluster, applied_indexes, limited_cluster
+
+TABLE = "growing"
+#: Throughput is computed over every window of this many samples, which are about a second apart.
+WINDOW_SAMPLES = 5
+WARM_UP_SAMPLES, BEFORE_SAMPLES = 3, 10
+THROUGHPUT_GOAL = 0.7
+#: The load stops after this time, even if the cluster isn't balanced.
+GROWTH_S_MAX = 150
+
+
+class Load:
+    """The streams, and samples of the highest index that all nodes with a stream have applied."""
+
+    def __init__(self, pool: ThreadPoolExecutor, batches: Sequence[pa.RecordBatch], in_flight: int) -> None:
+        self.pool = pool
+        self.batches = iter(batches)
+        self.in_flight = in_flight
+        self.stop = threading.Event()
+        self.nodes: list[Node] = []
+        self.streams: list[Stream] = []
+        self.writing: list[Future[None]] = []
+        self.samples: list[tuple[float, int]] = []
+
+    def add(self, node: Node) -> None:
+        stream = Stream(node, TABLE, self.batches, self.in_flight)
+        self.streams.append(stream)
+        self.writing.append(self.pool.submit(stream.run, self.stop))
+        self.nodes.append(node)
+
+    def sample(self) -> None:
+        time.sleep(1)
+        index = min(applied_indexes(list(self.nodes)))
+        self.samples.append((time.perf_counter(), index))
+
+    def finish(self) -> list[tuple[float, int]]:
+        """Stops the streams, and returns the time and the number of applied rows of each sample."""
+        self.stop.set()
+        for each in self.writing:
+            each.result()
+        acknowledged = sorted(itertools.chain.from_iterable(stream.acknowledged() for stream in self.streams))
+        indexes = [index for index, _ in acknowledged]
+        totals = [0, *itertools.accumulate(rows for _, rows in acknowledged)]
+        return [(at, totals[bisect.bisect_right(indexes, index)]) for at, index in self.samples]
+
+
+def rate(first: tuple[float, int], last: tuple[float, int]) -> float:
+    return (last[1] - first[1]) / (last[0] - first[0])
+
+
+def grow(limited: LimitedCluster, load: Load, size: int) -> tuple[dict[str, Any], bool]:
+    """Joins the nodes one after the other. Returns the last result of `balance`, and whether it has settled."""
+
+    def join() -> None:
+        while len(load.nodes) < size and not load.stop.is_set():
+            load.add(limited.add_node())
+
+    joining = load.pool.submit(join)
+    deadline = time.monotonic() + GROWTH_S_MAX
+    while True:
+        load.sample()
+        if not joining.done():
+            continue
+        joining.result()
+        balance = placement.balance_of(load.nodes[-1], timeout=60)
+        is_settled = placement.is_settled(balance, (node.number for node in load.nodes))
+        if is_settled or time.monotonic() > deadline:
+            return balance, is_settled
+
+
+def measure(size: int, cores: float, batches: Sequence[pa.RecordBatch], in_flight: int) -> dict[str, Any]:
+    with limited_cluster(VOTERS) as limited, ThreadPoolExecutor(size + 1) as pool:
+        create_table(limited.cluster.leader(), TABLE, partitioned(batches[0].schema), ["id"])
+        load = Load(pool, batches, in_flight)
+        with limited.limited(cores):
+            try:
+                for node in limited.cluster.nodes:
+                    load.add(node)
+                for _ in range(WARM_UP_SAMPLES + BEFORE_SAMPLES):
+                    load.sample()
+                began = time.perf_counter()
+                balance, is_settled = grow(limited, load, size)
+                seconds = time.perf_counter() - began
+                for _ in range(WINDOW_SAMPLES):
+                    load.sample()
+            finally:
+                load.stop.set()
+            samples = load.finish()
+        for stream in load.streams:
+            stream.client.close()
+    start = WARM_UP_SAMPLES + BEFORE_SAMPLES - 1
+    windows = [rate(*pair) for pair in zip(samples[start:], samples[start + WINDOW_SAMPLES :], strict=False)]
+    errors = [error for stream in load.streams for error in stream.errors]
+    for error in errors:
+        print(f"  a stream failed: {error}", file=sys.stderr)
+    return {
+        "nodes": size,
+        "cores": cores,
+        "seconds": seconds,
+        "balanced": is_settled,
+        "failed_writes": sum(stream.sent - len(stream.results) for stream in load.streams),
+        "errors": errors,
+        "rows_per_s_before": rate(samples[WARM_UP_SAMPLES - 1], samples[start]),
+        "rows_per_s_by_window": windows,
+        "shard_count": balance["shard_count"],
+        "replicas": [node["replicas"] for node in balance["nodes"]],
+        "leaders": [node["leaders"] for node in balance["nodes"]],
+    }
+
+
+def report(result: dict[str, Any]) -> None:
+    def row(name: str, value: str, goal: str = "", is_reached: bool = False) -> None:
+        verdict = f"{goal}: {'reached' if is_reached else 'missed'}" if goal else ""
+        print(f"| {name} | {value} | {verdict} |")
+
+    before, windows = result["rows_per_s_before"], result["rows_per_s_by_window"]
+    lowest = min(windows) / before
+    print(f"| growth from {VOTERS} to {result['nodes']} nodes | value | goal |")
+    print("|---|---|---|")
+    row("failed writes", str(result["failed_writes"]), "0", not result["failed_writes"] and not result["errors"])
+    row("rows/s before", f"{before:,.0f}")
+    name = f"rows/s in the slowest window of {WINDOW_SAMPLES} s"
+    row(name, f"{min(windows):,.0f} ({lowest:.0%})", f"≥ {THROUGHPUT_GOAL:.0%}", lowest >= THROUGHPUT_GOAL)
+    row("rows/s in the last window", f"{windows[-1]:,.0f} ({windows[-1] / before:.0%})")
+    row("seconds until balanced", f"{'' if result['balanced'] else 'more than '}{result['seconds']:.0f}")
+    row("shards", str(result["shard_count"]))
+    for kind in ("replicas", "leaders"):
+        least, most = min(result[kind]), max(result[kind])
+        row(f"{kind} per node", f"{least}–{most}", "differ by ≤ 1", most - least <= 1)
+    print()

@@ -1,0 +1,263 @@
+"""How throughput grows with the number of nodes, when every node has the same CPU quota.
+
+The quotas let ten nodes and their clients share a small machine. The results are ratios and costs per row; latencies
+under a quota mean nothing.
+"""
+
+import argparse
+import contextlib
+import functools
+import random
+import shutil
+import sys
+import threading
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass
+from typing import Any, TypeVar
+
+import pyarrow as pa
+from rig.client import act, connected, create_table, drop_table, write
+from rig.cluster import Node
+from rig.placement import ShardMap
+from rig.processes import wait_until
+from rig.shards import partitioned
+
+from . import node_growth, tables
+from .node_clients import BATCH_ROWS, Stream, entry_batches, look_up, lookup_ticket, row_batches
+from .node_cluster import VOTERS, LimitedCluster, Meter, Usage, limited_cluster
+from .quotas import CORES_MIN, QuotasUnavailable, writable_parent
+
+#: The least ratio to the rate of three nodes, for a partitioned table.
+GOALS = {5: 1.5, 10: 2.7}
+GROWTH = "growth"
+BATCHES_IN_FLIGHT, ENTRIES_IN_FLIGHT, LOOKUPS_IN_FLIGHT = 8, 512, 8
+LOOKUP_TABLE_BATCHES, LOOKUP_KEYS = 200, 20_000
+#: Upper bounds on what one core of quota takes per second, which size the pre-built batches.
+BATCHES_PER_CORE_S, ENTRIES_PER_CORE_S = 400, 20_000
+GROWTH_BATCHES_PER_CORE_S = 120
+
+Result = TypeVar("Result")
+
+
+@dataclass(frozen=True)
+class Run:
+    """One scenario on one cluster."""
+
+    rows: int
+    cores: float
+    usage: Usage
+
+    @property
+    def rate(self) -> float:
+        return self.rows / self.usage.seconds
+
+
+def run_for(seconds: float, workers: Sequence[Callable[[threading.Event], Result]]) -> list[Result]:
+    """Runs each worker on a thread, signals them to stop after a time, and returns their results."""
+    stop = threading.Event()
+    with ThreadPoolExecutor(len(workers)) as pool:
+        try:
+            running = [pool.submit(worker, stop) for worker in workers]
+            time.sleep(seconds)
+        finally:
+            stop.set()
+        return [each.result() for each in running]
+
+
+class Workloads:
+    """The workloads for one kind of table. Each measures from an idle cluster until all its work is done."""
+
+    def __init__(self, limited: LimitedCluster, options: argparse.Namespace, is_partitioned: bool) -> None:
+        self.limited = limited
+        self.nodes: list[Node] = limited.cluster.nodes
+        self.options = options
+        self.is_partitioned = is_partitioned
+        self.table = "partitioned" if is_partitioned else "ordinary"
+
+    def create(self, schema: pa.Schema) -> None:
+        schema = partitioned(schema) if self.is_partitioned else schema
+        self.limited.wait_applied(create_table(self.nodes[0], self.table, schema, ["id"])["index"])
+
+    def drop(self) -> None:
+        self.limited.wait_applied(drop_table(self.nodes[0], self.table)["index"])
+
+    def core_seconds(self, cores: float) -> float:
+        """The CPU time that the largest cluster can use during a measurement."""
+        return float(cores * max(self.options.sizes) * (self.options.seconds + 2))
+
+    def write(self, batches: Sequence[pa.RecordBatch], in_flight: int, cores: float) -> Run:
+        self.create(batches[0].schema)
+        # Opens the connections between the nodes.
+        for node, batch in zip(self.nodes, batches, strict=False):
+            write(node, self.table, batch)
+        unsent = iter(batches[len(self.nodes) :])
+        streams = [Stream(node, self.table, unsent, in_flight) for node in self.nodes]
+        with self.limited.limited(cores):
+            meter = Meter(self.limited.cluster)
+            run_for(self.options.seconds, [stream.run for stream in streams])
+            if errors := [error for stream in streams for error in stream.errors]:
+                raise AssertionError(f"{len(errors)} streams failed: {errors[0]}")
+            self.limited.wait_applied(max(stream.last_index() for stream in streams))
+            usage = meter.read()
+        rows = sum(rows for stream in streams for _, rows in stream.acknowledged())
+        for stream in streams:
+            stream.client.close()
+        self.check_row_count(rows + len(self.nodes) * batches[0].num_rows)
+        self.drop()
+        return Run(rows, cores, usage)
+
+    def check_row_count(self, expected: int) -> None:
+        def is_complete() -> bool:
+            return [each["rows"] for each in act(self.nodes[-1], "tables")["tables"]] == [expected]
+
+        wait_until(is_complete, 30, f"the table has the {expected} rows that were acknowledged")
+
+    def write_batches(self) -> Run:
+        cores = self.options.cores
+        return self.write(row_batches(round(BATCHES_PER_CORE_S * self.core_seconds(cores))), BATCHES_IN_FLIGHT, cores)
+
+    def write_entries(self) -> Run:
+        cores = self.options.small_cores
+        return self.write(entry_batches(round(ENTRIES_PER_CORE_S * self.core_seconds(cores))), ENTRIES_IN_FLIGHT, cores)
+
+    def keys_by_node(self, keys: list[int], is_routed: bool) -> list[list[int]]:
+        """The keys that each node is asked for: any, or those of the shards that it is a replica of."""
+        chooser = random.Random(3)
+        found: dict[int, list[int]] = {node.number: [] for node in self.nodes}
+        if is_routed:
+            shard_map = ShardMap.of(self.nodes[0], self.table)
+            shards = act(self.nodes[0], "shard_map", {"table": self.table})["shards"]
+        for key in keys:
+            found[chooser.choice(shards[shard_map.shard(key)]["nodes"] if is_routed else list(found))].append(key)
+        return list(found.values())
+
+    def look_up(self, is_routed: bool = False) -> Run:
+        batches = row_batches(LOOKUP_TABLE_BATCHES)
+        self.create(tables.SCHEMA)
+        self.limited.wait_applied(write(self.nodes[0], self.table, batches)[-1]["index"])
+        tables.rest(self.limited.cluster)
+        keys = [key for batch in batches for key in batch["id"][: LOOKUP_KEYS // len(batches)].to_pylist()]
+        with contextlib.ExitStack() as stack:
+            workers = []
+            for node, own in zip(self.nodes, self.keys_by_node(keys, is_routed), strict=True):
+                client = stack.enter_context(connected(node))
+                tickets = [lookup_ticket(self.table, key) for key in own]
+                workers += [
+                    functools.partial(look_up, client, tickets[first::LOOKUPS_IN_FLIGHT])
+                    for first in range(LOOKUPS_IN_FLIGHT)
+                ]
+            run_for(0.3, workers)
+            with self.limited.limited(self.options.small_cores):
+                meter = Meter(self.limited.cluster)
+                count = sum(run_for(self.options.seconds / 2, workers))
+                usage = meter.read()
+        self.drop()
+        return Run(count, self.options.small_cores, usage)
+
+
+@dataclass(frozen=True)
+class Scenario:
+    title: str
+    workload: Callable[[Workloads], Run]
+    is_partitioned: bool = True
+
+
+SCENARIOS = {
+    "batches": Scenario(f"batches of {BATCH_ROWS:,} rows", Workloads.write_batches),
+    "entries": Scenario("1 KiB entries", Workloads.write_entries),
+    "routed-lookups": Scenario("key lookups at a replica", lambda each: each.look_up(is_routed=True)),
+    "lookups": Scenario("key lookups at any node", Workloads.look_up),
+    "ordinary-batches": Scenario(f"ordinary table, batches of {BATCH_ROWS:,} rows", Workloads.write_batches, False),
+    "ordinary-entries": Scenario("ordinary table, 1 KiB entries", Workloads.write_entries, False),
+    "ordinary-lookups": Scenario("ordinary table, key lookups", Workloads.look_up, False),
+}
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    def size(text: str) -> int:
+        if int(text) < VOTERS:
+            raise argparse.ArgumentTypeError(f"a cluster has at least {VOTERS} nodes")
+        return int(text)
+
+    def cores(text: str) -> float:
+        if not float(text) >= CORES_MIN:
+            raise argparse.ArgumentTypeError(f"the least quota is {CORES_MIN} cores")
+        return float(text)
+
+    group = parser.add_argument_group("nodes")
+    names = [*SCENARIOS, GROWTH]
+    group.add_argument("--scenarios", nargs="+", choices=names, default=names, metavar="NAME", help=", ".join(names))
+    group.add_argument(
+        "--sizes", nargs="+", type=size, default=[VOTERS, *GOALS], help="node counts; growth ends at the highest"
+    )
+    group.add_argument("--seconds", type=float, default=10, help="how long streams write; lookups run half as long")
+    group.add_argument("--cores", type=cores, default=0.12, help="each node's CPU quota for batches and growth")
+    group.add_argument(
+        "--small-cores",
+        type=cores,
+        default=0.08,
+        help="each node's CPU quota for entries and lookups, where the Python client needs more of the machine",
+    )
+
+
+def report(runs: dict[str, dict[int, Run]]) -> list[dict[str, Any]]:
+    """Prints a Markdown table, and returns its rows with the measurements."""
+    print(
+        "| workload | nodes | rows/s | ratio | goal | busiest node: CPU s per million rows "
+        "| busiest node: network bytes per row | busiest node: use of its quota | client: cores |"
+    )
+    print("|---" * 9 + "|")
+    rows = []
+    for name, by_size in runs.items():
+        for size, run in by_size.items():
+            ratio = run.rate / by_size[VOTERS].rate if VOTERS in by_size else None
+            goal = GOALS.get(size) if SCENARIOS[name].is_partitioned else None
+            reached = None if ratio is None or goal is None else ratio >= goal
+            cpu_seconds = max(run.usage.cpu_seconds)
+            cells = [
+                SCENARIOS[name].title,
+                str(size),
+                f"{run.rate:,.0f}",
+                "" if ratio is None else f"{ratio:.2f}×",
+                "" if reached is None else f"≥ {goal}×: {'reached' if reached else 'missed'}",
+                f"{1e6 * cpu_seconds / run.rows:,.3f}",
+                f"{max(run.usage.network_bytes) / run.rows:,.0f}",
+                f"{cpu_seconds / run.usage.seconds / run.cores:.0%}",
+                f"{run.usage.client_cpu_seconds / run.usage.seconds:.2f}",
+            ]
+            print(f"| {' | '.join(cells)} |")
+            summary = {"scenario": name, "nodes": size, "rows_per_s": run.rate, "ratio": ratio, "reached": reached}
+            rows.append(summary | asdict(run))
+    print(flush=True)
+    return rows
+
+
+def run(options: argparse.Namespace) -> dict[str, Any]:
+    """Prints the results as Markdown tables, and returns all measurements."""
+    try:
+        writable_parent()
+    except QuotasUnavailable as error:
+        sys.exit(f"nodes: {error}")
+    if shutil.which("ss") is None:
+        sys.exit("nodes: can't count network bytes without the program ss. Install the package iproute2.")
+    largest = max(options.sizes)
+    if GROWTH in options.scenarios and largest == VOTERS:
+        sys.exit(f"nodes: growth needs a size above {VOTERS}. Add one to --sizes, or select other --scenarios.")
+    runs: dict[str, dict[int, Run]] = {name: {} for name in SCENARIOS if name in options.scenarios}
+    results: dict[str, Any] = {}
+    if runs:
+        for size in sorted(set(options.sizes)):
+            with limited_cluster(size) as limited:
+                for name, by_size in runs.items():
+                    scenario = SCENARIOS[name]
+                    by_size[size] = done = scenario.workload(Workloads(limited, options, scenario.is_partitioned))
+                    used = " ".join(f"{each / done.usage.seconds / done.cores:.0%}" for each in done.usage.cpu_seconds)
+                    print(f"  {size} nodes: {name}: {done.rate:,.0f} rows/s; quotas used: {used}", file=sys.stderr)
+        results["rows"] = report(runs)
+    if GROWTH in options.scenarios:
+        count = round(GROWTH_BATCHES_PER_CORE_S * options.cores * largest * node_growth.GROWTH_S_MAX)
+        results[GROWTH] = node_growth.measure(largest, options.cores, row_batches(count), BATCHES_IN_FLIGHT)
+        node_growth.report(results[GROWTH])
+    return results

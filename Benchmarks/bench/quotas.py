@@ -1,0 +1,93 @@
+"""CPU quotas for single processes, through control groups of version 1 or 2."""
+
+import os
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+#: A process that has used its quota is stopped for the rest of the period, so the period bounds its pauses.
+PERIOD_US = 25_000
+#: The kernel accepts no quota below one millisecond per period.
+CORES_MIN = 1_000 / PERIOD_US
+
+
+class QuotasUnavailable(Exception):
+    """This process can't create control groups with a CPU quota."""
+
+
+@dataclass(frozen=True)
+class Parent:
+    """A control group whose children can have CPU quotas."""
+
+    directory: Path
+    version: int
+
+
+def parents(proc: Path = Path("/proc/self")) -> Iterator[Parent]:
+    """The groups that could hold the new groups, nearest to this process first."""
+    if not (proc / "cgroup").exists():
+        return
+    own: dict[str, Path] = {}
+    for line in (proc / "cgroup").read_text().splitlines():
+        _, controllers, path = line.split(":", 2)
+        own |= dict.fromkeys(controllers.split(","), Path(path))
+    for line in (proc / "mountinfo").read_text().splitlines():
+        mount, _, source = line.partition(" - ")
+        root, point = map(Path, mount.split()[3:5])
+        kind, *_, options = source.split()
+        if kind == "cgroup" and "cpu" in options.split(",") and own["cpu"].is_relative_to(root):
+            yield Parent(point / own["cpu"].relative_to(root), 1)
+        elif kind == "cgroup2" and own[""].is_relative_to(root):
+            # In version 2, a group that has processes can't pass controllers on, unless it is the root.
+            relative = own[""].relative_to(root)
+            for directory in (point / each for each in (relative, *relative.parents)):
+                if "cpu" in (directory / "cgroup.subtree_control").read_text().split():
+                    yield Parent(directory, 2)
+
+
+def writable_parent() -> Parent:
+    for parent in parents():
+        if os.access(parent.directory, os.W_OK):
+            return parent
+    raise QuotasUnavailable(
+        "can't set CPU quotas, because no control group with the cpu controller is writable. "
+        "Run the benchmark as root on Linux, with /sys/fs/cgroup mounted read-write."
+    )
+
+
+class Quotas:
+    """One control group per process, all with the same quota. The processes must exit before the context does."""
+
+    def __init__(self, parent: Parent) -> None:
+        self.parent = parent
+        self.groups: list[Path] = []
+        self.cores: float | None = None
+
+    def __enter__(self) -> "Quotas":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        while self.groups:
+            self.groups.pop().rmdir()
+
+    def add(self, pid: int) -> None:
+        """Moves a process, with all its threads, into a new group that has the current quota."""
+        group = self.parent.directory / f"marble-bench-{os.getpid()}-{pid}"
+        group.mkdir()
+        self.groups.append(group)
+        self._write_quota(group)
+        (group / "cgroup.procs").write_text(str(pid))
+
+    def limit(self, cores: float | None) -> None:
+        """Sets the quota of every process; None lifts it."""
+        self.cores = cores
+        for group in self.groups:
+            self._write_quota(group)
+
+    def _write_quota(self, group: Path) -> None:
+        quota_us = None if self.cores is None else round(self.cores * PERIOD_US)
+        if self.parent.version == 1:
+            (group / "cpu.cfs_period_us").write_text(str(PERIOD_US))
+            (group / "cpu.cfs_quota_us").write_text(str(quota_us or -1))
+        else:
+            (group / "cpu.max").write_text(f"{quota_us or 'max'} {PERIOD_US}")
