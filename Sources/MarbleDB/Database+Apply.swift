@@ -41,23 +41,23 @@ extension Database {
     private func apply(_ entry: RaftEntry) -> AppliedOutcome {
         rows.dropStagedBatch { $0.term != entry.term }
         do throws(DatabaseError) {
-            switch try CommandDecoder.decode(entry.payload, attachments: entry.attachments) {
-            case .write(let command): return sequencer.apply(command, entry)
-            case .createTable(let command): return try definitions.create(command, entry)
-            case .dropTable(let name): return try definitions.drop(name, entry)
-            case .alterTable(let command): return try definitions.alter(command, entry)
+            let (verdict, payload) = try Verdict.split(entry.payload)
+            switch try CommandDecoder.decode(payload, attachments: entry.attachments) {
+            case .write(var command):
+                command.verdict = verdict
+                return sequencer.apply(command, entry)
             case .pin(let command):
                 return pins.pin(
-                    command, entry, catalog: catalog.current, writes: sequencer.state,
-                    stagedBatch: rows.staged)
+                    command, entry, catalog: catalog.current, layout: shardLayout,
+                    writes: sequencer.state, stagedBatch: rows.staged)
             case .unpin(let index): return pins.unpin(index, entry)
             case .compactTable(let id): return try rows.compact(id, entry, mergesUnkeyed: false)
             case .compactUnkeyedTable(let id):
                 return try rows.compact(id, entry, mergesUnkeyed: true)
-            case .truncateTable(let id): return try definitions.truncate(id, entry)
-            case .transaction(let command): return try apply(command, entry)
-            case .redefineTable(let command): return try definitions.redefine(command, entry)
-            case .publishTable(let command): return try definitions.publish(command, entry)
+            case .transaction(let command): return try apply(command, entry, verdict: verdict)
+            case let command:
+                defer { storage.distribution.noteCopies(in: catalog.current) }
+                return try changeCatalog(command, entry, verdict: verdict)
             }
         } catch {
             // That is no outcome: the other nodes, whose files are good, carry the command out.
@@ -68,14 +68,45 @@ extension Database {
         }
     }
 
+    private func changeCatalog(_ command: Command, _ entry: RaftEntry, verdict: Verdict?)
+        throws(DatabaseError) -> AppliedOutcome
+    {
+        let shards = ShardStateMachine(catalog: catalog, storage: storage, rows: rows)
+        switch command {
+        case .createTable(let command): return try definitions.create(command, entry)
+        case .dropTable(let name): return try definitions.drop(name, entry)
+        case .alterTable(let command):
+            return try definitions.alter(command, entry, verdict: verdict)
+        case .truncateTable(let id): return try definitions.truncate(id, entry, verdict: verdict)
+        case .redefineTable(let command):
+            return try definitions.redefine(command, entry, verdict: verdict)
+        case .publishTable(let command):
+            return try definitions.publish(command, entry, verdict: verdict)
+        case .setLayout(let layout): try shards.setLayout(layout)
+        case .adoptShards(let adopted, let nodeID):
+            shards.adopt(adopted, on: nodeID, at: entry.index)
+        case .partitionTable(let command): try shards.partition(command, verdict: verdict)
+        case .write, .pin, .unpin, .compactTable, .compactUnkeyedTable, .transaction:
+            preconditionFailure("\(command.operation.name) doesn't change the catalog")
+        }
+        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
+    }
+
     /// Nothing is changed before it is known that nothing will be refused.
+    ///
+    /// - Parameter verdict: counts the rows that are deleted from distributed tables, or that go when those are emptied.
     private func apply(
-        _ command: TransactionCommand, _ entry: RaftEntry
+        _ command: TransactionCommand, _ entry: RaftEntry, verdict: Verdict?
     ) throws(DatabaseError) -> AppliedOutcome {
         if let condition = command.condition { try rows.check(condition) }
         var checked: [(command: WriteCommand, table: Table, batch: ArrowRecordBatch)] = []
-        for write in command.writes {
+        var countedRows: Int?
+        for var write in command.writes {
             let table = try rows.table(for: write)
+            write.verdict = verdict
+            if write.needsVerdict(in: table) {
+                countedRows = try rows.rowCount(by: verdict, for: table) ?? countedRows
+            }
             let batch = try table.batch(write)
             if write.operation == .insert {
                 do throws(StoreError) { try table.store.checkInsert(batch) } catch {
@@ -85,12 +116,15 @@ extension Database {
             checked.append((write, table, batch))
         }
         let truncated = try definitions.tables(truncatedBy: command, at: entry.index)
+        for (table, _) in truncated {
+            countedRows = try rows.rowCount(by: verdict, for: table) ?? countedRows
+        }
         let hasSteps = truncated.count + checked.count > 1
         if hasSteps { transactionEpoch.add(1, ordering: .sequentiallyConsistent) }
         defer { if hasSteps { transactionEpoch.add(1, ordering: .sequentiallyConsistent) } }
-        var rowCount = 0
+        var rowCount = countedRows ?? 0
         for (table, newID) in truncated {
-            rowCount += table.store.capture().rowCount
+            if !table.isDistributed { rowCount += table.store.capture().rowCount }
             let empty = try definitions.empty(table, as: newID, at: entry.index)
             for position in checked.indices where checked[position].table === table {
                 checked[position].table = empty
@@ -102,8 +136,9 @@ extension Database {
             checked.filter { $0.command.operation != .insert }
         )
         for (write, table, batch) in inserts + others {
-            rowCount += try rows.write(
+            let changed = try rows.write(
                 batch, of: write, to: table, entry.term, version: entry.index)
+            if write.operation != .delete || !table.isDistributed { rowCount += changed }
         }
         return AppliedOutcome(index: entry.index, term: entry.term, rowCount: rowCount)
     }

@@ -27,8 +27,11 @@ extension Database: RaftFileStateMachine {
     }
 
     package var snapshotByteCount: Int? {
-        files != nil && membersHave(.stateFiles) ? storage.memtableByteCount : nil
+        namesFiles ? storage.memtableByteCount : nil
     }
+
+    /// Whether snapshots name table files, instead of holding all rows.
+    var namesFiles: Bool { files != nil && (isDistributed || membersHave(.stateFiles)) }
 
     package var unstoredByteCount: Int { storage.unstoredByteCount }
 
@@ -49,11 +52,9 @@ extension Database: RaftFileStateMachine {
     package var memoryLimit: Int { memoryBudget.load(ordering: .relaxed) }
 
     package static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect {
-        let code = command.getInteger(
-            at: command.readerIndex + CommandFormat.operationOffset, as: UInt8.self)
-        switch code.flatMap(CommandOperation.init(rawValue:)) {
+        switch CommandFormat.operation(of: Verdict.command(in: command)) {
         case .delete, .dropTable, .truncateTable, .compactTable, .compactUnkeyedTable: return .frees
-        case .pin, .unpin: return .neutral
+        case .pin, .unpin, .adoptShards: return .neutral
         case .transaction:
             guard case .transaction(let transaction)? = try? CommandDecoder.decode(command),
                 transaction.writes.allSatisfy({ $0.operation == .delete })
@@ -65,7 +66,7 @@ extension Database: RaftFileStateMachine {
 
     package func missingFiles(for snapshot: any RaftSnapshotSource) throws -> [RaftStateFile] {
         guard let files else { return [] }
-        let named = try SnapshotReader.files(in: snapshot)
+        let named = try SnapshotReader.files(in: snapshot, for: storage.distribution.current.nodeID)
         files.expect(named)
         return try named.filter { file in
             try !files.directory.has(file.name, byteCount: file.byteCount)

@@ -14,12 +14,11 @@ extension Database {
         let tables = catalog.withLock { $0.sortedByID }
         return DatabaseCapture(
             index: lastApplied,
-            tables: tables.map {
-                .init(table: $0, rows: $0.store.capture(), changes: $0.store.changes)
-            },
+            tables: tables.map(DatabaseCapture.CapturedTable.init),
             sessions: sessions, refusedStreams: refusedStreams,
             stagedBatch: rows.staged, scanLimit: configuration.scanLimit(columnCount: 0),
-            files: membersHave(.stateFiles) ? files : nil)
+            files: namesFiles ? files : nil, layout: shardLayout,
+            author: storage.distribution.current.nodeID)
     }
 
     /// Replaces the whole state with a snapshot. Scans in progress continue to read the state that
@@ -30,17 +29,41 @@ extension Database {
     public func restore(from snapshot: any RaftSnapshotSource, index: RaftIndex) throws {
         var reader = SnapshotReader(
             configuration: configuration, storeConfiguration: storage.storeConfiguration,
-            files: files)
+            files: files, nodeID: storage.distribution.current.nodeID)
         try reader.read(snapshot, index: index)
         applying.withLock { _ in take(reader, index: index) }
     }
 
     private func take(_ reader: SnapshotReader, index: RaftIndex) {
+        let inherited = inheritCopies(for: reader.catalog)
         catalog.withLock { $0 = reader.catalog }
+        storage.distribution.update { state in
+            state.layout = reader.layout
+            state.unsecured = inherited.isEmpty ? [] : .all(reader.layout?.shardCount ?? 0)
+        }
+        storage.distribution.noteCopies(in: reader.catalog)
+        // Until the node knows which shards it is to fetch.
+        if reader.layout != nil, reader.nodeID != 0, lastApplied == 0 {
+            files?.keep(ofShards: storage.distribution.current.skipped)
+        }
         sequencer.restore(sessions: reader.sessions, refusedStreams: reader.refusedStreams)
         rows.staged = reader.stagedBatch
         setLastApplied(index)
         changeFeed.restart(at: index)
         storage.restart()
+        for table in inherited { storage.changeCopies(of: table) { _ in } }
+    }
+
+    /// Another node's snapshot has none of this node's shards. Returns the tables that have kept earlier copies instead.
+    private func inheritCopies(for restored: Catalog) -> [Table] {
+        let earlier = catalog.current
+        return restored.sortedByID.filter { table in
+            guard table.isDistributed, let former = earlier.byID[table.writeID],
+                former.isDistributed,
+                former.writeID == table.writeID, let copies = former.partitioned?.copies
+            else { return false }
+            table.partitioned?.changeCopies { $0.inherit(from: copies, lacking: lastApplied + 1) }
+            return true
+        }
     }
 }

@@ -37,7 +37,7 @@ package struct StoreError: Error, Sendable, CustomStringConvertible {
     }
 
     /// The same error for a piece of a batch, whose row numbers would mean nothing to the client.
-    var withoutRowNumbers: StoreError {
+    package var withoutRowNumbers: StoreError {
         switch code {
         case .keyExists: StoreError(code, "a key\(shownKey) of the batch exists already")
         case .keyRepeats: StoreError(code, "the batch has a key\(shownKey) more than once")

@@ -112,6 +112,9 @@ package struct StoreConfiguration: Sendable {
     package var sealedRowCount = 1 << 20
     package var sealedByteCount = 64 << 20
 
+    /// The shards of a partitioned table that this node begins with; nil while every node has every shard.
+    package var heldShards: Set<Int>?
+
     package init(hashSeed: UInt64 = .random(in: .min ... .max)) {
         self.hashSeed = hashSeed
     }

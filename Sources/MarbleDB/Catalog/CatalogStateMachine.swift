@@ -16,7 +16,10 @@ struct CatalogStateMachine: Sendable {
     ) throws(DatabaseError) -> AppliedOutcome {
         let definition = try TableDefinition(
             name: command.name, schemaMessage: command.schemaMessage,
-            primaryKey: command.primaryKey, partitioning: command.partitioning)
+            primaryKey: command.primaryKey,
+            partitioning: command.partitioning.map {
+                storage.distribution.layout?.partitioning(keyMask: $0.keyMask) ?? $0
+            })
         let (existing, count) = catalog.withLock { ($0.byName[command.name], $0.count) }
         if let existing {
             let isSame =
@@ -53,7 +56,7 @@ struct CatalogStateMachine: Sendable {
     }
 
     func alter(
-        _ command: AlterTableCommand, _ entry: RaftEntry
+        _ command: AlterTableCommand, _ entry: RaftEntry, verdict: Verdict?
     ) throws(DatabaseError) -> AppliedOutcome {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
             throw DatabaseError(
@@ -63,6 +66,7 @@ struct CatalogStateMachine: Sendable {
         }
         // Where another stream was faster, the leader looks again what is missing.
         if table.writeID == command.tableID {
+            _ = try rows.rowCount(by: verdict, for: table)
             let altered = try table.altered(
                 command.schemaMessage, at: entry.index,
                 limit: configuration.scanLimit(columnCount: 0),
@@ -81,15 +85,20 @@ struct CatalogStateMachine: Sendable {
 
     /// An empty table takes the place of the full one; whoever reads that isn't disturbed.
     func truncate(
-        _ id: UInt64, _ entry: RaftEntry
+        _ id: UInt64, _ entry: RaftEntry, verdict: Verdict?
     ) throws(DatabaseError) -> AppliedOutcome {
         guard let table = catalog.withLock({ $0.byID[id] }) else {
             throw DatabaseError(
                 .notFound, "the table was dropped before it was emptied", reason: .tableAltered)
         }
+        let rowCount = try rowCount(of: table, verdict)
         _ = try empty(table, as: entry.index, at: entry.index)
-        return AppliedOutcome(
-            index: entry.index, term: entry.term, rowCount: table.store.capture().rowCount)
+        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: rowCount)
+    }
+
+    /// How many rows a table has on all nodes together. Throws the refusal of a verdict.
+    private func rowCount(of table: Table, _ verdict: Verdict?) throws(DatabaseError) -> Int {
+        try rows.rowCount(by: verdict, for: table) ?? table.store.capture().rowCount
     }
 
     /// Replaces a table by an empty one with the same definition and another ID, and returns that.
@@ -126,7 +135,7 @@ struct CatalogStateMachine: Sendable {
     }
 
     func publish(
-        _ command: PublishTableCommand, _ entry: RaftEntry
+        _ command: PublishTableCommand, _ entry: RaftEntry, verdict: Verdict?
     ) throws(DatabaseError) -> AppliedOutcome {
         guard let staged = catalog.withLock({ $0.byID[command.tableID] }),
             staged.name != command.name
@@ -139,6 +148,7 @@ struct CatalogStateMachine: Sendable {
                 "table \"\(command.name)\" exists already; drop it first, or choose another name",
                 reason: .tableExists)
         }
+        let rowCount = try rowCount(of: staged, verdict)
         published.markChanged(at: entry.index)
         // One step, because scans look tables up while entries are applied.
         catalog.withLock { catalog in
@@ -152,11 +162,11 @@ struct CatalogStateMachine: Sendable {
         }
         storage.rename(staged, to: published)
         return AppliedOutcome(
-            index: entry.index, term: entry.term, rowCount: published.store.capture().rowCount)
+            index: entry.index, term: entry.term, rowCount: rowCount)
     }
 
     func redefine(
-        _ command: RedefineTableCommand, _ entry: RaftEntry
+        _ command: RedefineTableCommand, _ entry: RaftEntry, verdict: Verdict?
     ) throws(DatabaseError) -> AppliedOutcome {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }),
             table.writeID == command.tableID
@@ -173,6 +183,7 @@ struct CatalogStateMachine: Sendable {
                 .alreadyExists, "table \"\(command.name)\" exists already; choose another name",
                 reason: .tableExists)
         }
+        let rowCount = try rowCount(of: table, verdict)
         if command.sources.isEmpty {
             let renamed = try table.renamed(command.name)
             catalog.withLock {
@@ -197,7 +208,7 @@ struct CatalogStateMachine: Sendable {
             storage.changed(redefined, unsealedByteCount: 0)
         }
         return AppliedOutcome(
-            index: entry.index, term: entry.term, rowCount: table.store.capture().rowCount)
+            index: entry.index, term: entry.term, rowCount: rowCount)
     }
 
     /// The tables that a transaction empties, with the IDs of their successors.

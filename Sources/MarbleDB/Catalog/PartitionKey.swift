@@ -36,8 +36,17 @@ enum PartitionKey {
             } ?? "is not partitioned"
         throw DatabaseError(
             .failedPrecondition,
-            "the schema has \(metadataKey) = \(shown(given)), but table \"\(table.name)\" \(actual), and that can't be changed; remove the option from the schema, or use another table",
+            "the schema has \(metadataKey) = \(shown(given)), but table \"\(table.name)\" \(actual); remove the option from the schema, \(table.partitioned == nil ? "partition the table with alter_table, " : "")or use another table",
             reason: .schemaMismatch)
+    }
+
+    /// The refusal to partition a table again.
+    static func alreadyPartitioned(_ table: Table) -> DatabaseError {
+        let key = table.partitioning.map { text(of: $0, primaryKey: table.primaryKey) } ?? ""
+        return DatabaseError(
+            .failedPrecondition,
+            "table \"\(table.name)\" is already partitioned by (\(key)), and that can't be changed; copy it into a new table"
+        )
     }
 
     /// Throws for a name of a partition column that the option's value couldn't hold.
@@ -56,7 +65,7 @@ enum PartitionKey {
             .map { $0.trimmingCharacters(in: CharacterSet(charactersIn: " ")) }
     }
 
-    private static func keyMask(
+    static func keyMask(
         _ text: String, primaryKey: [String], table: String
     ) throws(DatabaseError) -> UInt16 {
         func refusal(_ flaw: String) -> DatabaseError {

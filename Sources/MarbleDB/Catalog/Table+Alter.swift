@@ -64,16 +64,17 @@ extension Table {
                 "table \"\(name)\": only columns of the type null can be assigned a type")
         }
         let changed = zip(schema.fields, definition.schema.fields).filter { $0 != $1 }.map(\.0)
-        let table = Table(
-            id: id, definition: definition, store: configuration, writeID: index,
-            formerColumns: [FormerColumns(writeID: writeID, fields: changed)] + formerColumns)
         let capture = store.capture()
-        var byteCountMax = max(Self.addedByteCountMax, capture.rowCount * schema.fixedByteCount)
+        let table = Table(
+            id: id, definition: definition,
+            store: TableRewrite.configuration(configuration, after: capture), writeID: index,
+            formerColumns: [FormerColumns(writeID: writeID, fields: changed)] + formerColumns)
         do {
             let conversion = try ArrowBatchConversion(from: schema, to: definition.schema)
             try TableRewrite.copy(
-                capture, of: self, to: table, limit: limit, version: capture.version
-            ) { try conversion.convert($0, byteCountMax: &byteCountMax) }
+                capture, of: self, to: table, limit: limit, version: capture.version,
+                budget: { max(Self.addedByteCountMax, $0.rowCount * schema.fixedByteCount) }
+            ) { try conversion.convert($0, byteCountMax: &$1) }
         } catch let error as ArrowError {
             throw DatabaseError(error, in: "table \"\(name)\"")
         } catch let error as StoreError {

@@ -25,7 +25,19 @@ extension Table {
         let definition = try TableDefinition(
             name: command.name, schemaMessage: command.schemaMessage,
             primaryKey: command.primaryKey, partitioning: partitioning)
-        let table = Table(id: index, definition: definition, store: configuration)
+        let capture = store.capture()
+        let table = Table(
+            id: index, definition: definition,
+            store: TableRewrite.configuration(configuration, after: capture))
+        if let shards = capture.shards, shards.ledger != nil {
+            let hashed = [keySchema, table.keySchema].map { shards.partitioning.hashed($0.fields) }
+            guard zip(hashed[0], hashed[1]).allSatisfy({ $0.type.hasSameBytes(as: $1.type) }) else {
+                throw DatabaseError(
+                    .failedPrecondition,
+                    "table \"\(name)\": the type of a partition column can't change, because its rows would belong on other nodes; copy the table into a new one"
+                )
+            }
+        }
         let fields = definition.schema.fields
         guard command.sources.count == fields.count,
             command.sources.allSatisfy({ $0.map(schema.fields.indices.contains) ?? true })
@@ -38,13 +50,13 @@ extension Table {
                     fields[new].name, schema.fields[old].type,
                     nullable: schema.fields[old].nullable, metadata: fields[new].metadata)
             })
-        var byteCountMax = 4 * Self.redefinedByteCountMax
         do {
             let source = ArrowSchema(names.fields + (command.defaults?.schema.fields ?? []))
             let conversion = try ArrowBatchConversion(from: source, to: definition.schema)
             try TableRewrite.copy(
-                store.capture(), of: self, to: table, limit: limit, version: index
-            ) { batch in
+                capture, of: self, to: table, limit: limit, version: index,
+                budget: { _ in 4 * Self.redefinedByteCountMax }
+            ) { batch, byteCountMax in
                 let defaults = try command.defaults?.take(
                     rows: repeatElement(0, count: batch.rowCount))
                 let rows = try ArrowRecordBatch(

@@ -29,6 +29,17 @@ final class Table: Sendable {
 
     var partitioning: Partitioning? { partitioned?.partitioning }
 
+    /// Whether nodes may have different shards of it. Only for whoever applies entries.
+    var isDistributed: Bool { partitioned?.copies.ledger != nil }
+
+    /// Whether a batch has the key's columns in key order, without nulls.
+    func fits(keys batch: ArrowRecordBatch) -> Bool {
+        isKeyed && batch.columns.count == keySchema.fields.count
+            && zip(batch.columns, keySchema.fields).allSatisfy {
+                $0.nullCount == 0 && $0.type.hasSameBytes(as: $1.type)
+            }
+    }
+
     /// An empty table.
     ///
     /// - Parameter writeID: nil if the table has the columns that it was created with.

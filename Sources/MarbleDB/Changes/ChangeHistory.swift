@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleRaft
+import MarbleReplication
 import NIOCore
 
 /// A write to a table, as it took effect.
@@ -15,8 +16,14 @@ struct TableChange: Sendable {
     var operation: Operation
     /// The rows, or the keys of those that were deleted; none where all went.
     var batches: [ArrowRecordBatch]
-    /// About what it takes in memory.
+    /// About what it takes in memory on a node that has all of its rows.
     var byteCount: Int
+    /// The shard of each batch; empty if every node has the whole change.
+    var batchShards: [Int] = []
+    /// The shards with rows of the change that this node didn't get.
+    var missingShards: ShardSet = []
+    /// How many shards the table had; 0 if every node has the whole change.
+    var shardCount = 0
 }
 
 /// The newest changes of a table with the same columns, as far back as they are kept.

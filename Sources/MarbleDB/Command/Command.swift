@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleRaft
+import MarbleReplication
 import MarbleStore
 import NIOCore
 
@@ -19,6 +20,19 @@ enum Command {
     case transaction(TransactionCommand)
     case redefineTable(RedefineTableCommand)
     case publishTable(PublishTableCommand)
+    case setLayout(ShardLayout)
+    /// Makes a node's copies of some shards the only ones.
+    case adoptShards(ShardSet, nodeID: RaftNodeID)
+    case partitionTable(PartitionTableCommand)
+
+    /// The writes that it consists of.
+    var writes: [WriteCommand] {
+        switch self {
+        case .write(let command): [command]
+        case .transaction(let command): command.writes
+        default: []
+        }
+    }
 
     var operation: CommandOperation {
         switch self {
@@ -34,6 +48,9 @@ enum Command {
         case .transaction: .transaction
         case .redefineTable: .redefineTable
         case .publishTable: .publishTable
+        case .setLayout: .setLayout
+        case .adoptShards: .adoptShards
+        case .partitionTable: .partitionTable
         }
     }
 }
@@ -62,6 +79,22 @@ struct WriteCommand {
     var body: ArrowBuffer
     /// The commands that have the rows instead of `header` and `body`, if the batch went through shards.
     var pieces: [ByteBuffer]?
+    /// Set when it is applied, if its entry has one.
+    var verdict: Verdict?
+
+    /// Whether its outcome depends on the rows that its table has.
+    func needsVerdict(in table: Table) -> Bool {
+        table.isKeyed && operation != .upsert && part?.role != .goesOn
+    }
+}
+
+/// Divides the rows of an ordinary table among the shards.
+struct PartitionTableCommand {
+    /// The table's write ID.
+    var tableID: UInt64
+    var partitioning: Partitioning
+    /// The table's schema with the option `marble.partition_by`, as a bare Arrow message.
+    var schemaMessage: ByteBuffer
 }
 
 /// Writes that take effect together, or not at all.

@@ -1,7 +1,7 @@
 package import MarbleArrow
 import MarbleArrowNIO
 package import MarbleRaft
-import MarbleReplication
+package import MarbleReplication
 import MarbleStore
 package import NIOCore
 import Synchronization
@@ -222,6 +222,41 @@ package final class CommandBuilder: Sendable {
             PublishTableCommand(
                 tableID: staged.writeID, name: publication.name,
                 isReplacing: publication.isReplacing))
+    }
+
+    /// A proposal that partitions an ordinary table.
+    ///
+    /// - Parameter partitionBy: a value of the option `marble.partition_by`.
+    package func partitionTableCommand(name: String, partitionBy: String) throws(DatabaseError)
+        -> ByteBuffer
+    {
+        try features.require(.placement, for: "partitioning an existing table")
+        let table = try catalog.find(name)
+        let partitioning = Partitioning(
+            keyMask: try PartitionKey.keyMask(
+                partitionBy, primaryKey: table.primaryKey, table: name),
+            shardCount: shardCount.load(ordering: .relaxed))
+        guard table.partitioning?.keyMask ?? partitioning.keyMask == partitioning.keyMask else {
+            throw PartitionKey.alreadyPartitioned(table)
+        }
+        var metadata = table.schema.metadata
+        metadata[PartitionKey.metadataKey] = PartitionKey.text(
+            of: partitioning, primaryKey: table.primaryKey)
+        let schema = ArrowIPC.encodeSchema(ArrowSchema(table.schema.fields, metadata: metadata))
+        return CommandEncoder.partitionTable(
+            PartitionTableCommand(
+                tableID: table.writeID, partitioning: partitioning,
+                schemaMessage: ByteBuffer(bytes: schema)))
+    }
+
+    /// A proposal that distributes the database, or doubles its shards.
+    package func setLayoutCommand(_ layout: ShardLayout) -> ByteBuffer {
+        CommandEncoder.setLayout(layout)
+    }
+
+    /// A proposal that makes what a node has of some shards their only copy.
+    package func adoptShardsCommand(_ shards: ShardSet, nodeID: RaftNodeID) -> ByteBuffer {
+        CommandEncoder.adoptShards(shards.rawValue, nodeID: nodeID)
     }
 
     /// A proposal that merges a table's files into one run without overwritten and deleted rows.

@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleArrowNIO
+import MarbleReplication
 import MarbleStore
 import NIOCore
 
@@ -23,10 +24,13 @@ enum CommandDecoder {
         var hasPieces: Bool { operation.isWrite && layout & CommandFormat.piecesFlag != 0 }
     }
 
+    /// Reads a command, without its verdict.
+    ///
     /// - Parameter attachments: the shard entries that the command's entry links to.
     static func decode(
         _ payload: ByteBuffer, attachments: [ByteBuffer] = []
     ) throws(DatabaseError) -> Command {
+        let payload = try Verdict.split(payload).command
         let bytes = ArrowBuffer(payload)
         let prefix = try prefix(of: bytes)
         switch prefix.operation {
@@ -57,6 +61,22 @@ enum CommandDecoder {
         case .truncateTable: return .truncateTable(prefix.tableID)
         case .transaction: return .transaction(try transaction(prefix, payload))
         case .redefineTable: return .redefineTable(try redefineTable(prefix, payload))
+        case .checked: throw damaged("it has two verdicts")
+        case .setLayout:
+            guard let layout = ShardLayout(shardCount: prefix.tableID, splitCount: prefix.sequence)
+            else { throw damaged("its number of shards is invalid") }
+            return .setLayout(layout)
+        case .adoptShards:
+            return .adoptShards(ShardSet(rawValue: prefix.tableID), nodeID: prefix.sequence)
+        case .partitionTable:
+            guard let keyMask = UInt16(exactly: prefix.sequence) else {
+                throw damaged("its partitioning is invalid")
+            }
+            return .partitionTable(
+                PartitionTableCommand(
+                    tableID: prefix.tableID,
+                    partitioning: Partitioning(keyMask: keyMask, shardCount: prefix.rowCount),
+                    schemaMessage: try slice(payload, prefix.header)))
         case .publishTable:
             return .publishTable(
                 PublishTableCommand(
@@ -255,7 +275,7 @@ enum CommandDecoder {
             schemaMessage: try slice(payload, prefix.header), sources: sources, defaults: defaults)
     }
 
-    private static func slice(
+    static func slice(
         _ payload: ByteBuffer, _ range: Range<Int>
     ) throws(DatabaseError) -> ByteBuffer {
         let start = payload.readerIndex + range.lowerBound

@@ -152,6 +152,37 @@ enum CommandEncoder {
         return buffer
     }
 
+    static func checked(_ command: ByteBuffer, verdict: ByteBuffer) -> ByteBuffer {
+        var buffer = prefix(
+            operation: .checked, layout: 0, tableID: 0, sequence: 0, rowCount: 0,
+            headerByteCount: verdict.readableBytes, textByteCount: 0,
+            bodyByteCount: command.readableBytes)
+        buffer.writeImmutableBuffer(verdict)
+        pad(&buffer, after: verdict.readableBytes)
+        buffer.writeImmutableBuffer(command)
+        return buffer
+    }
+
+    static func setLayout(_ layout: ShardLayout) -> ByteBuffer {
+        bare(.setLayout, id: UInt64(layout.shardCount), number: UInt64(layout.splitCount))
+    }
+
+    static func adoptShards(_ shards: UInt64, nodeID: UInt64) -> ByteBuffer {
+        bare(.adoptShards, id: shards, number: nodeID)
+    }
+
+    static func partitionTable(_ command: PartitionTableCommand) -> ByteBuffer {
+        let schema = command.schemaMessage
+        var buffer = prefix(
+            operation: .partitionTable, layout: 0, tableID: command.tableID,
+            sequence: UInt64(command.partitioning.keyMask),
+            rowCount: command.partitioning.shardCount, headerByteCount: schema.readableBytes,
+            textByteCount: 0, bodyByteCount: 0)
+        buffer.writeImmutableBuffer(schema)
+        pad(&buffer, after: schema.readableBytes)
+        return buffer
+    }
+
     /// A command that is said by its fixed fields.
     private static func bare(
         _ operation: CommandOperation, id: UInt64, number: UInt64 = 0, layout: UInt8 = 0

@@ -75,6 +75,12 @@ enum CommandFormat {
         }
     }
 
+    /// Nil if the payload is too short, or the operation is unknown.
+    static func operation(of payload: ByteBuffer) -> CommandOperation? {
+        payload.getInteger(at: payload.readerIndex + operationOffset, as: UInt8.self)
+            .flatMap(CommandOperation.init(rawValue:))
+    }
+
     static func padding(after byteCount: Int) -> Int {
         (alignment - byteCount % alignment) % alignment
     }
@@ -104,6 +110,12 @@ enum CommandOperation: UInt8, Sendable {
     case publishTable = 14
     /// All members must have `RaftFeatures.shards`.
     case createPartitionedTable = 15
+    // All members must have `RaftFeatures.placement`.
+    /// Another command, with its `Verdict`.
+    case checked = 16
+    case setLayout = 17
+    case adoptShards = 18
+    case partitionTable = 19
 
     /// Whether it changes the rows of a table.
     var isWrite: Bool { self == .upsert || self == .insert || self == .delete }
@@ -123,6 +135,10 @@ enum CommandOperation: UInt8, Sendable {
         case .transaction: "transaction"
         case .redefineTable: "redefine_table"
         case .publishTable: "publish_table"
+        case .checked: "checked"
+        case .setLayout: "set_layout"
+        case .adoptShards: "adopt_shards"
+        case .partitionTable: "partition_table"
         }
     }
 }

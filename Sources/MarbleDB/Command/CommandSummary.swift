@@ -60,7 +60,11 @@ extension CommandSummary {
             return CommandSummary(
                 operation: operation, table: name, tableID: id, rowCount: 0,
                 byteCount: payload.readableBytes)
-        case .pin, .unpin:
+        case .partitionTable(let command):
+            return CommandSummary(
+                operation: operation, table: catalog.byID[command.tableID]?.name,
+                tableID: command.tableID, rowCount: 0, byteCount: payload.readableBytes)
+        case .pin, .unpin, .setLayout, .adoptShards:
             return CommandSummary(
                 operation: operation, table: nil, tableID: nil, rowCount: 0,
                 byteCount: payload.readableBytes)

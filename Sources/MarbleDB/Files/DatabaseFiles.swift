@@ -23,6 +23,9 @@ final class DatabaseFiles: Sendable {
     private let received = Mutex<Set<String>>([])
     /// Those of a snapshot that isn't restored yet.
     private let expected = Mutex<Set<String>>([])
+    /// The shards that this node is about to fetch, with the files that it has last been told they have.
+    private let incoming = Mutex<[Int: Set<String>]>([:])
+
     let jobs: FileJobs
     private let sleep: @Sendable (Duration) -> Void
     /// For checks that take too long for the thread that applies; nil without threads.
@@ -89,8 +92,35 @@ final class DatabaseFiles: Sendable {
     func removeUnused() {
         // What stays though nobody needs it is removed the next time.
         try? directory.removeUnused {
-            namedFiles.union(received.withLock { $0 }).union(expected.withLock { $0 })
+            namedFiles.union(received.withLock { $0 }).union(expected.withLock { $0 }).union(
+                incomingFiles)
         }
+    }
+
+    /// After a restart it isn't known yet which files an incoming shard has, so all with its number are kept.
+    private var incomingFiles: Set<String> {
+        let incoming = incoming.withLock { $0 }
+        let unknown = incoming.filter(\.value.isEmpty).keys.map { Substring("s\($0)") }
+        let present = unknown.isEmpty ? [] : (try? directory.fileSystem.list(directory.path)) ?? []
+        let spared = present.filter { name in
+            name.split(separator: "-").dropFirst().first.map(unknown.contains) == true
+        }.map { $0.hasSuffix(".part") ? String($0.dropLast(5)) : $0 }
+        return incoming.values.reduce(Set(spared)) { $0.union($1) }
+    }
+
+    /// Keeps what has come of these shards, and of no others.
+    func keep(ofShards shards: ShardSet) {
+        incoming.withLock { incoming in
+            incoming = Dictionary(
+                uniqueKeysWithValues: shards.shards.map { ($0, incoming[$0] ?? []) })
+        }
+    }
+
+    /// Keeps the files of a shard that is being fetched.
+    func expect(_ files: [RaftStateFile], ofShard shard: Int) {
+        let names = Set(files.map(\.name))
+        let earlier = incoming.withLock { $0.updateValue(names, forKey: shard) }
+        received.withLock { $0.subtract(earlier?.subtracting(names) ?? []) }
     }
 
     /// Keeps the files of a snapshot that is being fetched, those that are here already too; nil once it is restored.

@@ -33,7 +33,8 @@ package struct StoredDatabase: Sendable {
             )
         }
         try self.init(
-            source, index: name.index, tables: FilePaths.join(dataDirectory, "tables"), fileSystem)
+            source, index: name.index, tables: FilePaths.join(dataDirectory, "tables"), fileSystem,
+            nodeID: Self.nodeID(of: dataDirectory, fileSystem))
     }
 
     /// Reads a snapshot.
@@ -41,11 +42,12 @@ package struct StoredDatabase: Sendable {
     /// - Parameter directory: where the files lie that it names.
     package init(
         _ source: SnapshotFileSource, index: RaftIndex, tables directory: String,
-        _ fileSystem: any FileSystem
+        _ fileSystem: any FileSystem, nodeID: RaftNodeID = 0
     ) throws {
         let database = Database(
             configuration: DatabaseConfiguration(), fileSystem: fileSystem, directory: directory,
             hasThreads: false)
+        database.setNodeID(nodeID)
         try database.restore(from: WithoutStagedBatch(source: source), index: index)
         let files = Dictionary(grouping: database.storage.tableFiles, by: \.table)
         self.index = index
@@ -61,6 +63,12 @@ package struct StoredDatabase: Sendable {
         in source: SnapshotFileSource
     ) throws -> [(name: String, files: [RaftStateFile])] {
         try SnapshotReader.tables(in: source)
+    }
+
+    /// A snapshot has the shards of the node that wrote it, which may be another.
+    private static func nodeID(of dataDirectory: String, _ fileSystem: any FileSystem) -> RaftNodeID
+    {
+        (try? NodeIdentity.read(fileSystem: fileSystem, directory: dataDirectory))?.nodeID ?? 0
     }
 
     private static func newestSnapshot(
@@ -95,7 +103,11 @@ package struct StoredDatabase: Sendable {
         repeat {
             let newest = try newestSnapshot(dataDirectory, fileSystem)
             verification = Verification(index: newest?.name.index)
-            let named = try newest.map { try SnapshotReader.files(in: $0.source) } ?? []
+            let named =
+                try newest.map {
+                    try SnapshotReader.files(
+                        in: $0.source, for: nodeID(of: dataDirectory, fileSystem))
+                } ?? []
             let others = Set((try? fileSystem.list(directory.path)) ?? [])
                 .subtracting(named.map(\.name)).filter { $0.hasSuffix(".arrow") }.sorted()
             verification.fileCount = named.count + others.count

@@ -6,7 +6,8 @@ import Synchronization
 package final class TableStorage: Sendable {
     /// Nil if all tables stay in memory.
     let files: DatabaseFiles?
-    let storeConfiguration: StoreConfiguration
+    let distribution = Distribution()
+    private let baseConfiguration: StoreConfiguration
     private let catalog: SharedCatalog
     /// Tables whose rows are being written to files, by write ID.
     private let tablesWithJobs = Mutex<[UInt64: Table]>([:])
@@ -18,8 +19,11 @@ package final class TableStorage: Sendable {
     init(_ catalog: SharedCatalog, files: DatabaseFiles?, storeConfiguration: StoreConfiguration) {
         self.catalog = catalog
         self.files = files
-        self.storeConfiguration = storeConfiguration
+        baseConfiguration = storeConfiguration
     }
+
+    /// For a new table.
+    var storeConfiguration: StoreConfiguration { distribution.configuration(baseConfiguration) }
 
     /// Why the tables' state is no longer known; nil while it is.
     var failure: StoreError? { storageFailure.withLock { $0 } }
@@ -66,6 +70,27 @@ package final class TableStorage: Sendable {
             $0 += largest.store.changes.memoryByteCount - largestByteCount
         }
         handOverJobs(of: largest)
+    }
+
+    /// Changes a table, and notes what that does to its memory.
+    func changing<Failure>(_ table: Table, _ change: () throws(Failure) -> Void) throws(Failure) {
+        let unsealedByteCount = table.store.changes.memoryByteCount
+        defer { changed(table, unsealedByteCount: unsealedByteCount) }
+        try change()
+    }
+
+    /// Changes which shards of a table this node has. That happens at different entries on different nodes, so it seals nothing.
+    func changeCopies<Failure>(
+        of table: Table, _ change: (inout ShardCopies) throws(Failure) -> Void
+    )
+        throws(Failure)
+    {
+        defer {
+            handOverJobs(of: table)
+            if table.store.hasOpenJobs { tablesWithJobs.withLock { $0[table.writeID] = table } }
+            maintenance.withLock { $0.tidyIndex = nil }
+        }
+        try table.partitioned?.changeCopies(change)
     }
 
     /// Hands over the jobs that changes have made, and notes whether the table can still be used.

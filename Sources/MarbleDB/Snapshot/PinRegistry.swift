@@ -53,6 +53,8 @@ struct FlightProgress: Sendable {
 struct DatabasePin: Sendable {
     var term: RaftTerm
     var catalog: Catalog
+    /// Nil unless the database was distributed.
+    var layout: ShardLayout?
     /// By the tables' IDs.
     var captures: [UInt64: TableCapture]
     /// What had changed in each table since it was last sealed.
@@ -152,7 +154,7 @@ package final class PinRegistry: Sendable {
     }
 
     func pin(
-        _ command: PinCommand, _ entry: RaftEntry, catalog: Catalog,
+        _ command: PinCommand, _ entry: RaftEntry, catalog: Catalog, layout: ShardLayout?,
         writes: (sessions: SessionTable, refusedStreams: RefusedStreams), stagedBatch: StagedBatch?
     ) -> AppliedOutcome {
         let end = ContinuousClock.now + min(command.duration, Self.durationMax)
@@ -166,7 +168,7 @@ package final class PinRegistry: Sendable {
         } else {
             let tables = catalog.sortedByID
             let pin = DatabasePin(
-                term: entry.term, catalog: catalog,
+                term: entry.term, catalog: catalog, layout: layout,
                 captures: Dictionary(
                     uniqueKeysWithValues: tables.map { ($0.id, $0.store.capture()) }),
                 changes: Dictionary(uniqueKeysWithValues: tables.map { ($0.id, $0.store.changes) }),

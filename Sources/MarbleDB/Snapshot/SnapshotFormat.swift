@@ -15,6 +15,12 @@ enum SnapshotFormat {
         case runs = 8
         /// Precedes the record of a partitioned table.
         case partitioning = 9
+        /// Follows the header of a distributed database.
+        case layout = 10
+        /// Begins the section of one table's shard.
+        case shard = 11
+        /// Follows the last section.
+        case shardsEnd = 12
     }
 
     static let magic: UInt64 = 0x4244_454C_4252_414D  // "MARBLEDB"
@@ -24,6 +30,8 @@ enum SnapshotFormat {
     static let filesVersion: UInt32 = 2
     /// Added to either version if the snapshot has a partitioned table.
     static let partitionsIncrement: UInt32 = 2
+    /// Added instead if the database is distributed.
+    static let layoutIncrement: UInt32 = 4
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

@@ -11,6 +11,9 @@ struct SnapshotReader {
     let storeConfiguration: StoreConfiguration
     /// nil if all tables stay in memory.
     let files: DatabaseFiles?
+    /// The node that reads; it ignores the shards in the snapshot of another one.
+    let nodeID: RaftNodeID
+    private(set) var layout: ShardLayout?
     private(set) var catalog = Catalog()
     private(set) var sessions: SessionTable
     private(set) var refusedStreams = RefusedStreams()
@@ -22,8 +25,9 @@ struct SnapshotReader {
 
     init(
         configuration: DatabaseConfiguration, storeConfiguration: StoreConfiguration,
-        files: DatabaseFiles?
+        files: DatabaseFiles?, nodeID: RaftNodeID = 0
     ) {
+        self.nodeID = nodeID
         self.configuration = configuration
         self.storeConfiguration = storeConfiguration
         self.files = files
@@ -41,7 +45,7 @@ struct SnapshotReader {
         let version = try header.integer(UInt32.self)
         let versions =
             SnapshotFormat.version...SnapshotFormat.filesVersion
-            + SnapshotFormat.partitionsIncrement
+            + SnapshotFormat.layoutIncrement
         guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,
@@ -49,7 +53,7 @@ struct SnapshotReader {
                     + "\(versions.lowerBound) to \(versions.upperBound); upgrade this node"
             )
         }
-        hasRuns = [SnapshotFormat.filesVersion, versions.upperBound].contains(version)
+        hasRuns = version.isMultiple(of: SnapshotFormat.filesVersion)
         let tableCount = try header.integer(UInt32.self)
         let capturedIndex = try header.integer(UInt64.self)
         let sessionCount = try header.integer(UInt64.self)
@@ -59,7 +63,10 @@ struct SnapshotReader {
                 "it was captured at index \(capturedIndex), which is beyond its own index \(index)")
         }
         var rowCount: UInt64 = 0
+        let isDistributed = version > SnapshotFormat.layoutIncrement
+        let hasOwnShards = try isDistributed && readLayout(source)
         for _ in 0..<tableCount { rowCount += try readTable(source, index: index) }
+        if isDistributed { try readShards(source, areOwn: hasOwnShards) }
         try readSessions(source, count: sessionCount)
         var record = try next(source)
         if let streams = record, streams.kind == .refusedStreams {
@@ -79,34 +86,123 @@ struct SnapshotReader {
         files?.name(namedFiles, snapshot: index)
     }
 
-    /// The files that a snapshot names.
-    static func files(in source: any RaftSnapshotSource) throws -> [RaftStateFile] {
-        try tables(in: source).flatMap(\.files)
+    /// The files that a snapshot names, each once.
+    ///
+    /// - Parameter nodeID: the files of another node's shards are left out.
+    static func files(in source: any RaftSnapshotSource, for nodeID: RaftNodeID = 0) throws
+        -> [RaftStateFile]
+    {
+        try tables(in: source, for: nodeID).flatMap(\.files)
     }
 
-    /// The tables of a snapshot, each with the files that it names of it.
+    /// The tables of a snapshot or of sections, each with the files that it names of it.
     static func tables(
-        in source: any RaftSnapshotSource
+        in source: any RaftSnapshotSource, for nodeID: RaftNodeID = 0
     ) throws -> [(name: String, files: [RaftStateFile])] {
         var reader = SnapshotReader(
             configuration: DatabaseConfiguration(), storeConfiguration: StoreConfiguration(),
-            files: nil)
+            files: nil, nodeID: nodeID)
         var tables: [(name: String, files: [RaftStateFile])] = []
+        var positions: [ExactText: Int] = [:]
+        var current: Int?
+        var (hasOwnShards, isIgnored) = (true, false)
+        // The halves of a split shard share files.
+        var named: Set<String> = []
+        func select(_ name: String) {
+            current = positions[name.exact] ?? tables.count
+            positions[name.exact] = current
+            if current == tables.count { tables.append((name, [])) }
+        }
         while var record = try reader.next(source) {
-            if record.kind == .table {
+            switch record.kind {
+            case .layout: hasOwnShards = try reader.read(layout: record)
+            case .table:
                 // Its ID, its last change and how many rows come here.
                 for _ in 0..<3 { _ = try record.integer(UInt64.self) }
-                tables.append((try record.text(), []))
-            }
-            guard record.kind == .runs else { continue }
-            guard !tables.isEmpty else { throw reader.damaged("files come before their table") }
-            _ = try record.changes()
-            while record.byteCount > 0 {
-                tables[tables.count - 1].files += try record.run().parts.flatMap(\.files)
+                select(try record.text())
+            case .shard:
+                select(try record.section().table)
+                isIgnored = !hasOwnShards
+            case .runs where !isIgnored:
+                guard let current else { throw reader.damaged("files come before their table") }
+                _ = try record.changes()
+                while record.byteCount > 0 {
+                    tables[current].files += try record.run().parts.flatMap(\.files)
+                        .filter { named.insert($0.name).inserted }
+                }
+            default: break
             }
         }
         return tables
     }
+
+    // MARK: Shards
+
+    /// Returns whether the snapshot's shards are for this node.
+    private mutating func readLayout(_ source: any RaftSnapshotSource) throws -> Bool {
+        guard let record = try next(source), record.kind == .layout else {
+            throw damaged("its layout is missing")
+        }
+        return try read(layout: record)
+    }
+
+    private mutating func read(layout record: SnapshotRecord) throws(DatabaseError) -> Bool {
+        var record = record
+        layout = ShardLayout(
+            shardCount: try record.integer(UInt64.self), splitCount: try record.integer(UInt64.self)
+        )
+        let author = try record.integer(UInt64.self)
+        try record.finish()
+        guard layout != nil else { throw damaged("its number of shards is invalid") }
+        return author == 0 || author == nodeID
+    }
+
+    private mutating func readShards(_ source: any RaftSnapshotSource, areOwn: Bool) throws {
+        let (catalog, shardCount) = (catalog, layout?.shardCount)
+        let sections = try readSections(source, hasRuns: hasRuns, isTerminated: true) { section in
+            guard areOwn else { return nil }
+            guard let table = catalog.byID[section.writeID], let copies = table.partitioned?.copies,
+                section.shardCount == shardCount, section.stepCount == copies.ledger?.stepCount
+            else { throw SnapshotRecord.damaged("a shard matches no table") }
+            return (table, copies.makeStore(section.shard))
+        }
+        for (writeID, sections) in Dictionary(grouping: sections, by: \.head.writeID) {
+            catalog.byID[writeID]?.partitioned?.changeCopies { copies in
+                for (head, store) in sections { copies.set(store, for: head.shard) }
+            }
+        }
+    }
+
+    /// Reads the sections of shards.
+    ///
+    /// - Parameters:
+    ///   - isTerminated: whether a record ends them, instead of the source.
+    ///   - destination: returns a section's table and an empty store for it; nil to skip the section.
+    mutating func readSections(
+        _ source: any RaftSnapshotSource, hasRuns: Bool? = nil, isTerminated: Bool = false,
+        into destination: (ShardSections.Head) throws -> (Table, any ShardStore)?
+    ) throws -> [(head: ShardSections.Head, store: any ShardStore)] {
+        self.hasRuns = hasRuns ?? (files != nil)
+        var sections: [(head: ShardSections.Head, store: any ShardStore)] = []
+        var isSkipping = false
+        while var record = try next(source) {
+            if record.kind == .shardsEnd, isTerminated { return sections }
+            if isSkipping, record.kind == .runs || record.kind == .rows { continue }
+            guard record.kind == .shard else { throw damaged("a shard's section is malformed") }
+            let head = try record.section()
+            let target = try destination(head)
+            isSkipping = target == nil
+            guard let (table, store) = target else { continue }
+            try read(
+                source, into: store, of: table, rowCount: head.rowCount,
+                version: table.store.capture().version)
+            sections.append((head, store))
+        }
+        guard !isTerminated else { throw damaged("it ends among its shards") }
+        return sections
+    }
+
+    // MARK: Tables
 
     private mutating func readTable(
         _ source: any RaftSnapshotSource, index: RaftIndex
@@ -114,12 +210,21 @@ struct SnapshotReader {
         var first = try next(source)
         var partitioning: Partitioning?
         var shardRowCounts: [UInt64] = []
+        var ledger: ShardLedger?
         if var record = first, record.kind == .partitioning {
             let (keyMask, count) = (
                 try record.integer(UInt16.self), try record.integer(UInt16.self)
             )
             partitioning = Partitioning(keyMask: keyMask, shardCount: Int(count))
-            for _ in 0..<count { shardRowCounts.append(UInt64(try record.count())) }
+            if let layout {
+                partitioning = layout.partitioning(keyMask: keyMask)
+                ledger = ShardLedger(
+                    stepCount: try record.integer(UInt64.self),
+                    rowCount: min(try record.count(), 1 << 48),
+                    byteCount: min(try record.count(), 1 << 48))
+            } else {
+                for _ in 0..<count { shardRowCounts.append(UInt64(try record.count())) }
+            }
             try record.finish()
             first = try next(source)
         }
@@ -144,17 +249,20 @@ struct SnapshotReader {
             throw damaged(
                 "table \"\(name)\" occurs twice, or has an index later than the snapshot's")
         }
+        var configuration = storeConfiguration
+        configuration.heldShards = layout == nil ? nil : []
         let table = Table(
-            id: id, definition: definition, store: storeConfiguration, writeID: writeID,
+            id: id, definition: definition, store: configuration, writeID: writeID,
             formerColumns: formerColumns)
         if let partitioned = table.partitioned {
             guard shardRowCounts.reduce(0, &+) == rowCount else {
                 throw damaged("the shards of table \"\(name)\" don't add up to its rows")
             }
-            for (store, rowCount) in zip(partitioned.shards, shardRowCounts) {
+            for (shard, rowCount) in shardRowCounts.enumerated() {
+                guard let store = partitioned.copies[shard] else { continue }
                 try read(source, into: store, of: table, rowCount: rowCount, version: version)
             }
-            partitioned.restored(version: version)
+            partitioned.restored(version: version, ledger: ledger)
         } else if let store = table.store as? any ShardStore {
             try read(source, into: store, of: table, rowCount: rowCount, version: version)
         }

@@ -73,6 +73,19 @@ struct SnapshotRecord {
         return session
     }
 
+    /// What precedes the rows of a shard.
+    mutating func section() throws(DatabaseError) -> ShardSections.Head {
+        let head = ShardSections.Head(
+            shard: Int(try integer(UInt32.self)), shardCount: Int(try integer(UInt32.self)),
+            writeID: try integer(UInt64.self), stepCount: try integer(UInt64.self),
+            rowCount: try integer(UInt64.self), table: try text())
+        try finish()
+        guard head.shard < head.shardCount else {
+            throw Self.damaged("a shard's number is invalid")
+        }
+        return head
+    }
+
     /// What a snapshot says of a table since it was last sealed.
     mutating func changes() throws(DatabaseError) -> UnsealedChanges {
         UnsealedChanges(

@@ -11,9 +11,10 @@ struct DatabaseCapture: RaftSnapshotCapture {
         var rows: TableCapture
         var changes: UnsealedChanges
 
-        /// The table's shards, or the table itself if it isn't partitioned.
+        /// The table's shards, or the table itself if it isn't partitioned. A distributed table's shards have sections instead.
         var stores: [(rows: TableCapture, changes: UnsealedChanges)] {
-            rows.shards.map { Array(zip($0.captures, $0.changes)) } ?? [(rows, changes)]
+            guard rows.shards?.ledger == nil else { return [] }
+            return rows.shards.map { Array(zip($0.captures, $0.changes)) } ?? [(rows, changes)]
         }
     }
 
@@ -30,36 +31,58 @@ struct DatabaseCapture: RaftSnapshotCapture {
     /// How long it waits for files that are being written.
     var patience = FilePatience.unlimited
 
-    func write(to sink: (ByteBuffer) throws -> Void) throws {
+    /// Nil unless the database is distributed.
+    var layout: ShardLayout?
+    /// The node whose shards the snapshot has; 0 if it has all, for any node.
+    var author: RaftNodeID = 0
+
+    /// The shards that some table lacks.
+    var missingShards: ShardSet { tables.reduce([]) { $0.union($1.rows.missingShards) } }
+
+    func write(to sink: (ByteBuffer) throws -> Void) throws { try write(to: sink, foreign: nil) }
+
+    /// - Parameter foreign: gives another node's sections of a missing shard; nil to write what this node has.
+    func write(
+        to sink: (ByteBuffer) throws -> Void, foreign: ((Int) throws -> any RaftSnapshotSource)?
+    ) throws {
+        let increment =
+            layout != nil
+            ? SnapshotFormat.layoutIncrement
+            : tables.contains { $0.table.partitioned != nil }
+                ? SnapshotFormat.partitionsIncrement : 0
         var header = ByteBuffer()
         header.writeMultipleIntegers(
             SnapshotFormat.magic,
-            (files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion)
-                + (tables.contains { $0.table.partitioned != nil }
-                    ? SnapshotFormat.partitionsIncrement : 0),
+            (files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion) + increment,
             UInt32(tables.count), index, UInt64(sessions.count), endianness: .little)
         try Self.write(.header, header, to: sink)
+        if let layout {
+            var record = ByteBuffer()
+            record.writeMultipleIntegers(
+                UInt64(layout.shardCount), UInt64(layout.splitCount), author, endianness: .little)
+            try Self.write(.layout, record, to: sink)
+        }
         var rowCount = 0
         var named: [TableFile] = []
         for table in tables {
             let stores = table.stores
-            let inline = stores.map { files == nil ? $0.rows : $0.rows.unsealed }
+            let inline = stores.map { inlineRows(of: $0.rows) }
             try write(table, inlineRowCounts: inline.map(\.rowCount), to: sink)
             for (store, rows) in zip(stores, inline) {
-                if files != nil {
-                    let runs = try store.rows.storedRuns(patience)
-                    var record = ByteBuffer()
-                    record.write(store.changes)
-                    for run in runs { record.write(run) }
-                    try Self.write(.runs, record, to: sink)
-                    named += runs.flatMap(\.parts).flatMap(\.files)
-                }
-                var scan = try StoreScan(
-                    rows, schema: table.table.schema, columns: nil, order: .stored, offset: 0,
-                    rowCountMax: nil, limit: scanLimit)
-                while let batch = try scan.next() { try write(batch, to: sink) }
+                named += try write(store, inline: rows, of: table.table, to: sink)
                 rowCount += rows.rowCount
             }
+        }
+        if let layout {
+            let missing = missingShards
+            for shard in 0..<layout.shardCount {
+                if missing[shard], let source = try foreign?(shard) {
+                    while let chunk = try source.next() { try sink(chunk) }
+                } else {
+                    named += try writeSections(of: shard, to: sink)
+                }
+            }
+            try Self.write(.shardsEnd, ByteBuffer(), to: sink)
         }
         try files?.directory.lookups.confirm()
         // Before the snapshot counts: from then on its files are needed.
@@ -71,6 +94,51 @@ struct DatabaseCapture: RaftSnapshotCapture {
         try Self.write(.end, end, to: sink)
     }
 
+    private func inlineRows(of rows: TableCapture) -> TableCapture {
+        files == nil ? rows : rows.unsealed
+    }
+
+    /// Writes the runs and rows of an ordinary table or of one shard, and returns the files that it has named.
+    private func write(
+        _ store: (rows: TableCapture, changes: UnsealedChanges), inline rows: TableCapture,
+        of table: Table, to sink: (ByteBuffer) throws -> Void
+    ) throws -> [TableFile] {
+        var named: [TableFile] = []
+        if files != nil {
+            let runs = try store.rows.storedRuns(patience)
+            var record = ByteBuffer()
+            record.write(store.changes)
+            for run in runs { record.write(run) }
+            try Self.write(.runs, record, to: sink)
+            named = runs.flatMap(\.parts).flatMap(\.files)
+        }
+        var scan = try StoreScan(
+            rows, schema: table.schema, columns: nil, order: .stored, offset: 0, rowCountMax: nil,
+            limit: scanLimit)
+        while let batch = try scan.next() { try write(batch, to: sink) }
+        return named
+    }
+
+    /// Writes a section for each distributed table that has a shard, and returns the files that they name.
+    func writeSections(of shard: Int, to sink: (ByteBuffer) throws -> Void) throws -> [TableFile] {
+        var named: [TableFile] = []
+        for table in tables {
+            guard let shards = table.rows.shards, let ledger = shards.ledger, shards.held[shard]
+            else { continue }
+            let rows = inlineRows(of: shards.captures[shard])
+            var record = ByteBuffer()
+            record.writeMultipleIntegers(
+                UInt32(shard), UInt32(shards.held.count), table.table.writeID, ledger.stepCount,
+                UInt64(rows.rowCount), endianness: .little)
+            record.writeText(table.table.name)
+            try Self.write(.shard, record, to: sink)
+            named += try write(
+                (shards.captures[shard], shards.changes[shard]), inline: rows, of: table.table,
+                to: sink)
+        }
+        return named
+    }
+
     /// Writes a table's definition.
     ///
     /// - Parameter inlineRowCounts: for each of its stores, how many rows the snapshot itself has.
@@ -78,10 +146,15 @@ struct DatabaseCapture: RaftSnapshotCapture {
         _ captured: CapturedTable, inlineRowCounts: [Int], to sink: (ByteBuffer) throws -> Void
     ) throws {
         let table = captured.table
-        if let partitioning = table.partitioning {
+        if let partitioning = captured.rows.shards?.partitioning {
             var record = ByteBuffer(integer: partitioning.keyMask, endianness: .little)
             record.writeInteger(UInt16(partitioning.shardCount), endianness: .little)
             for count in inlineRowCounts { record.writeInteger(UInt64(count), endianness: .little) }
+            if let ledger = captured.rows.shards?.ledger {
+                record.writeMultipleIntegers(
+                    ledger.stepCount, UInt64(ledger.changes.rowCount),
+                    UInt64(ledger.changes.byteCount), endianness: .little)
+            }
             try Self.write(.partitioning, record, to: sink)
         }
         var record = ByteBuffer()
@@ -183,6 +256,13 @@ struct DatabaseCapture: RaftSnapshotCapture {
             chunk.writeImmutableBuffer(part)
             try sink(chunk)
         } while rest.readableBytes > 0
+    }
+}
+
+extension DatabaseCapture.CapturedTable {
+    /// Captures a table. Only while no entries are being applied by another thread.
+    init(_ table: Table) {
+        self.init(table: table, rows: table.store.capture(), changes: table.store.changes)
     }
 }
 

@@ -1,6 +1,7 @@
 import MarbleArrow
 import MarbleQuery
 import MarbleRaft
+import MarbleReplication
 import MarbleStore
 import Synchronization
 
@@ -34,12 +35,7 @@ struct ReadSetValidator: Sendable {
             }
             guard !reads.keys.isEmpty else { return }
             let batch = try reads.joinedKeys()
-            let fields = table.keySchema.fields
-            guard table.isKeyed, batch.columns.count == fields.count,
-                zip(batch.columns, fields).allSatisfy({
-                    $0.nullCount == 0 && $0.type.hasSameBytes(as: $1.type)
-                })
-            else {
+            guard table.fits(keys: batch) else {
                 throw DatabaseError(
                     .invalidArgument,
                     "the keys of a read set don't match the primary key of table \"\(table.name)\"")
@@ -101,8 +97,18 @@ struct ReadSetValidator: Sendable {
         }
     }
 
+    /// Whether rows that are to be written to a table overlap the read set.
+    func overlaps(_ batch: ArrowRecordBatch, of table: Table, isDelete: Bool) -> Bool {
+        tests.contains { $0.table.id == table.id && $0.overlaps(batch, isDelete: isDelete) }
+    }
+
     /// Throws a conflict if a write that was applied after `index` overlaps the read set.
-    func checkApplied(after index: RaftIndex) throws(DatabaseError) {
+    ///
+    /// - Parameter shards: those for which the answer must be conclusive, of `shardCount`. Otherwise, rows that are on other
+    ///   nodes count only if the whole table was read.
+    func checkApplied(after index: RaftIndex, in shards: ShardSet = [], of shardCount: Int = 0)
+        throws(DatabaseError)
+    {
         for (name, tableReads) in reads.tables.sorted(by: { $0.key < $1.key }) {
             guard database.catalog.withLock({ $0.byName[name]?.writeID }) == tableReads.id,
                 let test = tests.first(where: { $0.table.writeID == tableReads.id })
@@ -117,7 +123,14 @@ struct ReadSetValidator: Sendable {
             }
             for change in changes {
                 let isDelete = change.operation == .delete
-                guard change.batches.contains(where: { test.overlaps($0, isDelete: isDelete) })
+                let unseen =
+                    test.isWhole || change.missingShards.isEmpty
+                    ? change.missingShards
+                    : shards.converted(from: shardCount, to: change.shardCount).intersection(
+                        change.missingShards)
+                guard
+                    !unseen.isEmpty
+                        || change.batches.contains(where: { test.overlaps($0, isDelete: isDelete) })
                 else { continue }
                 throw conflict(
                     name, "the write at index \(change.index) changed rows that this one depends on"

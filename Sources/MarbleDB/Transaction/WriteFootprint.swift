@@ -42,7 +42,7 @@ struct WriteFootprint: Sendable {
 
     /// A command that can't be decoded, or whose table is gone, will be refused and has no effect.
     init(_ payloads: [ByteBuffer], in catalog: Catalog) {
-        for payload in payloads {
+        for payload in payloads.lazy.map(Verdict.command(in:)) {
             if let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(payload)), prefix.hasPieces {
                 let table = catalog.byID[prefix.tableID]
                 if let table { effects.append(.unknownRows(tableID: table.id)) }
@@ -60,7 +60,10 @@ struct WriteFootprint: Sendable {
             case .alterTable(let command): add(definitionOf: command.tableID, catalog)
             case .redefineTable(let command): add(definitionOf: command.tableID, catalog)
             case .truncateTable(let id): add(definitionOf: id, catalog)
-            case .createTable, .pin, .unpin, .compactTable, .compactUnkeyedTable, nil: break
+            case .partitionTable(let command): add(definitionOf: command.tableID, catalog)
+            case .createTable, .pin, .unpin, .compactTable, .compactUnkeyedTable, .setLayout,
+                .adoptShards, nil:
+                break
             }
         }
     }

@@ -171,21 +171,33 @@ package final class WriteGate: Sendable {
     package func commit(
         _ proposal: Proposal, reads: ReadSet, reservation: ReservationID?
     ) throws(DatabaseError) -> Bool {
-        let validator = try ReadSetValidator(reads, database)
-        let entry = Entry(proposal)
+        try commit([proposal], reads: [reads], reservation: reservation)
+    }
+
+    /// The same for several proposals, all or none, and read sets of different snapshots.
+    package func commit(
+        _ proposals: [Proposal], reads: [ReadSet], reservation: ReservationID?
+    ) throws(DatabaseError) -> Bool {
+        let validators = try reads.map { reads throws(DatabaseError) in
+            (validator: try ReadSetValidator(reads, database), index: reads.index)
+        }
+        let entries = proposals.map(Entry.init)
         // Most of the work is done without the lock.
         let (known, knownNumber) = state.withLock { ($0.unsettled(after: 0), $0.lastNumber) }
-        let checkedIndex = max(reads.index, database.lastApplied)
-        try validator.checkApplied(after: reads.index)
-        guard !overlaps(known, validator) else { return false }
+        let checkedIndex = database.lastApplied
+        for (validator, index) in validators { try validator.checkApplied(after: index) }
+        guard !validators.contains(where: { overlaps(known, $0.validator) }) else { return false }
         return try state.withLock { (state) throws(DatabaseError) in
             // Nothing settles while the lock is held. So a proposal that has arrived meanwhile is either still unsettled, or
             // was applied after `checkedIndex`.
-            try validator.checkApplied(after: checkedIndex)
-            guard !overlaps(state.unsettled(after: knownNumber), validator),
-                !isReserved(entry, except: reservation, state)
+            for (validator, index) in validators {
+                try validator.checkApplied(after: max(index, checkedIndex))
+            }
+            let arrived = state.unsettled(after: knownNumber)
+            guard !validators.contains(where: { overlaps(arrived, $0.validator) }),
+                !entries.contains(where: { isReserved($0, except: reservation, state) })
             else { return false }
-            state.propose(entry)
+            for entry in entries { state.propose(entry) }
             return true
         }
     }
@@ -200,13 +212,19 @@ package final class WriteGate: Sendable {
     ///
     /// - Parameters:
     ///   - reads: includes the tables that the caller will write, so two holders never hold back each other's commit.
+    ///   - id: if it has an active reservation of these tables, that is replaced, and keeps its turn.
     ///   - granted: called when new overlapping writes are held back and earlier ones are settled, or on an earlier release.
     package func reserve(
         _ reads: ReadSet, as id: ReservationID, granted: @escaping @Sendable () -> Void
     ) throws(DatabaseError) {
         let validator = try ReadSetValidator(reads, database)
         let grants = state.withLock { state in
-            state.reservations.append(Reservation(id: id, reads: validator, granted: granted))
+            let reservation = Reservation(id: id, reads: validator, granted: granted)
+            if let position = state.reservations.firstIndex(where: { $0.id == id }) {
+                state.reservations[position] = reservation
+            } else {
+                state.reservations.append(reservation)
+            }
             activateReservations(&state)
             return state.takeGrants()
         }

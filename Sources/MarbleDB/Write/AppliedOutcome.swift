@@ -13,7 +13,7 @@ struct AppliedOutcome: Sendable, Equatable {
     /// The reasons that an outcome can store, numbered from 1; 0 is none. The numbers are part of the format: only append.
     private static let storedReasons: [ErrorReason] = [
         .conflict, .tableNotFound, .tableExists, .tableAltered, .schemaMismatch, .duplicateKey,
-        .noPrimaryKey, .sequenceTooOld, .pinNotFound,
+        .noPrimaryKey, .sequenceTooOld, .pinNotFound, .shardUnavailable,
     ]
     /// Part of the format: in outcomes stored by releases without reasons, only this prefix marks a conflict.
     static let conflictPrefix = "not written, because table "
@@ -65,7 +65,7 @@ struct AppliedOutcome: Sendable, Equatable {
         let reasonNumber = failure?.reason.flatMap(Self.storedReasons.firstIndex).map { $0 + 1 }
         buffer.writeMultipleIntegers(
             UInt8(failure == nil ? 0 : 1), failure?.code.rawValue ?? 0,
-            UInt16(message.utf8.count), UInt32(reasonNumber ?? rowCount), index, term,
+            UInt16(message.utf8.count), UInt32(clamping: reasonNumber ?? rowCount), index, term,
             endianness: .little)
         if failure != nil { buffer.writeString(message) }
     }

@@ -6,6 +6,21 @@ import NIOCore
 
 /// Converts between a batch of a partitioned table and the pieces in which it travels through shards (`docs/formats/shards.md`).
 enum BatchPieces {
+    /// What a record says about its pieces, for nodes that don't get all of them. It takes the place of the Arrow header.
+    struct Summary {
+        /// How many shards the batch was divided among.
+        var shardCount: Int
+        /// Of the pieces' bodies.
+        var byteCount: Int
+
+        var encoded: ByteBuffer {
+            var buffer = ByteBufferAllocator().buffer(capacity: 8)
+            buffer.writeMultipleIntegers(
+                UInt32(shardCount), UInt32(clamping: byteCount), endianness: .little)
+            return buffer
+        }
+    }
+
     /// Divides a validated batch, and encodes the root's command for it.
     ///
     /// - Parameters:
@@ -31,44 +46,10 @@ enum BatchPieces {
             let shard = (options.session.map(hash) ?? seed) % UInt64(partitioning.shardCount)
             left = [ShardRows(shard: Int(shard), rows: batch)]
         }
-        left.reverse()
-        var pieces: [(shard: Int, payload: ByteBuffer)] = []
-        var totalByteCount = 0
-        while let piece = left.popLast() {
-            let rows = piece.rows
-            let encoded =
-                rows.rowCount == batch.rowCount ? nil : ArrowIPC.encodeRecordBatch(rows)
-            let byteCount = encoded?.bodyByteCount ?? message.body.readableBytes
-            if let halves = halves(of: rows, byteCount, entryByteCountMax: entryByteCountMax) {
-                left += halves.reversed().map { ShardRows(shard: piece.shard, rows: $0) }
-                continue
-            }
-            guard byteCount <= entryByteCountMax else {
-                throw DatabaseError(
-                    .resourceExhausted,
-                    "table \"\(table.name)\": a row of the batch has \(byteCount) bytes, the limit for one row is \(entryByteCountMax); nothing of the batch was written"
-                )
-            }
-            totalByteCount += byteCount
-            guard totalByteCount <= totalByteCountMax else {
-                throw DatabaseError(Partitioning.tooLarge(totalByteCountMax), table: table.name)
-            }
-            var payload = CommandEncoder.piece(
-                ofShard: piece.shard, operation: options.operation, layout: layout,
-                tableID: table.writeID, rowCount: rows.rowCount,
-                header: encoded.map { ByteBuffer(bytes: $0.header) } ?? message.header,
-                bodyByteCount: byteCount)
-            if let encoded {
-                for segment in encoded.segments {
-                    segment.withUnsafeBytes { _ = payload.writeBytes($0) }
-                }
-            } else {
-                payload.writeImmutableBuffer(message.body)
-            }
-            // Aligns the entries after it in a Raft message.
-            payload.writeRepeatingByte(0, count: CommandFormat.padding(after: byteCount))
-            pieces.append((piece.shard, payload))
-        }
+        let (pieces, byteCount) = try encode(
+            left, whole: (batch.rowCount, message), operation: options.operation, layout: layout,
+            tableID: table.writeID, table: table.name, entryByteCountMax: entryByteCountMax,
+            totalByteCountMax: totalByteCountMax)
         var options = options
         options.hasPieces = true
         // The node's own sessions may lag, and every node that has shards can retry a refused sequence.
@@ -76,9 +57,95 @@ enum BatchPieces {
         return LinkedWriteQueue.Write(
             command: CommandEncoder.write(
                 operation: options.operation, layout: layout, tableID: table.writeID,
-                options: options, rowCount: batch.rowCount, header: ByteBuffer(),
+                options: options, rowCount: batch.rowCount,
+                header: Summary(shardCount: partitioning.shardCount, byteCount: byteCount).encoded,
                 body: ByteBuffer()),
             pieces: pieces)
+    }
+
+    /// - Parameter whole: a batch's own bytes, which serve as the piece that has all of its rows.
+    private static func encode(
+        _ rows: [ShardRows],
+        whole: (rowCount: Int, message: (header: ByteBuffer, body: ByteBuffer))?,
+        operation: CommandOperation, layout: BatchLayout, tableID: UInt64, table: String,
+        entryByteCountMax: Int, totalByteCountMax: Int
+    ) throws(DatabaseError) -> (pieces: [(shard: Int, payload: ByteBuffer)], byteCount: Int) {
+        var left = Array(rows.reversed())
+        var pieces: [(shard: Int, payload: ByteBuffer)] = []
+        var totalByteCount = 0
+        while let piece = left.popLast() {
+            let rows = piece.rows
+            let encoded =
+                rows.rowCount == whole?.rowCount ? nil : ArrowIPC.encodeRecordBatch(rows)
+            let byteCount = encoded?.bodyByteCount ?? whole?.message.body.readableBytes ?? 0
+            if let halves = halves(of: rows, byteCount, entryByteCountMax: entryByteCountMax) {
+                left += halves.reversed().map { ShardRows(shard: piece.shard, rows: $0) }
+                continue
+            }
+            guard byteCount <= entryByteCountMax else {
+                throw DatabaseError(
+                    .resourceExhausted,
+                    "table \"\(table)\": a row of the batch has \(byteCount) bytes, the limit for one row is \(entryByteCountMax); nothing of the batch was written"
+                )
+            }
+            totalByteCount += byteCount
+            guard totalByteCount <= totalByteCountMax else {
+                throw DatabaseError(Partitioning.tooLarge(totalByteCountMax), table: table)
+            }
+            var payload = CommandEncoder.piece(
+                ofShard: piece.shard, operation: operation, layout: layout,
+                tableID: tableID, rowCount: rows.rowCount,
+                header: encoded.map { ByteBuffer(bytes: $0.header) } ?? whole?.message.header
+                    ?? ByteBuffer(),
+                bodyByteCount: byteCount)
+            if let encoded {
+                for segment in encoded.segments {
+                    segment.withUnsafeBytes { _ = payload.writeBytes($0) }
+                }
+            } else if let whole {
+                payload.writeImmutableBuffer(whole.message.body)
+            }
+            // Aligns the entries after it in a Raft message.
+            payload.writeRepeatingByte(0, count: CommandFormat.padding(after: byteCount))
+            pieces.append((piece.shard, payload))
+        }
+        return (pieces, totalByteCount)
+    }
+
+    /// Divides an encoded batch again, after the shards have been split.
+    static func redivide(
+        _ write: LinkedWriteQueue.Write, for table: Table, partitioning: Partitioning, seed: UInt64,
+        entryByteCountMax: Int
+    ) throws(DatabaseError) -> LinkedWriteQueue.Write {
+        let prefix = try CommandDecoder.prefix(of: ArrowBuffer(write.command))
+        guard
+            case .write(let command) = try CommandDecoder.decode(
+                write.command, attachments: write.pieces.map(\.payload)),
+            Summary(command.header)?.shardCount ?? .max < partitioning.shardCount
+        else { return write }
+        var rows: [ShardRows] = []
+        for piece in try decode(command, for: table).pieces {
+            guard table.isKeyed else {
+                let shard = (command.session.map(hash) ?? seed) % UInt64(partitioning.shardCount)
+                rows.append(ShardRows(shard: Int(shard), rows: piece.rows))
+                continue
+            }
+            do throws(StoreError) {
+                rows += try partitioning.split(
+                    piece.rows, keyColumns: table.keyPositions(in: command.layout))
+            } catch {
+                throw DatabaseError(error, table: table.name)
+            }
+        }
+        let (pieces, byteCount) = try encode(
+            rows, whole: nil, operation: command.operation, layout: command.layout,
+            tableID: command.tableID, table: table.name, entryByteCountMax: entryByteCountMax,
+            totalByteCountMax: .max)
+        var record = write.command
+        record.setBuffer(
+            Summary(shardCount: partitioning.shardCount, byteCount: byteCount).encoded,
+            at: record.readerIndex + prefix.header.lowerBound)
+        return LinkedWriteQueue.Write(command: record, pieces: pieces)
     }
 
     /// Halves rows that are too large for one piece; nil if they should stay together.
@@ -101,23 +168,40 @@ enum BatchPieces {
         return halvedByteCount <= byteCount + byteCount / 4 ? halves : nil
     }
 
-    /// Validates the pieces of a command, and returns their rows.
+    /// Validates the pieces of a command, and returns the rows of those that this node has.
     static func decode(
         _ command: WriteCommand, for table: Table
-    ) throws(DatabaseError) -> [ShardRows] {
-        var decoded: [ShardRows] = []
+    ) throws(DatabaseError) -> ShardedWrite {
+        let shardCount = table.partitioning?.shardCount ?? 0
+        var write = ShardedWrite(
+            pieces: [], missingShards: [], rowCount: command.rowCount,
+            byteCount: Summary(command.header)?.byteCount ?? 0)
         for payload in command.pieces ?? [] {
+            if let shard = RaftLink.shard(ofPlaceholder: payload), shard < shardCount {
+                write.missingShards.append(shard)
+                continue
+            }
             guard case .write(let piece) = try CommandDecoder.decode(payload),
                 piece.pieces == nil, piece.operation == command.operation,
                 piece.layout == command.layout, piece.tableID == command.tableID,
-                piece.sequence < table.partitioning?.shardCount ?? 0
+                piece.sequence < shardCount
             else {
                 throw DatabaseError(
                     .dataLoss, "table \"\(table.name)\": a piece doesn't belong to its batch")
             }
-            decoded.append(ShardRows(shard: Int(piece.sequence), rows: try table.batch(piece)))
+            write.pieces.append(ShardRows(shard: Int(piece.sequence), rows: try table.batch(piece)))
         }
-        return decoded
+        // A shard gets all of its rows, or none.
+        if !write.missingShards.isEmpty {
+            let missing = ShardSet(shards: write.missingShards)
+            write.pieces.removeAll { missing[$0.shard] }
+        }
+        return write
+    }
+
+    /// The shards whose pieces this node doesn't have.
+    static func missingShards(of command: WriteCommand) -> ShardSet {
+        ShardSet(shards: (command.pieces ?? []).compactMap(RaftLink.shard(ofPlaceholder:)))
     }
 
     private static func hash(_ session: String) -> UInt64 {
@@ -125,5 +209,22 @@ enum BatchPieces {
         hash.combine(session)
         // The low bits of FNV-1a depend on few bits of the input.
         return hash.value >> 16
+    }
+}
+
+extension BatchPieces.Summary {
+    /// Nil for the record of a release without summaries.
+    init?(_ header: ArrowBuffer) {
+        guard header.count == 8 else { return nil }
+        shardCount = Int(header.load(UInt32.self, at: 0))
+        byteCount = Int(header.load(UInt32.self, at: 1))
+    }
+
+    init?(record: ByteBuffer) {
+        let bytes = ArrowBuffer(record)
+        guard let prefix = try? CommandDecoder.prefix(of: bytes), prefix.hasPieces else {
+            return nil
+        }
+        self.init(bytes.slice(offset: prefix.header.lowerBound, count: prefix.header.count))
     }
 }

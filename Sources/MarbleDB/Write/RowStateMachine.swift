@@ -31,11 +31,33 @@ final class RowStateMachine: Sendable {
     ) throws(DatabaseError) -> Int {
         let table = try table(for: command)
         if let condition = command.condition { try check(condition) }
+        if command.needsVerdict(in: table) { _ = try rowCount(by: command.verdict, for: table) }
         guard command.pieces == nil else {
             return try write(piecesOf: command, to: table, version: version)
         }
         return try write(
             table.batch(command), of: command, to: table, term, version: version)
+    }
+
+    /// What a verdict says about a command that needs all rows of a table; nil if this node can tell by itself.
+    ///
+    /// - Throws: the verdict's refusal, or a refusal if there is no verdict.
+    func rowCount(by verdict: Verdict?, for table: Table) throws(DatabaseError) -> Int? {
+        guard table.isDistributed else { return nil }
+        guard let verdict else { throw Verdict.missing(table) }
+        return try verdict.rowCount()
+    }
+
+    /// How many rows a write has changed in all shards.
+    ///
+    /// - Parameters:
+    ///   - local: how many it has changed on this node.
+    ///   - batchRowCount: how many its batch has.
+    private func rowCount(of command: WriteCommand, in table: Table, local: Int, batchRowCount: Int)
+        throws(DatabaseError) -> Int
+    {
+        guard command.operation == .delete else { return batchRowCount }
+        return try rowCount(by: command.verdict, for: table) ?? local
     }
 
     private func write(
@@ -45,17 +67,42 @@ final class RowStateMachine: Sendable {
             throw DatabaseError(
                 .dataLoss, "a batch has pieces, but table \"\(table.name)\" is not partitioned")
         }
-        let pieces = try BatchPieces.decode(command, for: table)
+        let partitioning = store.copies.partitioning
+        let shardCount =
+            BatchPieces.Summary(command.header)?.shardCount
+            ?? partitioning.shardCount >> partitioning.splitCount
+        // The leader doesn't propose such a record, but has the gateway divide the batch again.
+        guard shardCount == partitioning.shardCount else {
+            throw DatabaseError(
+                .notFound,
+                "the shards of table \"\(table.name)\" were split before the batch was applied; write again",
+                reason: .tableAltered)
+        }
+        let write = try BatchPieces.decode(command, for: table)
+        let losesCopy = write.missingShards.contains(where: store.copies.isFollowing)
         let unsealedByteCount = store.changes.memoryByteCount
         defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
-        let rowCount: Int
+        let local: Int
         do throws(StoreError) {
-            rowCount = try store.write(
-                pieces, as: table.change(command.operation, command.layout), version: version)
+            local = try store.write(
+                write, as: table.change(command.operation, command.layout), version: version)
         } catch {
             throw DatabaseError(error, table: table.name)
         }
-        if rowCount > 0 { noteChange(pieces.map(\.rows), command.operation, table, at: version) }
+        if losesCopy { storage.distribution.noteCopies(in: catalog.current) }
+        let rowCount = try rowCount(
+            of: command, in: table, local: local, batchRowCount: command.rowCount)
+        guard rowCount > 0 else { return 0 }
+        var change = change(write.pieces.map(\.rows), command.operation, table, at: version)
+        if table.isDistributed {
+            change.batchShards = write.pieces.map(\.shard)
+            (change.missingShards, change.shardCount) = (
+                ShardSet(shards: write.missingShards), shardCount
+            )
+            change.byteCount =
+                write.byteCount + Self.overhead(batchCount: command.pieces?.count ?? 0, of: table)
+        }
+        changeFeed.add(change, to: table.writeID)
         return rowCount
     }
 
@@ -106,6 +153,8 @@ final class RowStateMachine: Sendable {
         } catch {
             throw DatabaseError(error, table: table.name)
         }
+        rowCount = try self.rowCount(
+            of: command, in: table, local: rowCount, batchRowCount: batch.rowCount)
         if rowCount > 0 { noteChange([batch], command.operation, table, at: version) }
         return rowCount
     }
@@ -153,13 +202,15 @@ final class RowStateMachine: Sendable {
             return batch.rowCount
         }
         guard let staged else { return 0 }
-        do throws(StoreError) {
-            let rowCount = try staged.finish(version: version)
-            if rowCount > 0 { noteChange(staged.parts, command.operation, table, at: version) }
-            return rowCount
-        } catch {
+        let local: Int
+        do throws(StoreError) { local = try staged.finish(version: version) } catch {
             throw DatabaseError(error, table: table.name)
         }
+        let rowCount = try rowCount(
+            of: command, in: table, local: local,
+            batchRowCount: staged.parts.reduce(0) { $0 + $1.rowCount })
+        if rowCount > 0 { noteChange(staged.parts, command.operation, table, at: version) }
+        return rowCount
     }
 
     /// Forgets the staged batch if the condition holds.
@@ -191,16 +242,25 @@ final class RowStateMachine: Sendable {
         _ batches: [ArrowRecordBatch], _ operation: CommandOperation, _ table: Table,
         at index: RaftIndex
     ) {
-        // What the objects around the values take.
-        let overhead = 256 * (1 + batches.count * table.schema.fields.count)
-        changeFeed.add(
-            TableChange(
-                index: index,
-                operation: operation == .delete
-                    ? .delete : operation == .insert ? .insert : .upsert,
-                batches: batches,
-                byteCount: batches.reduce(overhead) { $0 + $1.byteCount }),
-            to: table.writeID)
+        changeFeed.add(change(batches, operation, table, at: index), to: table.writeID)
+    }
+
+    private func change(
+        _ batches: [ArrowRecordBatch], _ operation: CommandOperation, _ table: Table,
+        at index: RaftIndex
+    ) -> TableChange {
+        TableChange(
+            index: index,
+            operation: operation == .delete ? .delete : operation == .insert ? .insert : .upsert,
+            batches: batches,
+            byteCount: batches.reduce(Self.overhead(batchCount: batches.count, of: table)) {
+                $0 + $1.byteCount
+            })
+    }
+
+    /// What the objects around the values of a change take.
+    private static func overhead(batchCount: Int, of table: Table) -> Int {
+        256 * (1 + batchCount * table.schema.fields.count)
     }
 
     private static let promptByteCountMax = 64 << 10
@@ -225,7 +285,8 @@ final class RowStateMachine: Sendable {
         for entry in entries {
             byteCount += entry.byteCount
             guard byteCount <= Self.promptByteCountMax,
-                let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(entry.payload))
+                let prefix = try? CommandDecoder.prefix(
+                    of: ArrowBuffer(Verdict.command(in: entry.payload)))
             else { return false }
             if prefix.operation.isWrite, prefix.part == nil {
                 count(prefix.rowCount, for: prefix.tableID)

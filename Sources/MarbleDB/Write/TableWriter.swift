@@ -140,6 +140,19 @@ public final class TableWriter: Sendable {
             entryByteCountMax: entryByteCountMax, batchByteCountMax: batchByteCountMax)
     }
 
+    /// How many shards the table has now.
+    package var shardCount: Int { target.partitioning?.shardCount ?? 0 }
+
+    /// A result of `pieces`, divided among the shards that the table has now.
+    package func redivide(_ write: LinkedWriteQueue.Write, seed: UInt64) throws(DatabaseError)
+        -> LinkedWriteQueue.Write
+    {
+        guard let partitioning = target.partitioning else { return write }
+        return try BatchPieces.redivide(
+            write, for: target, partitioning: partitioning, seed: seed,
+            entryByteCountMax: entryByteCountMax)
+    }
+
     /// Whether the message is a batch, of any size, that can be written; false for a dictionary batch.
     /// Throws as `encode` does. Takes long; not for an event loop.
     package func check(

@@ -12,6 +12,14 @@ package struct RaftLink: Sendable, Equatable {
         self.index = index
         self.term = term
     }
+
+    /// What a state machine gets instead of the entry, on a node that doesn't have it: the shard's number.
+    package var placeholder: ByteBuffer { ByteBuffer(integer: UInt8(truncatingIfNeeded: shard)) }
+
+    /// The shard that an attachment is the placeholder for; nil if it is an entry.
+    package static func shard(ofPlaceholder attachment: ByteBuffer) -> Int? {
+        attachment.readableBytes == 1 ? attachment.readableBytesView.first.map(Int.init) : nil
+    }
 }
 
 /// The trailer of a root entry that refers to shards (`docs/formats/shards.md`).

@@ -25,6 +25,8 @@ public struct RaftEntry: Sendable, Equatable {
     package var isIncompatible = false
     /// A command that even the releases which accept `isIncompatible` don't know.
     package var isExtended = false
+    /// A command that requires `RaftFeatures.placement`.
+    package var needsPlacement = false
     /// The payload ends with `RaftLinks`. The driver resolves them before the state machine receives the entry.
     package var hasLinks = false
     /// The payloads of the shard entries that the entry links to, once they are resolved.
@@ -48,10 +50,12 @@ extension RaftEntry {
     private static let incompatibleCommandCode: UInt8 = 3
     private static let extendedCommandCode: UInt8 = 4
     private static let linksCode: UInt8 = 5
+    private static let placementCommandCode: UInt8 = 6
 
     package var kindCode: UInt8 {
         if hasMembers { return Self.membersCode }
         if hasLinks { return Self.linksCode }
+        if needsPlacement { return Self.placementCommandCode }
         if isExtended { return Self.extendedCommandCode }
         return isIncompatible ? Self.incompatibleCommandCode : kind.rawValue
     }
@@ -61,7 +65,9 @@ extension RaftEntry {
         let kind: RaftEntryKind? =
             switch kindCode {
             case Self.membersCode: .noop
-            case Self.incompatibleCommandCode, Self.extendedCommandCode, Self.linksCode: .command
+            case Self.incompatibleCommandCode, Self.extendedCommandCode, Self.linksCode,
+                Self.placementCommandCode:
+                .command
             default: RaftEntryKind(rawValue: kindCode)
             }
         guard let kind else { return nil }
@@ -69,6 +75,7 @@ extension RaftEntry {
         isIncompatible = kindCode == Self.incompatibleCommandCode
         isExtended = kindCode == Self.extendedCommandCode
         hasLinks = kindCode == Self.linksCode
+        needsPlacement = kindCode == Self.placementCommandCode
     }
 
     /// The size of the payload and the attachments.

@@ -2,6 +2,8 @@ package import MarbleArrow
 import Synchronization
 
 /// A table whose rows are divided among shards, each with its own memtable and files. A change of several shards is atomic.
+///
+/// A node may have only some of the shards. Its captures then have the rows of those.
 package final class PartitionedTable: TableStore, @unchecked Sendable {
     // Unchecked: everything but `published` is touched by the table's one writer only.
 
@@ -13,9 +15,9 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
         var capture: TableCapture?
     }
 
-    package let partitioning: Partitioning
-    /// For restoring a snapshot; call `restored(version:)` afterward.
-    package let shards: [any ShardStore]
+    /// For the writer. Change it with `changeCopies`.
+    package private(set) var copies: ShardCopies
+    private let currentPartitioning: Mutex<Partitioning>
     private let keyColumns: [Int]
     private let configuration: StoreConfiguration
     private let published = Mutex(Published())
@@ -32,51 +34,63 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
         schema: ArrowSchema, keyColumns: [Int], partitioning: Partitioning,
         configuration: StoreConfiguration
     ) {
-        self.partitioning = partitioning
         self.keyColumns = keyColumns
         self.configuration = configuration
-        shards = (0..<partitioning.shardCount).map { shard in
-            let configuration = configuration.ofShard(shard, isKeyed: !keyColumns.isEmpty)
-            return keyColumns.isEmpty
-                ? AppendTable(schema: schema, configuration: configuration)
-                : KeyedTable(schema: schema, keyColumns: keyColumns, configuration: configuration)
-        }
+        currentPartitioning = Mutex(partitioning)
+        copies = ShardCopies(
+            schema: schema, keyColumns: keyColumns, partitioning: partitioning,
+            configuration: configuration)
     }
+
+    /// From any thread. A split changes it.
+    package var partitioning: Partitioning { currentPartitioning.withLock { $0 } }
 
     // MARK: Writes
 
     /// Applies a change whose rows are already divided, to all shards or to none.
     ///
-    /// - Parameter pieces: a shard may have several, in the order of their rows.
-    /// - Returns: how many rows were written; for a delete, how many of them existed.
+    /// Once nodes have different shards, none can check an insert by itself: the caller must know that its keys are new.
+    ///
+    /// - Returns: how many rows were written to this node's shards; for a delete, how many of them existed.
     package func write(
-        _ pieces: [ShardRows], as change: StagedChange, version: UInt64
+        _ write: ShardedWrite, as change: StagedChange, version: UInt64
     ) throws(StoreError) -> Int {
-        let pieces = change == .insert ? try checkedInsert(pieces) : pieces
+        let isChecked = change == .insert && copies.ledger == nil
+        let pieces = isChecked ? try checkedInsert(write.pieces) : write.pieces
         let isSlow = pieces.reduce(0) { $0 + $1.rows.rowCount } >= Self.slowRowCount
         let rowCount = try publishing(isSlow: isSlow, version: version) { () throws(StoreError) in
+            let number = (copies.ledger?.stepCount ?? 0) + 1
+            copies.ledger?.stepCount = number
+            copies.ledger?.changes.rowCount += write.rowCount
+            copies.ledger?.changes.byteCount += write.byteCount
+            for shard in write.missingShards { copies.copies[shard].missWrite(at: version) }
             var rowCount = 0
             for piece in pieces {
-                if case .delete(let keyColumns) = change {
-                    rowCount += try shards[piece.shard].delete(
-                        piece.rows, keyColumns: keyColumns, version: version)
-                } else {
-                    shards[piece.shard].upsert(piece.rows, version: version)
-                    rowCount += piece.rows.rowCount
-                }
+                rowCount += try copies.copies[piece.shard].take(
+                    .write(piece.rows, change, version: version), number: number)
             }
             return rowCount
         }
         // All shards are sealed together, so that a snapshot right afterward has no rows to write.
-        if configuration.isSealDue(changes) { seal() }
+        if isSealDue(changes) { seal() }
         return rowCount
+    }
+
+    /// A node has about 12 shards however many there are, so with more of them the table takes more rows between seals.
+    private func isSealDue(_ changes: UnsealedChanges) -> Bool {
+        let count = copies.ledger == nil ? 12 : max(copies.copies.count, 12)
+        return configuration.isSealDue(
+            UnsealedChanges(
+                rowCount: changes.rowCount * 12 / count, byteCount: changes.byteCount * 12 / count))
     }
 
     /// Divides a batch, and applies it.
     package func write(
         _ batch: ArrowRecordBatch, as change: StagedChange, version: UInt64
     ) throws(StoreError) -> Int {
-        try write(split(batch, for: change, version), as: change, version: version)
+        try write(
+            ShardedWrite(split(batch, for: change, version), of: [batch]), as: change,
+            version: version)
     }
 
     /// If the batch can't be divided, the table fails. Clients' batches use `write`, which throws instead.
@@ -91,7 +105,7 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
     }
 
     package func checkInsert(_ batch: ArrowRecordBatch) throws(StoreError) {
-        _ = try checkedInsert(split(batch, for: .insert, 0))
+        if copies.ledger == nil { _ = try checkedInsert(split(batch, for: .insert, 0)) }
     }
 
     package func delete(
@@ -108,15 +122,15 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
         guard let (change, parts) = staged.take() else { return 0 }
         var pieces: [ShardRows] = []
         for part in parts { pieces += try split(part, for: change, version) }
-        return try write(pieces, as: change, version: version)
+        return try write(ShardedWrite(pieces, of: parts), as: change, version: version)
     }
 
     package func discardStaged() { staged = nil }
 
     package func takesPromptly(batchCount: Int, rowCount: Int, byteCount: Int) -> Bool {
         rowCount < Self.slowRowCount
-            && !configuration.isSealDue(changes.with(rowCount: rowCount, byteCount: byteCount))
-            && shards.allSatisfy {
+            && !isSealDue(changes.with(rowCount: rowCount, byteCount: byteCount))
+            && copies.stores.allSatisfy {
                 $0.takesPromptly(batchCount: batchCount, rowCount: rowCount, byteCount: byteCount)
             }
     }
@@ -133,7 +147,7 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
         guard keyColumns.isEmpty else {
             return try partitioning.split(batch, keyColumns: keyColumns)
         }
-        let shard = Int(version % UInt64(shards.count))
+        let shard = Int(version % UInt64(copies.copies.count))
         return batch.rowCount == 0 ? [] : [ShardRows(shard: shard, rows: batch)]
     }
 
@@ -149,7 +163,7 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
             } catch {
                 throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
             }
-            do throws(StoreError) { try shards[shard].checkInsert(rows) } catch {
+            do throws(StoreError) { try copies[shard]?.checkInsert(rows) } catch {
                 throw error.withoutRowNumbers
             }
             joined.append(ShardRows(shard: shard, rows: rows))
@@ -162,11 +176,10 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
     package func capture() -> TableCapture {
         published.withLock { published in
             if let capture = published.capture { return capture }
-            let captures = shards.map { $0.capture() }
-            var capture = TableCapture(uniting: captures)
+            let shards = ShardCaptures(copies)
+            var capture = TableCapture(uniting: shards.captures)
             capture.version = published.version
-            capture.shards = ShardCaptures(
-                partitioning, captures: captures, changes: shards.map(\.changes))
+            capture.shards = shards
             published.capture = capture
             return capture
         }
@@ -176,17 +189,9 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
     private func publishing<Result>(
         isSlow: Bool, version: UInt64? = nil, _ change: () throws(StoreError) -> Result
     ) throws(StoreError) -> Result {
-        func publish(_ published: inout Published) {
-            published.version = version ?? published.version
-            published.changes = shards.reduce(into: UnsealedChanges()) { sum, shard in
-                let changes = shard.changes
-                sum = sum.with(rowCount: changes.rowCount, byteCount: changes.byteCount)
-            }
-            published.capture = nil
-        }
         if isSlow {
             _ = capture()
-            defer { published.withLock { publish(&$0) } }
+            defer { published.withLock { publish(&$0, version: version) } }
             return try change()
         }
         var result: Swift.Result<Result, StoreError>?
@@ -194,64 +199,117 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
             // Otherwise the shards would copy what the capture shares with them.
             published.capture = nil
             result = Swift.Result(catching: change)
-            publish(&published)
+            publish(&published, version: version)
         }
         guard let result else { preconditionFailure("the change has run") }
         return try result.get()
+    }
+
+    private func publish(_ published: inout Published, version: UInt64?) {
+        published.version = version ?? published.version
+        published.changes =
+            copies.ledger?.changes
+            ?? copies.stores.reduce(into: UnsealedChanges()) { sum, shard in
+                let changes = shard.changes
+                sum = sum.with(rowCount: changes.rowCount, byteCount: changes.byteCount)
+            }
+        published.capture = nil
     }
 
     // MARK: Files
 
     package var changes: UnsealedChanges { published.withLock { $0.changes } }
 
-    package func seal() { rearrange { $0.seal() } }
+    package func seal() { rearrange(.seal) }
 
-    package func compact() { rearrange { $0.compact() } }
+    package func compact() { rearrange(.compact) }
+
+    private func rearrange(_ step: ShardCopy.Step) {
+        changeCopies { copies in
+            let number = (copies.ledger?.stepCount ?? 0) + 1
+            if copies.ledger != nil { copies.ledger = ShardLedger(stepCount: number) }
+            for shard in copies.copies.indices {
+                _ = try? copies.copies[shard].take(step, number: number)
+            }
+        }
+    }
 
     package func placeFiles() {
         guard hasOpenJobs else { return }
-        rearrange { $0.placeFiles() }
-    }
-
-    /// Changes where the shards' rows are stored, but not the rows.
-    private func rearrange(_ change: (any TableStore) -> Void) {
-        hasNewJobs = true
-        try? publishing(isSlow: true) { for shard in shards { change(shard) } }
+        changeCopies { for store in $0.stores { store.placeFiles() } }
     }
 
     package func takeJobs() -> [RunJob] {
         defer { hasNewJobs = false }
-        return hasNewJobs ? shards.flatMap { $0.takeJobs() } : []
+        return hasNewJobs ? copies.stores.flatMap { $0.takeJobs() } : []
     }
 
-    package var hasOpenJobs: Bool { shards.contains { $0.hasOpenJobs } }
+    package var hasOpenJobs: Bool { copies.stores.contains { $0.hasOpenJobs } }
 
     package var failure: StoreError? {
-        splitFailure ?? shards.lazy.compactMap(\.failure).first
+        splitFailure ?? copies.stores.lazy.compactMap(\.failure).first { _ in true }
+    }
+
+    // MARK: Copies
+
+    /// Changes which shards this node has, or where their rows are stored.
+    @discardableResult
+    package func changeCopies<Value, Failure>(
+        _ change: (inout ShardCopies) throws(Failure) -> Value
+    )
+        throws(Failure) -> Value
+    {
+        hasNewJobs = true
+        // Readers get this capture meanwhile, and don't look at the copies.
+        _ = capture()
+        defer {
+            published.withLock { publish(&$0, version: nil) }
+            currentPartitioning.withLock { $0 = copies.partitioning }
+        }
+        return try change(&copies)
+    }
+
+    /// From now on, nodes may have different shards. Seals the table, so that the ledger begins without changes.
+    package func distribute() {
+        guard copies.ledger == nil else { return }
+        seal()
+        changeCopies { $0.ledger = ShardLedger() }
+    }
+
+    /// Doubles the shards. If it throws, nothing has changed.
+    package func split() throws(StoreError) {
+        try changeCopies { copies throws(StoreError) in try copies.split() }
+        seal()
     }
 
     /// Publishes what has been restored into the shards.
-    package func restored(version: UInt64) {
+    package func restored(version: UInt64, ledger: ShardLedger?) {
         hasNewJobs = true
-        try? publishing(isSlow: false, version: version) {}
+        try? publishing(isSlow: false, version: version) { copies.ledger = ledger }
     }
 }
 
-extension StoreConfiguration {
-    /// The configuration of one shard of a table.
-    fileprivate func ofShard(_ shard: Int, isKeyed: Bool) -> StoreConfiguration {
-        var configuration = self
-        configuration.files?.shard = shard
-        // The table decides when its shards are sealed.
-        configuration.sealedRowCount = .max
-        configuration.sealedByteCount = .max
-        // A capture of the table has the unmerged chunks of all shards.
-        configuration.incomingChunkCount = max(incomingChunkCount / 8, 2)
-        configuration.smallChunkCount = max(smallChunkCount / 4, 2)
-        guard isKeyed else { return configuration }
-        // A shard gets a fraction of each batch. The pieces of large batches stay as they are, as those batches would.
-        configuration.fullChunkRowCount = max(fullChunkRowCount / 16, smallChunkRowCount)
-        configuration.fullChunkByteCount = max(fullChunkByteCount / 16, smallChunkByteCount)
-        return configuration
+/// A write to a partitioned table, as one node has received it.
+package struct ShardedWrite: Sendable {
+    /// A shard may have several, in the order of their rows.
+    package var pieces: [ShardRows]
+    /// The shards with rows that this node didn't get.
+    package var missingShards: [Int]
+    /// Of all shards together.
+    package var rowCount: Int
+    package var byteCount: Int
+
+    package init(pieces: [ShardRows], missingShards: [Int], rowCount: Int, byteCount: Int) {
+        self.pieces = pieces
+        self.missingShards = missingShards
+        self.rowCount = rowCount
+        self.byteCount = byteCount
+    }
+
+    /// A write of which every node has all rows.
+    package init(_ pieces: [ShardRows], of batches: [ArrowRecordBatch]) {
+        self.init(
+            pieces: pieces, missingShards: [], rowCount: batches.reduce(0) { $0 + $1.rowCount },
+            byteCount: batches.reduce(0) { $0 + $1.byteCount })
     }
 }

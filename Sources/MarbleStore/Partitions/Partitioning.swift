@@ -5,10 +5,18 @@ package struct Partitioning: Sendable, Equatable {
     /// Bit `i` is set if column `i` of the primary key is hashed. 0 for a table without a key, whose batches go to any shard.
     package var keyMask: UInt16
     package var shardCount: Int
+    /// How often the shards have been doubled. A split divides shard `s` of `n` into the shards `s` and `s + n`.
+    package var splitCount: Int
 
-    package init(keyMask: UInt16, shardCount: Int) {
+    package init(keyMask: UInt16, shardCount: Int, splitCount: Int = 0) {
         self.keyMask = keyMask
         self.shardCount = shardCount
+        self.splitCount = splitCount
+    }
+
+    /// The partitioning after a split.
+    var doubled: Partitioning {
+        Partitioning(keyMask: keyMask, shardCount: 2 * shardCount, splitCount: splitCount + 1)
     }
 
     /// Selects the hashed columns from the primary key's, keeping their order.
@@ -41,7 +49,13 @@ package struct Partitioning: Sendable, Equatable {
             hash = Self.mix(hash ^ last)
         }
         // Each shard has a range of the hashes, so that a shard can be split without moving the rows of others.
-        return Int(hash.multipliedFullWidth(by: UInt64(shardCount)).high)
+        var count = shardCount &>> splitCount
+        var (shard, fraction) = hash.multipliedFullWidth(by: UInt64(truncatingIfNeeded: count))
+        while count < shardCount {
+            shard &+= (fraction >> 63) &* UInt64(truncatingIfNeeded: count)
+            (fraction, count) = (fraction << 1, count &* 2)
+        }
+        return Int(truncatingIfNeeded: shard)
     }
 
     private static let goldenRatio: UInt64 = 0x9E37_79B9_7F4A_7C15
@@ -58,7 +72,7 @@ package struct Partitioning: Sendable, Equatable {
     /// The shard of each row.
     ///
     /// - Parameter keyColumns: the positions of the primary key's columns in the batch, in key order.
-    func shards(of batch: ArrowRecordBatch, keyColumns: [Int]) -> [UInt8] {
+    package func shards(of batch: ArrowRecordBatch, keyColumns: [Int]) -> [UInt8] {
         let keys = ChunkKeys(of: batch, columns: hashed(keyColumns))
         return (0..<keys.count).map { row in
             keys.withKey(row) { UInt8(shard(ofKey: $0, keyColumnCount: keyColumns.count)) }

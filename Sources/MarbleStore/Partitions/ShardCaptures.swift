@@ -1,46 +1,62 @@
-import MarbleArrow
-import MarbleQuery
+package import MarbleArrow
+package import MarbleQuery
 
 /// The shards of a partitioned table's capture.
 package final class ShardCaptures: Sendable {
-    let partitioning: Partitioning
-    /// By shard.
+    package let partitioning: Partitioning
+    /// By shard; empty for a shard that this node doesn't have.
     package let captures: [TableCapture]
+    /// By shard: whether this node has it.
+    package let held: [Bool]
     package let changes: [UnsealedChanges]
+    /// Nil while every node has every shard.
+    package let ledger: ShardLedger?
 
-    init(_ partitioning: Partitioning, captures: [TableCapture], changes: [UnsealedChanges]) {
-        self.partitioning = partitioning
-        self.captures = captures
-        self.changes = changes
+    init(_ copies: ShardCopies) {
+        let stores = copies.copies.map(\.store)
+        partitioning = copies.partitioning
+        captures = stores.map { $0?.capture() ?? TableCapture() }
+        held = stores.map { $0 != nil }
+        changes = stores.map { $0?.changes ?? UnsealedChanges() }
+        ledger = copies.ledger
+    }
+
+    /// The shards that can have rows which match a condition, in ascending order; nil if all can.
+    package func shards(matching condition: RowCondition, keyColumns: [Int]) -> [Int]? {
+        guard !keyColumns.isEmpty,
+            let keys = condition.keyBounds(partitioning.hashed(keyColumns)).points
+        else { return nil }
+        let shards = keys.map { key in
+            key.withUnsafeBytes { partitioning.shard(ofKey: $0, keyColumnCount: keyColumns.count) }
+        }
+        return shards.count == 1 ? shards : Set(shards).sorted()
+    }
+
+    /// The shards of some keys, in ascending order.
+    ///
+    /// - Parameter keys: the primary key's columns, in key order.
+    package func shards(withKeys keys: ArrowRecordBatch) -> [Int] {
+        Set(partitioning.shards(of: keys, keyColumns: Array(keys.columns.indices)))
+            .map { Int($0) }.sorted()
+    }
+
+    /// This node's rows of some shards, as one capture.
+    package func capture(of shards: [Int]) -> TableCapture {
+        shards.count == 1 ? captures[shards[0]] : TableCapture(uniting: shards.map { captures[$0] })
     }
 
     /// The shards that can have rows which match a condition, as one capture; nil if all can.
     func capture(matching condition: RowCondition, keyColumns: [Int]) -> TableCapture? {
-        guard let keys = condition.keyBounds(partitioning.hashed(keyColumns)).points else {
-            return nil
-        }
-        return capture(
-            of: keys.map { key in
-                key.withUnsafeBytes {
-                    partitioning.shard(ofKey: $0, keyColumnCount: keyColumns.count)
-                }
-            })
+        shards(matching: condition, keyColumns: keyColumns).flatMap(capture(ofSome:))
     }
 
     /// The shards that can have rows with some keys, as one capture; nil if all can.
-    ///
-    /// - Parameter keys: the primary key's columns, in key order.
     func capture(withKeys keys: ArrowRecordBatch) -> TableCapture? {
-        capture(
-            of: partitioning.shards(of: keys, keyColumns: Array(keys.columns.indices))
-                .map { Int($0) })
+        capture(ofSome: shards(withKeys: keys))
     }
 
-    private func capture(of shards: [Int]) -> TableCapture? {
-        if shards.count == 1 { return captures[shards[0]] }
-        let distinct = Set(shards).sorted()
-        return distinct.count == captures.count
-            ? nil : TableCapture(uniting: distinct.map { captures[$0] })
+    private func capture(ofSome shards: [Int]) -> TableCapture? {
+        shards.count == captures.count ? nil : capture(of: shards)
     }
 }
 

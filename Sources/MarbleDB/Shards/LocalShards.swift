@@ -1,0 +1,177 @@
+package import MarbleRaft
+package import MarbleReplication
+import MarbleStore
+package import NIOCore
+import Synchronization
+
+/// This node's copies of the shards of a distributed database: which it has, and how it gains and loses them. None of that is
+/// replicated. Unless stated otherwise, the methods block while entries are being applied.
+package struct LocalShards: Sendable {
+    /// What this node has, between two entries.
+    package struct Inventory: Sendable {
+        package var index: RaftIndex
+        /// Nil unless the database is distributed.
+        package var layout: ShardLayout?
+        package var hasTables = false
+        /// The shards that are current in all tables.
+        package var held: ShardSet = []
+        /// Those of which any table has a current or a stale copy.
+        package var present: ShardSet = []
+        /// Those that were gained since the last snapshot.
+        package var unsecured: ShardSet = []
+        /// By shard: the first entry that a stale copy lacks.
+        package var staleIndexes: [Int: RaftIndex] = [:]
+        /// By shard.
+        package var sizes: [(rowCount: Int, byteCount: Int)] = []
+    }
+
+    let database: Database
+    private var distribution: Distribution { database.storage.distribution }
+    private var tables: [Table] {
+        database.catalog.current.sortedByID.filter { $0.partitioned != nil }
+    }
+
+    package var inventory: Inventory {
+        var inventory = database.applying.withLock { _ in
+            let state = distribution.current
+            var inventory = Inventory(index: database.lastApplied, layout: state.layout)
+            let count = state.layout?.shardCount ?? 0
+            (inventory.held, inventory.unsecured) = (.all(count), state.unsecured)
+            for copies in tables.compactMap(\.partitioned?.copies) {
+                inventory.hasTables = true
+                for shard in 0..<count {
+                    let stale = copies.staleIndex(of: shard)
+                    if copies[shard] == nil { inventory.held[shard] = false }
+                    if copies[shard] != nil || stale != nil { inventory.present[shard] = true }
+                    guard let stale else { continue }
+                    inventory.staleIndexes[shard] = min(
+                        inventory.staleIndexes[shard] ?? .max, stale)
+                }
+            }
+            return inventory
+        }
+        inventory.sizes = database.shardSizes
+        return inventory
+    }
+
+    /// Records that a durable snapshot has these shards. Doesn't block.
+    package func secure(_ shards: ShardSet) {
+        distribution.update { $0.unsecured.subtract(shards) }
+    }
+
+    /// Gives up this node's copies. Their files go with the next snapshot, unless a pin or a read has them.
+    package func drop(_ shards: ShardSet) {
+        changeCopies(of: shards) { copies, shard in copies.set(nil, for: shard) }
+    }
+
+    private func changeCopies(of shards: ShardSet, _ change: (inout ShardCopies, Int) -> Void) {
+        database.applying.withLock { _ in
+            let shards = shards.intersection(.all(distribution.layout?.shardCount ?? 0))
+            for table in tables {
+                database.storage.changeCopies(of: table) { copies in
+                    for shard in shards.shards { change(&copies, shard) }
+                }
+            }
+            distribution.noteCopies(in: database.catalog.current)
+        }
+    }
+
+    // MARK: Sending
+
+    /// Captures a shard for another node. Throws `shardUnavailable` unless this node has it in all tables.
+    package func sections(of shard: Int) throws(DatabaseError) -> ShardSections {
+        let (index, captured) = database.applying.withLock { _ in
+            (database.lastApplied, tables.map(DatabaseCapture.CapturedTable.init))
+        }
+        return try ShardSections(ShardSet(shard: shard), of: captured, index: index, in: database)
+    }
+
+    // MARK: Fetching
+
+    /// Keeps the files that have come of these shards, so that an interrupted fetch can resume. Doesn't block.
+    package func keepFiles(of shards: ShardSet) { database.files?.keep(ofShards: shards) }
+
+    /// Begins, or begins again, to record the writes to a shard, which `install` applies to what is fetched.
+    package func beginFetch(of shard: Int) {
+        distribution.update { $0.fetched[shard] = true }
+        changeCopies(of: ShardSet(shard: shard)) { $0.setRecording(true, for: $1) }
+    }
+
+    package func endFetch(of shard: Int) {
+        distribution.update { $0.fetched[shard] = false }
+        changeCopies(of: ShardSet(shard: shard)) { $0.setRecording(false, for: $1) }
+    }
+
+    /// The files that another node's sections name, and that aren't here.
+    package func missingFiles(of shard: Int, in sections: [ByteBuffer]) throws -> [RaftStateFile] {
+        guard let files = database.files else { return [] }
+        let named = try SnapshotReader.files(in: ChunkSource(sections))
+        files.expect(named, ofShard: shard)
+        return try named.filter { try !files.directory.has($0.name, byteCount: $0.byteCount) }
+    }
+
+    /// Takes over another node's sections, once their files are here and their index has been applied. A table that has
+    /// changed too much meanwhile stays without the shard.
+    package func install(_ sections: [ByteBuffer], of shard: Int) throws {
+        var reader = SnapshotReader(
+            configuration: database.configuration, storeConfiguration: StoreConfiguration(),
+            files: database.files)
+        let catalog = database.catalog.current
+        let fetched = try reader.readSections(ChunkSource(sections)) { section in
+            guard section.shard == shard, let table = catalog.byID[section.writeID],
+                table.writeID == section.writeID, let partitioned = table.partitioned
+            else { return nil }
+            return database.applying.withLock { _ in
+                let copies = partitioned.copies
+                guard copies.partitioning.shardCount == section.shardCount, copies[shard] == nil
+                else { return nil }
+                return (table, copies.makeStore(shard))
+            }
+        }
+        try database.applying.withLock { _ in
+            defer { distribution.noteCopies(in: database.catalog.current) }
+            for (section, store) in fetched {
+                guard let table = database.catalog.withLock({ $0.byID[section.writeID] }),
+                    table.writeID == section.writeID,
+                    table.partitioning?.shardCount == section.shardCount
+                else { continue }
+                distribution.update { $0.unsecured[shard] = true }
+                try database.storage.changeCopies(of: table) { copies throws(StoreError) in
+                    _ = try copies.install(store, for: shard, stepCount: section.stepCount)
+                }
+            }
+        }
+    }
+}
+
+/// Chunks that are in memory.
+private final class ChunkSource: RaftSnapshotSource {
+    private var chunks: ArraySlice<ByteBuffer>
+
+    init(_ chunks: [ByteBuffer]) { self.chunks = chunks[...] }
+
+    func next() -> ByteBuffer? { chunks.popFirst() }
+}
+
+extension Database: RaftShardedStateMachine {
+    /// Whether nodes may have different shards of the partitioned tables. Once true, it stays so.
+    package var isDistributed: Bool { shardLayout != nil }
+
+    /// Nil unless the database is distributed.
+    package var shardLayout: ShardLayout? { storage.distribution.layout }
+
+    package var localShards: LocalShards { LocalShards(database: self) }
+
+    package func setNodeID(_ nodeID: RaftNodeID) {
+        storage.distribution.update { $0.nodeID = nodeID }
+    }
+
+    package static func needsPlacement(_ command: ByteBuffer) -> Bool {
+        CommandFormat.operation(of: command)?.rawValue ?? 0 >= CommandOperation.checked.rawValue
+    }
+
+    package var skippedShards: ShardSet? {
+        let state = storage.distribution.current
+        return state.layout == nil ? nil : state.skipped
+    }
+}

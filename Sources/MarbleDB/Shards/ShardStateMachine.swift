@@ -1,0 +1,119 @@
+import MarbleArrow
+import MarbleRaft
+import MarbleReplication
+import MarbleStore
+
+/// Applies the commands that distribute the database, split its shards, partition a table, and recover lost shards.
+struct ShardStateMachine: Sendable {
+    let catalog: SharedCatalog
+    let storage: TableStorage
+    let rows: RowStateMachine
+
+    private var distribution: Distribution { storage.distribution }
+
+    /// Distributes the database, or doubles its shards. The current layout changes nothing.
+    func setLayout(_ layout: ShardLayout) throws(DatabaseError) {
+        let tables = catalog.current.sortedByID.filter { $0.partitioned != nil }
+        guard let current = distribution.layout else { return try distribute(tables, layout) }
+        guard layout != current else { return }
+        guard layout.shardCount == 2 * current.shardCount,
+            layout.splitCount == current.splitCount + 1
+        else {
+            throw DatabaseError(
+                .failedPrecondition,
+                "\(current.shardCount) shards can't be split into \(layout.shardCount)")
+        }
+        for table in tables {
+            // Other nodes carry the command out, so this one can't continue without it.
+            do throws(StoreError) {
+                try storage.changing(table) { () throws(StoreError) in
+                    try table.partitioned?.split()
+                }
+            } catch {
+                return storage.fail(error)
+            }
+        }
+        distribution.update { state in
+            state.layout = layout
+            state.fetched = []
+            state.unsecured = state.unsecured.converted(
+                from: current.shardCount, to: layout.shardCount)
+        }
+    }
+
+    private func distribute(_ tables: [Table], _ layout: ShardLayout) throws(DatabaseError) {
+        if let other = tables.first(where: { $0.partitioning?.shardCount != layout.shardCount }) {
+            throw DatabaseError(
+                .failedPrecondition,
+                "table \"\(other.name)\" has another number of shards than the cluster's \(layout.shardCount); copy it into a new table, and drop it"
+            )
+        }
+        for table in tables { storage.changing(table) { table.partitioned?.distribute() } }
+        // Nodes that lag need a snapshot from after this entry, so it counts as a gain.
+        distribution.update { ($0.layout, $0.unsecured) = (layout, .all(layout.shardCount)) }
+    }
+
+    /// Makes one node's copies of some shards the only ones.
+    func adopt(_ shards: ShardSet, on nodeID: RaftNodeID, at index: RaftIndex) {
+        let state = distribution.current
+        let shards = shards.intersection(.all(state.layout?.shardCount ?? 0))
+        // A replay of the archive has all rows, and keeps them.
+        guard state.nodeID != 0 else { return }
+        for table in catalog.current.sortedByID {
+            storage.changeCopies(of: table) { copies in
+                for shard in shards.shards {
+                    if state.nodeID == nodeID {
+                        copies.adopt(shard, at: index)
+                    } else {
+                        copies.set(nil, for: shard)
+                    }
+                }
+            }
+        }
+        distribution.update { $0.unsecured.formUnion(shards) }
+    }
+
+    /// Replaces an ordinary table's store by shards. The table keeps its IDs, so streams and subscriptions continue.
+    func partition(_ command: PartitionTableCommand, verdict: Verdict?)
+        throws(DatabaseError)
+    {
+        guard let table = catalog.withLock({ $0.byID[command.tableID] }),
+            table.writeID == command.tableID
+        else {
+            throw DatabaseError(
+                .notFound, "the table was dropped or altered before it was partitioned; try again",
+                reason: .tableAltered)
+        }
+        guard table.partitioning?.keyMask != command.partitioning.keyMask else { return }
+        guard table.partitioned == nil else { throw PartitionKey.alreadyPartitioned(table) }
+        let layout = distribution.layout
+        if layout != nil {
+            guard let verdict else { throw Verdict.missing(table) }
+            _ = try verdict.rowCount()
+        }
+        let definition = try TableDefinition(
+            name: table.name, schemaMessage: command.schemaMessage, primaryKey: table.primaryKey,
+            partitioning: layout?.partitioning(keyMask: command.partitioning.keyMask)
+                ?? command.partitioning)
+        guard definition.schema.fields == table.schema.fields else {
+            throw DatabaseError(.dataLoss, "a command's columns don't match its table")
+        }
+        let successor = Table(
+            id: table.id, definition: definition, store: storage.storeConfiguration,
+            writeID: table.writeID, formerColumns: table.formerColumns)
+        do throws(StoreError) {
+            try successor.partitioned?.changeCopies { copies throws(StoreError) in
+                try copies.fill(from: table.store)
+            }
+        } catch {
+            return storage.fail(error)
+        }
+        successor.markChanged(at: table.store.capture().version)
+        if let staged = rows.staged, staged.table.id == table.id {
+            rows.staged = try staged.moved(to: successor)
+        }
+        catalog.withLock { $0.add(successor) }
+        storage.release(table)
+        storage.changed(successor, unsealedByteCount: 0)
+    }
+}

@@ -1,0 +1,315 @@
+import MarbleArrow
+import MarbleArrowNIO
+import MarbleRaft
+package import MarbleReplication
+import MarbleStore
+package import NIOCore
+
+/// A command that the root's leader is about to propose.
+package struct PlannedWrite: Sendable {
+    /// Without a trailer.
+    package var command: ByteBuffer
+    /// What it links to; `RaftLink.placeholder` for a piece that isn't at hand.
+    package var pieces: [ByteBuffer]
+    /// What it depends on, if it is a commit.
+    package var reads: ReadSet?
+
+    package init(command: ByteBuffer, pieces: [ByteBuffer] = [], reads: ReadSet? = nil) {
+        self.command = command
+        self.pieces = pieces
+        self.reads = reads
+    }
+}
+
+/// Gives the verdicts of this node's shards on planned writes, and tells the leader which writes need one. It changes nothing.
+package struct WriteChecker: Sendable {
+    /// What a write involves.
+    package struct Scope: Sendable {
+        /// The shards whose verdict it needs.
+        package var shards: ShardSet = []
+        /// All rows of the distributed tables that it reads or writes. They must not change between the check and the write.
+        package var tables = ReadSet(index: 0)
+        /// Whether it needs a verdict, even if that is of no shard.
+        package var needsVerdict = false
+        /// Whether it can't be checked together with other writes.
+        package var isExclusive = false
+    }
+
+    /// Rows of a write in one shard.
+    private struct Rows {
+        var table: Table
+        var operation: CommandOperation
+        var keyColumns: [Int]
+        var piece: ShardRows
+    }
+
+    private let database: Database
+
+    package init(_ database: Database) { self.database = database }
+
+    private func table(_ writeID: UInt64) -> Table? {
+        database.catalog.withLock { $0.byID[writeID] }.flatMap { $0.partitioned == nil ? nil : $0 }
+    }
+
+    // MARK: On the leader
+
+    /// Whether a record can go to the log unchecked. It is cheap, and says no when in doubt.
+    package static func isUpsert(_ payload: ByteBuffer) -> Bool {
+        CommandFormat.operation(of: payload) == .upsert
+    }
+
+    /// Whether a record's batch was divided among fewer shards than there are now.
+    package func isOutdated(_ record: ByteBuffer) -> Bool {
+        guard let layout = database.shardLayout, let summary = BatchPieces.Summary(record: record)
+        else { return false }
+        return summary.shardCount != layout.shardCount
+    }
+
+    /// Empty for a database that isn't distributed, and for a command that will be refused anyway.
+    package func scope(of write: PlannedWrite) -> Scope {
+        var scope = Scope()
+        guard let layout = database.shardLayout else { return scope }
+        let all = ShardSet.all(layout.shardCount)
+        func add(_ table: Table, needing shards: ShardSet?) {
+            scope.tables.tables[table.name] = ReadSet.TableReads(id: table.writeID, isWhole: true)
+            scope.shards.formUnion(shards ?? [])
+            if shards != nil { scope.needsVerdict = true }
+        }
+        func add(_ command: WriteCommand) {
+            guard let table = table(command.tableID) else { return }
+            guard command.needsVerdict(in: table) else { return add(table, needing: nil) }
+            let pieces = try? rows(of: command, in: table, shards: all)
+            let shards = ShardSet(shards: (pieces ?? []).map(\.piece.shard))
+            add(table, needing: shards.union(BatchPieces.missingShards(of: command)))
+            if command.part != nil { scope.isExclusive = true }
+        }
+        let command = try? CommandDecoder.decode(write.command, attachments: write.pieces)
+        for table in command.map(wholeTables) ?? [] {
+            add(table, needing: all)
+            scope.isExclusive = true
+        }
+        for command in command?.writes ?? [] { add(command) }
+        for (name, reads) in write.reads?.tables ?? [:] where reads.hasRows {
+            guard let table = database.catalog.withLock({ $0.byName[name] }),
+                let captures = table.store.capture().shards
+            else {
+                scope.isExclusive = true
+                continue
+            }
+            add(table, needing: reads.shards(in: captures, of: table))
+        }
+        return scope
+    }
+
+    /// The tables that a command needs all shards for.
+    private func wholeTables(of command: Command) -> [Table] {
+        switch command {
+        case .truncateTable(let id): [table(id)].compactMap(\.self)
+        case .alterTable(let command): [table(command.tableID)].compactMap(\.self)
+        case .redefineTable(let command): [table(command.tableID)].compactMap(\.self)
+        case .publishTable(let command): [table(command.tableID)].compactMap(\.self)
+        case .transaction(let command): command.truncations.compactMap { table($0.tableID) }
+        case .partitionTable(let command):
+            [database.catalog.withLock { $0.byID[command.tableID] }].compactMap(\.self)
+        default: []
+        }
+    }
+
+    // MARK: On a holder
+
+    /// Checks writes that are to be applied in this order, to the tables as they are now.
+    ///
+    /// - Returns: nil for a write whose verdict depends on an earlier one's. It has to be checked again after that.
+    /// - Throws: `shardUnavailable` unless this node has the shards, with this many in all.
+    package func verdicts(on writes: [PlannedWrite], shards: ShardSet, of shardCount: Int)
+        throws(DatabaseError) -> [Verdict?]
+    {
+        guard database.shardLayout?.shardCount == shardCount,
+            database.skippedShards?.isDisjoint(with: shards) == true
+        else { throw .lacks(shards) }
+        var earlier: [Rows] = []
+        var keys: [UInt64: WrittenKeys] = [:]
+        var verdicts: [Verdict?] = []
+        for write in writes {
+            do throws(DatabaseError) {
+                let command = try CommandDecoder.decode(write.command, attachments: write.pieces)
+                var rows: [Rows] = []
+                for command in command.writes {
+                    guard let table = table(command.tableID) else { continue }
+                    rows += try self.rows(of: command, in: table, shards: shards)
+                }
+                defer { earlier += rows }
+                var dependsOnEarlier = false
+                for rows in rows where writes.count > 1 && rows.table.isKeyed {
+                    let isKnown = keys[rows.table.id, default: WrittenKeys()]
+                        .add(rows.piece.rows, keyColumns: rows.keyColumns)
+                    // The first write is never deferred, although its own rows may repeat a key.
+                    if isKnown, rows.operation != .upsert, !verdicts.isEmpty {
+                        dependsOnEarlier = true
+                    }
+                }
+                if let reads = write.reads, try overlaps(reads, earlier, shards: shards) {
+                    dependsOnEarlier = true
+                }
+                verdicts.append(
+                    dependsOnEarlier
+                        ? nil : .accepted(rowCount: try check(command, rows, shards: shards)))
+            } catch {
+                // Another holder's files may be intact.
+                guard error.reason != .shardUnavailable, error.cause as? StoreError == nil
+                else { throw error }
+                verdicts.append(.refused(error))
+            }
+        }
+        return verdicts
+    }
+
+    /// Whether a read set overlaps earlier planned writes. Throws a conflict if it overlaps applied ones.
+    private func overlaps(_ reads: ReadSet, _ earlier: [Rows], shards: ShardSet)
+        throws(DatabaseError) -> Bool
+    {
+        let validator = try ReadSetValidator(reads, database)
+        try validator.checkApplied(
+            after: reads.index, in: shards, of: database.shardLayout?.shardCount ?? 0)
+        return earlier.contains {
+            validator.overlaps($0.piece.rows, of: $0.table, isDelete: $0.operation == .delete)
+        }
+    }
+
+    /// Returns how many rows the command deletes or finds in the shards. Throws what applying it would.
+    private func check(_ command: Command, _ rows: [Rows], shards: ShardSet) throws(DatabaseError)
+        -> Int
+    {
+        var rowCount = 0
+        for table in wholeTables(of: command) where table.partitioned != nil {
+            rowCount += try captures(of: table, shards).capture(of: shards.shards).rowCount
+            try rewrite(table, by: command, shards: shards)
+        }
+        for (_, rows) in Dictionary(grouping: rows, by: \.table.id).sorted(by: { $0.key < $1.key })
+        where rows[0].table.isKeyed && rows.contains(where: { $0.operation != .upsert }) {
+            let table = rows[0].table
+            let captures = try captures(of: table, ShardSet(shards: rows.map(\.piece.shard)))
+            var changed: [Int: TableCapture] = [:]
+            // A transaction's inserts are applied first.
+            for rows in rows.filter({ $0.operation == .insert })
+                + rows.filter({ $0.operation != .insert })
+            {
+                let (shard, batch) = (rows.piece.shard, rows.piece.rows)
+                var capture = changed.removeValue(forKey: shard) ?? captures.captures[shard]
+                do throws(StoreError) {
+                    switch rows.operation {
+                    case .insert: try capture.insert(batch, keyColumns: rows.keyColumns)
+                    case .delete: rowCount += try capture.delete(batch, keyColumns: rows.keyColumns)
+                    default: try capture.upsert(batch, keyColumns: rows.keyColumns)
+                    }
+                } catch {
+                    throw DatabaseError(error.withoutRowNumbers, table: table.name)
+                }
+                changed[shard] = capture
+            }
+        }
+        return rowCount
+    }
+
+    /// Rewrites the shards into a table that is thrown away, to see whether their rows fit the new columns.
+    private func rewrite(_ table: Table, by command: Command, shards: ShardSet)
+        throws(DatabaseError)
+    {
+        var configuration = StoreConfiguration()
+        configuration.heldShards = Set(shards.shards)
+        let limit = database.configuration.scanLimit(columnCount: 0)
+        switch command {
+        case .alterTable(let command) where command.tableID == table.writeID:
+            _ = try table.altered(
+                command.schemaMessage, at: .max, limit: limit, store: configuration)
+        case .redefineTable(let command)
+        where command.tableID == table.writeID && !command.sources.isEmpty:
+            _ = try table.redefined(by: command, at: .max, limit: limit, store: configuration)
+        default: break
+        }
+    }
+
+    private func captures(of table: Table, _ shards: ShardSet) throws(DatabaseError)
+        -> ShardCaptures
+    {
+        let capture = table.store.capture()
+        guard let captures = capture.shards, capture.missingShards.isDisjoint(with: shards),
+            shards.isSubset(of: .all(captures.held.count))
+        else { throw .lacks(shards) }
+        return captures
+    }
+
+    /// The rows that are at hand of a write, in some shards. The last part of a large batch stands for all parts.
+    private func rows(of command: WriteCommand, in table: Table, shards: ShardSet)
+        throws(DatabaseError) -> [Rows]
+    {
+        let keyColumns = table.keyPositions(in: command.layout)
+        var pieces: [ShardRows] = []
+        if command.pieces != nil {
+            pieces = try BatchPieces.decode(command, for: table).pieces
+        } else if let partitioning = table.partitioning {
+            let staged = database.rows.staged.flatMap { staged in
+                command.part.map { staged.isContinued(by: command, $0) } == true
+                    ? staged.parts : nil
+            }
+            for batch in (staged ?? []) + [try table.batch(command)] {
+                // Without a key, the shard depends on the entry's index. Any shard may have to test conditions on the rows.
+                guard table.isKeyed else {
+                    pieces += shards.shards.prefix(1).map { ShardRows(shard: $0, rows: batch) }
+                    continue
+                }
+                do throws(StoreError) {
+                    pieces += try partitioning.split(batch, keyColumns: keyColumns)
+                } catch {
+                    throw DatabaseError(
+                        error.code == .piecesTooLarge ? .resourceExhausted : .internalError,
+                        error.message)
+                }
+            }
+        }
+        return pieces.filter { shards[$0.shard] }.map {
+            Rows(table: table, operation: command.operation, keyColumns: keyColumns, piece: $0)
+        }
+    }
+}
+
+extension ReadSet.TableReads {
+    /// The shards in which a write could overlap the reads.
+    fileprivate func shards(in captures: ShardCaptures, of table: Table) -> ShardSet {
+        let all = ShardSet.all(captures.held.count)
+        guard !isWhole, id == table.writeID else { return all }
+        var shards: ShardSet = []
+        for condition in conditions {
+            let matching = condition.bound(to: table.schema).flatMap {
+                captures.shards(matching: $0, keyColumns: table.keyPositions)
+            }
+            shards.formUnion(matching.map(ShardSet.init(shards:)) ?? all)
+        }
+        for batch in keys {
+            guard table.fits(keys: batch) else { return all }
+            shards.formUnion(ShardSet(shards: captures.shards(withKeys: batch)))
+        }
+        return shards
+    }
+}
+
+extension ReadSet {
+    /// The names of its tables, sorted.
+    package var tableNames: [String] { tables.keys.sorted() }
+
+    /// The read set without the rows of some tables, whose definitions still matter.
+    package func withoutRows(of others: ReadSet) -> ReadSet {
+        var reads = self
+        for (name, table) in tables where others.tables[name] != nil {
+            reads.tables[name] = TableReads(id: table.id)
+        }
+        return reads
+    }
+
+    /// The reads of those tables that another read set has too.
+    package func only(tablesOf others: ReadSet) -> ReadSet {
+        var reads = self
+        reads.tables = tables.filter { others.tables[$0.key] != nil }
+        return reads
+    }
+}

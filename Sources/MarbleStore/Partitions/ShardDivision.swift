@@ -1,0 +1,73 @@
+import MarbleArrow
+
+/// Divides the rows of a store among shards, without rewriting files: the shards share them, and each counts its own rows as live.
+/// The result depends on the log alone, so that all copies of a shard go on to write the same files.
+struct ShardDivision {
+    let schema: ArrowSchema
+    /// Empty for a table without a key.
+    let keyColumns: [Int]
+    let partitioning: Partitioning
+
+    private static let scanLimit = ScanBatchLimit(rowCount: 65536, byteCount: 4 << 20)
+
+    /// Reads the keys of all rows. Waits for sealed rows to be in their files.
+    ///
+    /// - Parameter targets: empty stores, by shard. Rows of other shards are left out.
+    func divide(_ source: any TableStore, among targets: [Int: any ShardStore]) throws(StoreError) {
+        guard !targets.isEmpty else { return }
+        let capture = source.capture()
+        let runs = try capture.storedRuns()
+        for (position, run) in runs.enumerated() {
+            guard !keyColumns.isEmpty else {
+                // Whole runs, in their order.
+                try targets[position * partitioning.shardCount / runs.count]?.restore(run)
+                continue
+            }
+            for (shard, divided) in try divide(run, among: targets.keys.sorted()) {
+                try targets[shard]?.restore(divided)
+            }
+        }
+        let changes = source.changes
+        for target in targets.values {
+            target.restore(
+                UnsealedChanges(sealCount: changes.sealCount, lastRunID: changes.lastRunID))
+        }
+        var scan = try StoreScan(
+            capture.unsealed, schema: schema, columns: nil, order: .stored, offset: 0,
+            rowCountMax: nil, limit: Self.scanLimit)
+        while let batch = try scan.next() {
+            let pieces =
+                keyColumns.isEmpty
+                ? [ShardRows(shard: partitioning.shardCount - 1, rows: batch)]
+                : try partitioning.split(batch, keyColumns: keyColumns)
+            for piece in pieces {
+                targets[piece.shard]?.upsert(piece.rows, version: capture.version)
+            }
+        }
+        // Compaction gives each shard files of its own.
+        for target in targets.values { keyColumns.isEmpty ? target.seal() : target.compact() }
+    }
+
+    private func divide(_ run: StoredRun, among shards: [Int]) throws(StoreError) -> [Int:
+        StoredRun]
+    {
+        var divided = Dictionary(uniqueKeysWithValues: shards.map { ($0, run) })
+        for (position, part) in run.parts.enumerated() {
+            for (number, chunk) in try part.chunks(part.liveness).enumerated() {
+                try chunk.rows.check(columns: keyColumns)
+                let wordCount = (chunk.rowCount + 63) / 64
+                var words = [UInt64](repeating: 0, count: partitioning.shardCount * wordCount)
+                let owners = partitioning.shards(of: chunk.rows.batch, keyColumns: keyColumns)
+                for (row, shard) in owners.enumerated() {
+                    words[Int(shard) * wordCount + row / 64] |= 1 << UInt64(row % 64)
+                }
+                for shard in shards {
+                    var kept = chunk
+                    kept.keep(Array(words[shard * wordCount..<(shard + 1) * wordCount]))
+                    divided[shard]?.parts[position].liveness[number] = kept.livenessBytes
+                }
+            }
+        }
+        return divided
+    }
+}
