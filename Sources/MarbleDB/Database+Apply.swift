@@ -22,6 +22,7 @@ extension Database {
             precondition(
                 entry.index > lastApplied,
                 "entry \(entry.index) was applied before; the last one was \(lastApplied)")
+            watches.willApply(entry, after: lastApplied, catalog: catalog)
             if entry.kind == .command { apply(entry).write(to: &buffer) }
             ends.append(buffer.writerIndex)
             setLastApplied(entry.index)

@@ -2,6 +2,7 @@ public import MarbleArrow
 import MarbleJSON
 import MarbleQuery
 import MarbleRaft
+import MarbleReplication
 import MarbleStore
 import Synchronization
 
@@ -13,27 +14,24 @@ extension Database {
     /// index.
     ///
     /// - Throws: `notFound` for an unknown table, `invalidArgument` for an unknown column, or
-    ///   `failedPrecondition` for key order on a table without a primary key.
+    ///   `failedPrecondition` for key order on a table without a primary key. If the request needs
+    ///   a shard that this node doesn't hold, the error has the reason `shardUnavailable`.
     public func scan(_ request: ScanRequest) throws(DatabaseError) -> TableScan {
         try scan(request, source: source(of: request))
     }
 
-    /// The same, of tables that were captured before.
+    /// The same, of tables that were captured before. If the state has `remote`, the scan returns the rows of this node's shards.
     package func scan(
         _ request: ScanRequest, of state: DatabaseState
     ) throws(DatabaseError) -> TableScan {
-        guard let (table, capture) = state.tables[request.table] else {
-            throw Catalog.noTable(JSONValue.quoted(request.table))
-        }
-        return try scan(request, source: (table, capture, state.index))
+        try scan(request, source: source(of: request, in: state), isPartial: state.remote != nil)
     }
 
-    private func scan(
-        _ request: ScanRequest, source: (table: Table, capture: TableCapture, index: RaftIndex)
-    ) throws(DatabaseError) -> TableScan {
-        let table = source.table
-        let columns = try Self.positions(of: request.columns, in: table)
-        let schema = columns.map { table.schema.select($0) } ?? table.schema
+    private typealias Source = (table: Table, capture: TableCapture, index: RaftIndex)
+
+    private static func order(
+        of request: ScanRequest, in table: Table
+    ) throws(DatabaseError) -> StoreScanOrder {
         let order: StoreScanOrder
         switch request.order {
         case nil: order = table.isKeyed && !request.isUnordered ? .keyAscending : .stored
@@ -46,11 +44,23 @@ extension Database {
                 "table \"\(table.name)\" has no primary key to order by; omit \"order\" to read it in log order",
                 reason: .noPrimaryKey)
         }
+        return order
+    }
+
+    /// - Parameter isPartial: whether the caller reads the shards that this node lacks elsewhere.
+    private func scan(
+        _ request: ScanRequest, source: Source, isPartial: Bool = false
+    ) throws(DatabaseError) -> TableScan {
+        let table = source.table
+        let columns = try Self.positions(of: request.columns, in: table)
+        let schema = columns.map { table.schema.select($0) } ?? table.schema
+        let order = try Self.order(of: request, in: table)
         let condition = try condition(of: request, in: table)
+        let capture = try Self.rows(of: request, condition, in: source, isPartial: isPartial)
         let scan: StoreScan
         do throws(StoreError) {
             scan = try StoreScan(
-                source.capture, schema: table.schema, columns: columns, order: order,
+                capture, schema: table.schema, columns: columns, order: order,
                 offset: request.offset, rowCountMax: request.limit,
                 limit: configuration.scanLimit(columnCount: schema.nestedColumnCount),
                 keyColumns: table.keyPositions, condition: condition,
@@ -62,10 +72,57 @@ extension Database {
             schema: schema, index: source.index, table: table.name, scan: scan)
     }
 
-    /// The rows that a request reads, and the index of the entry that they are as of.
+    /// The rows of the shards that a request selects. Throws if this node lacks a needed shard, unless `isPartial`.
+    private static func rows(
+        of request: ScanRequest, _ condition: RowCondition?, in source: Source,
+        isPartial: Bool = false
+    ) throws(DatabaseError) -> TableCapture {
+        let (table, capture, _) = source
+        guard request.shards != nil || !isPartial && !capture.missingShards.isEmpty,
+            let demand = try ShardDemand(of: request, condition, table: table, capture: capture),
+            let shards = capture.shards
+        else { return capture }
+        guard isPartial || demand.missing.isEmpty else { throw .notHeld(demand.missing, of: table) }
+        return shards.capture(of: demand.needed.shards)
+    }
+
+    /// The shards that a request needs; nil if the table isn't partitioned.
+    ///
+    /// - Parameter state: nil for the current state, or the pinned snapshot that the request specifies.
+    package func demand(
+        of request: ScanRequest, in state: DatabaseState? = nil
+    ) throws(DatabaseError) -> ShardDemand? {
+        let (table, capture, _) =
+            if let state { try source(of: request, in: state) } else { try source(of: request) }
+        return try ShardDemand(
+            of: request, condition(of: request, in: table), table: table, capture: capture)
+    }
+
+    /// Divides a read among the nodes that serve its shards. Throws the same errors as `scan`.
+    ///
+    /// - Parameter places: by shard; nil for a shard that isn't read.
+    package func plan(
+        _ request: ScanRequest, of state: DatabaseState, places: [ShardedScanPlan.Place?]
+    ) throws(DatabaseError) -> ShardedScanPlan {
+        let table = try source(of: request, in: state).table
+        if table.isKeyed, case .rows = request.part { throw ScanPart.misfit }
+        return ShardedScanPlan(
+            request, table: table, columns: try Self.positions(of: request.columns, in: table),
+            order: try Self.order(of: request, in: table), places: places,
+            configuration: configuration)
+    }
+
     private func source(
-        of request: ScanRequest
-    ) throws(DatabaseError) -> (table: Table, capture: TableCapture, index: RaftIndex) {
+        of request: ScanRequest, in state: DatabaseState
+    ) throws(DatabaseError) -> Source {
+        guard let (table, capture) = state.tables[request.table] else {
+            throw Catalog.noTable(JSONValue.quoted(request.table))
+        }
+        return (table, capture, state.index)
+    }
+
+    /// The rows that a request reads, and the index of the entry that they are as of.
+    private func source(of request: ScanRequest) throws(DatabaseError) -> Source {
         if let index = request.pinnedIndex {
             let pin = try pins.pinned(index)
             let table = try pin.catalog.find(request.table)
@@ -85,9 +142,7 @@ extension Database {
         return try applying.withLock { (_) throws(DatabaseError) in try currentSource(of: request) }
     }
 
-    private func currentSource(
-        of request: ScanRequest
-    ) throws(DatabaseError) -> (table: Table, capture: TableCapture, index: RaftIndex) {
+    private func currentSource(of request: ScanRequest) throws(DatabaseError) -> Source {
         // Before the table is found: what it has then is at least what this index says.
         let applied = lastApplied
         let table = try catalog.find(request.table)
@@ -102,11 +157,11 @@ extension Database {
         return (table, capture, max(applied, capture.version, table.id))
     }
 
-    /// How many rows a request returns; nil where a condition decides it.
+    /// How many rows a request returns; nil where a condition decides it. Throws like `scan` if this node lacks a shard.
     package func rowCount(of request: ScanRequest) throws(DatabaseError) -> Int? {
-        let rowCount = try source(of: request).capture.rowCount
-        guard request.condition == nil, request.part == nil else { return nil }
-        return min(request.limit ?? .max, max(0, rowCount - request.offset))
+        let source = try source(of: request)
+        guard request.isCountable else { return nil }
+        return request.rowCount(outOf: try Self.rows(of: request, nil, in: source).rowCount)
     }
 
     /// Divides a read of a pinned state into reads of about the same size, in the order of their rows. Each can be made
@@ -118,9 +173,11 @@ extension Database {
     ) throws(DatabaseError) -> [ScanRequest] {
         let source = try source(of: request)
         guard request.limit == nil, request.offset == 0, request.part == nil,
-            source.capture.rowCount >= Self.dividedRowCountMin
+            source.capture.missingShards.isEmpty
         else { return [request] }
-        let parts = source.capture.parts(count, isKeyed: source.table.isKeyed).map { part in
+        let capture = try Self.rows(of: request, nil, in: source)
+        guard capture.rowCount >= Self.dividedRowCountMin else { return [request] }
+        let parts = capture.parts(count, isKeyed: source.table.isKeyed).map { part in
             var divided = request
             divided.part = part
             return divided
@@ -133,9 +190,12 @@ extension Database {
     /// Returns the schema of the batches that a scan would produce. Throws the same errors as
     /// `scan`.
     public func schema(of request: ScanRequest) throws(DatabaseError) -> ArrowSchema {
-        let table = try source(of: request).table
+        let (table, capture, _) = try source(of: request)
         let columns = try Self.positions(of: request.columns, in: table)
         _ = try condition(of: request, in: table)
+        if request.shards != nil {
+            _ = try ShardDemand(of: request, nil, table: table, capture: capture)
+        }
         return columns.map { table.schema.select($0) } ?? table.schema
     }
 

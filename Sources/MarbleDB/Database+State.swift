@@ -1,6 +1,7 @@
 package import MarbleArrow
 import MarbleJSON
 package import MarbleRaft
+import MarbleReplication
 import MarbleStore
 import Synchronization
 
@@ -94,6 +95,14 @@ package struct DatabaseState: Sendable {
         return selected
     }
 
+    /// The tables of a catalog that some names of SQL stand for; for nil, all but the staging tables.
+    static func tables(
+        _ names: [String]?, in catalog: Catalog
+    ) throws(DatabaseError) -> [String: Table] {
+        guard let names else { return catalog.byName.filter { !StagingTable.isName($0.key) } }
+        return try select(names, from: catalog.byName)
+    }
+
     private static func alike(_ name: String, in names: some Collection<String>) -> String? {
         let lowercased = name.lowercased()
         let alike = names.filter { $0.lowercased() == lowercased }
@@ -115,11 +124,17 @@ extension Database {
     /// The rows of a table with some keys, and the positions of those among the keys that there are.
     ///
     /// - Parameter keys: a column for each of the primary key's, in its order, of the same types.
+    /// - Throws: the reason `shardUnavailable` if a key belongs to a shard that this node lacks, unless the state has `remote`.
     package func rows(
         withKeys keys: ArrowRecordBatch, of name: String, in state: DatabaseState
     ) throws(DatabaseError) -> (rows: ArrowRecordBatch, found: [Int]) {
         guard let (table, capture) = state.tables[name] else {
             throw Catalog.noTable("\"\(name)\"")
+        }
+        if state.remote == nil, !capture.missingShards.isEmpty, let shards = capture.shards {
+            let missing = ShardSet(shards: shards.shards(withKeys: keys))
+                .intersection(capture.missingShards)
+            guard missing.isEmpty else { throw .notHeld(missing, of: table) }
         }
         do throws(StoreError) {
             return try capture.rows(withKeys: keys, schema: table.schema)
@@ -137,11 +152,7 @@ extension Database {
         // Nothing is applied meanwhile.
         let result = applying.withLock { _ in
             Result { () throws(DatabaseError) in
-                let all = catalog.withLock { $0.byName }
-                let tables =
-                    try names.map { (names) throws(DatabaseError) in
-                        try DatabaseState.select(names, from: all)
-                    } ?? all.filter { !StagingTable.isName($0.key) }
+                let tables = try DatabaseState.tables(names, in: catalog.current)
                 return DatabaseState(
                     index: lastApplied,
                     tables: tables.mapValues { ($0, $0.store.capture()) })

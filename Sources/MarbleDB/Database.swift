@@ -27,6 +27,7 @@ public final class Database: RaftStateMachine {
     let sequencer: WriteSequencer
     let definitions: CatalogStateMachine
     package let pins = PinRegistry()
+    let watches = TableWatches()
     package let commands: CommandBuilder
     let conditions = ConditionCache()
     /// Held while entries are applied, so that tables can be looked at as they are between two entries.

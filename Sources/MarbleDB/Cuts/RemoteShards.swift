@@ -1,4 +1,5 @@
 package import MarbleArrow
+import MarbleStore
 
 /// The shards of a `DatabaseState` that this node doesn't hold, as of the state's index.
 ///
@@ -20,4 +21,18 @@ package protocol RemoteShards: Sendable {
     ///
     /// - Parameter keys: the primary key's columns, in key order and of the same types.
     func rows(withKeys keys: ArrowRecordBatch, of table: String) async throws -> ArrowRecordBatch
+}
+
+extension DatabaseState {
+    /// The shard of each key of a partitioned table, and the table's schema. Throws `notFound`.
+    ///
+    /// - Parameter keys: the primary key's columns, in key order.
+    package func shards(
+        ofKeys keys: ArrowRecordBatch, in name: String
+    ) throws(DatabaseError) -> (shards: [Int], schema: ArrowSchema) {
+        guard let (table, capture) = tables[name] else { throw Catalog.noTable("\"\(name)\"") }
+        let shards = capture.shards?.partitioning.shards(
+            of: keys, keyColumns: Array(keys.columns.indices))
+        return (shards?.map { Int($0) } ?? [], table.schema)
+    }
 }

@@ -29,7 +29,7 @@ extension ScanPart {
         return bytes
     }
 
-    private static var misfit: DatabaseError {
+    static var misfit: DatabaseError {
         DatabaseError(
             .invalidArgument,
             "\"keys\" and \"rows\" are set by get_flight_info, whose tickets must be sent unchanged"

@@ -88,6 +88,8 @@ public struct ScanRequest: Sendable, Equatable {
     package var tableID: UInt64?
     /// Which part of the rows a flight's endpoint has; nil for all.
     package var part: ScanPart?
+    /// The shards of a partitioned table to read; nil for all.
+    package var shards: ShardSelection?
 
     /// The upper limit of `endpointCountMax`.
     public static let endpointCountLimit = 256
@@ -136,6 +138,8 @@ public struct ScanRequest: Sendable, Equatable {
             endpointCountMax = Int(count)
         }
         part = try ScanPart(keys: members.value(.keys), rows: members.value(.rows))
+        shards = try ShardSelection(
+            shards: members.value(.shards), shardCount: members.count(.shardCount))
         try members.finish()
         guard table != nil else { throw members.missing("table") }
         guard stalenessMax == nil || consistency == .stale else {
@@ -196,6 +200,14 @@ public struct ScanRequest: Sendable, Equatable {
                 + ", not \(JSONValue.quoted(text))")
     }
 
+    /// Whether the number of rows follows from the sizes of the table's shards.
+    package var isCountable: Bool { condition == nil && part == nil }
+
+    /// How many of some rows remain after `offset` and `limit`.
+    package func rowCount(outOf rowCount: Int) -> Int {
+        min(limit ?? .max, max(0, rowCount - offset))
+    }
+
     /// The request as a ticket, which `init(json:)` can parse.
     public var json: String {
         var members = ["\"table\": \(JSONValue.quoted(table))"]
@@ -224,6 +236,7 @@ public struct ScanRequest: Sendable, Equatable {
         if let tableID { members.append("\"table_id\": \(tableID)") }
         if let pinnedIndex { members.append("\"as_of\": \(pinnedIndex)") }
         if endpointCountMax > 1 { members.append("\"endpoints\": \(endpointCountMax)") }
+        if let shards { members.append(shards.json) }
         if let part { members.append(part.json) }
         return "{\(members.joined(separator: ", "))}"
     }

@@ -14,6 +14,8 @@ package enum TicketKey: String, CaseIterable, Sendable {
     case isExplained = "explain"
     case pinnedIndex = "as_of"
     case endpoints
+    case shards
+    case shardCount = "shard_count"
     case index
     case tableID = "table_id"
     case keys
@@ -39,6 +41,10 @@ package enum TicketKey: String, CaseIterable, Sendable {
             "The index of a [pinned snapshot](#pinned-snapshots) to read instead of the current state"
         case .endpoints:
             "For `get_flight_info`: the maximum number of partitions (see [flights](#flights))"
+        case .shards:
+            "The shards of a [partitioned table](partitions.md) to read, as an array of their numbers. Requires `shard_count`"
+        case .shardCount:
+            "The number of shards in the map that `shards` refers to. The ticket returns the same rows after the shards have been split"
         case .index:
             #"The minimum log index that the node must have applied. With `"stale"` and the index from a [write result](../usage/writing.md), any node provides read-your-writes consistency without contacting other nodes"#
         case .tableID:

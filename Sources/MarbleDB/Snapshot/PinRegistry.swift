@@ -26,7 +26,14 @@ package struct PinDescription: Sendable {
 /// Which endpoints of a flight have been read. Only the leader knows, so after an election the pin expires instead.
 struct FlightProgress: Sendable {
     private var parts: [ScanPart] = []
+    private var shards: ShardSet = []
     private(set) var isComplete = false
+
+    /// - Parameter shardCount: the shards of the pinned table.
+    mutating func add(_ selection: ShardSelection, shardCount: Int) {
+        shards.formUnion(selection.shards(inMapOf: shardCount) ?? [])
+        isComplete = shards == .all(shardCount)
+    }
 
     /// - Parameter rowCount: the rows of the pinned table.
     mutating func add(_ part: ScanPart, rowCount: Int) {
@@ -145,10 +152,14 @@ package final class PinRegistry: Sendable {
     /// Records that an endpoint of the flight at `index` has been read. True if it was the last one.
     package func noteRead(_ request: ScanRequest, ofFlightAt index: RaftIndex) -> Bool {
         pins.withLock { pins in
-            guard let pin = pins[index], pin.progress?.isComplete == false, let part = request.part,
+            guard let pin = pins[index], pin.progress?.isComplete == false,
                 let table = pin.catalog.byName[request.table], let rows = pin.captures[table.id]
             else { return false }
-            pins[index]?.progress?.add(part, rowCount: rows.rowCount)
+            if let part = request.part {
+                pins[index]?.progress?.add(part, rowCount: rows.rowCount)
+            } else if let selection = request.shards, let count = rows.shards?.captures.count {
+                pins[index]?.progress?.add(selection, shardCount: count)
+            }
             return pins[index]?.progress?.isComplete == true
         }
     }

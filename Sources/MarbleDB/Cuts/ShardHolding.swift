@@ -1,0 +1,81 @@
+package import MarbleRaft
+package import MarbleReplication
+import MarbleStore
+
+/// What one node holds of a partitioned table at one index.
+package struct ShardHolding: Sendable, Equatable, Codable {
+    package struct Size: Sendable, Equatable, Codable {
+        package var rowCount: Int
+        package var byteCount: Int
+    }
+
+    /// The table's write ID, which is the same on all nodes.
+    package var tableID: UInt64
+    /// By shard; nil for a shard that the node doesn't hold.
+    package var sizes: [Size?]
+
+    package var shardCount: Int { sizes.count }
+    package var held: ShardSet { ShardSet(shards: sizes.indices.lazy.filter { sizes[$0] != nil }) }
+    package var missing: ShardSet { ShardSet.all(shardCount).subtracting(held) }
+
+    /// Whether values from another node are in range, so that their sums can't overflow.
+    package var isWellFormed: Bool {
+        let range = 0..<1 << 56
+        return (1...ShardPool.countMax).contains(shardCount)
+            && sizes.compactMap(\.self).allSatisfy {
+                range.contains($0.rowCount) && range.contains($0.byteCount)
+            }
+    }
+
+    /// Whether both describe the same table with the same shard map.
+    package func isCompatible(with other: ShardHolding) -> Bool {
+        tableID == other.tableID && shardCount == other.shardCount
+    }
+}
+
+extension DatabaseState {
+    /// What this node holds of the partitioned tables, by their own names.
+    package var holdings: [String: ShardHolding] {
+        var holdings: [String: ShardHolding] = [:]
+        for (table, capture) in tables.values {
+            guard let shards = capture.shards else { continue }
+            holdings[table.name] = ShardHolding(
+                tableID: table.writeID,
+                sizes: zip(shards.captures, shards.held).map { rows, isHeld in
+                    isHeld ? .init(rowCount: rows.rowCount, byteCount: rows.byteCount) : nil
+                })
+        }
+        return holdings
+    }
+
+    /// Whether this node lacks a shard of one of the tables.
+    package var hasMissingShards: Bool {
+        tables.values.contains { !$0.capture.missingShards.isEmpty }
+    }
+}
+
+extension TableDescription {
+    /// The same table with the totals of shards on several nodes.
+    package func with(rowCount: Int, byteCount: Int) -> TableDescription {
+        TableDescription(
+            id: id, name: name, schema: schema, schemaMessage: schemaMessage,
+            primaryKey: primaryKey, partitionBy: partitionBy, rowCount: rowCount,
+            byteCount: byteCount, changedIndex: changedIndex)
+    }
+}
+
+extension Database {
+    /// Some tables of a pinned snapshot. Throws `notFound` if this node doesn't have the pin.
+    ///
+    /// - Parameter names: as for `state(of:)`.
+    package func state(
+        of names: [String]?, pinnedAt index: RaftIndex
+    ) throws(DatabaseError) -> DatabaseState {
+        let pin = try pins.pinned(index)
+        return DatabaseState(
+            index: index,
+            tables: try DatabaseState.tables(names, in: pin.catalog).compactMapValues { table in
+                pin.captures[table.id].map { (table, $0) }
+            })
+    }
+}
