@@ -5,6 +5,10 @@ internal import NIOCore
 package protocol DatabaseCalls: Sendable {
     /// Reads what a ticket stands for.
     func get(_ ticket: FlightTicket) async throws(FlightError) -> FlightReader<FlightData>
+    /// The same at the nodes that suit the read best. Together, the streams have all rows.
+    func get(
+        _ ticket: FlightTicket, _ routing: ReadRouting
+    ) async throws(FlightError) -> [FlightReader<FlightData>]
     /// Writes a batch, with its options, and returns the answers.
     func put(
         _ batch: ArrowRecordBatch, to table: String, options: String
@@ -15,6 +19,25 @@ package protocol DatabaseCalls: Sendable {
     func schema(of table: String) async throws(FlightError) -> ArrowSchema
     /// Ends the calls, and what was opened for them.
     func close() async
+}
+
+extension DatabaseCalls {
+    package func get(
+        _ ticket: FlightTicket, _ routing: ReadRouting
+    ) async throws(FlightError) -> [FlightReader<FlightData>] {
+        [try await get(ticket)]
+    }
+}
+
+/// Which nodes a read should go to.
+package enum ReadRouting: Sendable {
+    case anyNode
+    /// One that the application has named, because the result depends on the node, or the call can't be repeated.
+    case configuredNode
+    /// A replica of the rows' shard if the condition is a key lookup, otherwise any node.
+    case filter(table: String, condition: String, parameters: [any Encodable & Sendable])
+    /// The locations of the endpoints of the table's flight.
+    case parallel(table: String)
 }
 
 extension FlightClient: DatabaseCalls {

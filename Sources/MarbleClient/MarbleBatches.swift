@@ -11,6 +11,7 @@ public struct MarbleBatches: AsyncSequence, Sendable {
     let ticket: Result<String, FlightError>
     let table: String?
     let isWrite: Bool
+    let routing: ReadRouting
 
     /// Creates an iterator. The read starts when the first batch is requested.
     public func makeAsyncIterator() -> AsyncIterator {
@@ -29,7 +30,7 @@ public struct MarbleBatches: AsyncSequence, Sendable {
         var iterator = makeAsyncIterator()
         var batches: [ArrowRecordBatch] = []
         while let batch = try await iterator.next() { batches.append(batch) }
-        if batches.isEmpty, let schema = iterator.decoder.schema { batches = [.empty(schema)] }
+        if batches.isEmpty, let schema = iterator.schema { batches = [.empty(schema)] }
         return (batches, iterator.index)
     }
 
@@ -37,9 +38,15 @@ public struct MarbleBatches: AsyncSequence, Sendable {
     public struct AsyncIterator: AsyncIteratorProtocol {
         private struct Summary: Decodable { var index: UInt64 }
 
+        private struct Stream {
+            var messages: FlightReader<FlightData>.AsyncIterator
+            var decoder = FlightBatchDecoder()
+        }
+
         let read: MarbleBatches
-        private var messages: FlightReader<FlightData>.AsyncIterator?
-        fileprivate var decoder = FlightBatchDecoder()
+        /// The streams that haven't ended; nil before the read has started. They are read in turn, while the others buffer.
+        private var streams: [Stream]?
+        fileprivate var schema: ArrowSchema?
         fileprivate var index: UInt64 = 0
 
         init(read: MarbleBatches) { self.read = read }
@@ -54,18 +61,25 @@ public struct MarbleBatches: AsyncSequence, Sendable {
             isolation actor: isolated (any Actor)?
         ) async throws(MarbleDatabaseError) -> ArrowRecordBatch? {
             do throws(FlightError) {
-                if messages == nil {
+                if streams == nil {
                     let ticket = FlightTicket(try read.ticket.get())
-                    messages = try await read.database.calls.get(ticket).makeAsyncIterator()
+                    streams = try await read.database.calls.get(ticket, read.routing)
+                        .map { Stream(messages: $0.makeAsyncIterator()) }
                 }
-                while let data = try await messages?.next(isolation: actor) {
+                while streams?.isEmpty == false {
+                    // A stream that fails stays first, so that the read can't continue without it.
+                    let data = try await streams?[0].messages.next(isolation: actor)
+                    guard var stream = streams?.removeFirst(), let data else { continue }
+                    defer { streams?.append(stream) }
                     // The last message has no rows, and says what was read.
                     let bytes = data.appMetadata.readableBytesView
                     if !bytes.isEmpty {
                         let summary = try? JSONDecoder().decode(Summary.self, from: Data(bytes))
                         index = summary?.index ?? index
                     }
-                    if let batch = try decoder.decode(data), batch.rowCount > 0 { return batch }
+                    let batch = try stream.decoder.decode(data)
+                    schema = stream.decoder.schema
+                    if let batch, batch.rowCount > 0 { return batch }
                 }
                 return nil
             } catch {

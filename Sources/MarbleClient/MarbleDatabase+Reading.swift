@@ -47,15 +47,49 @@ extension MarbleDatabase {
         _ parameters: [any Encodable & Sendable] = [], order: MarbleOrder? = nil,
         limit: Int? = nil, consistency: MarbleConsistency = .linearizable
     ) -> MarbleBatches {
+        var ticket = Self.scan(table, columns, condition, parameters)
+        ticket["order"] = order?.rawValue
+        ticket["limit"] = limit
+        if consistency != .linearizable { ticket["consistency"] = consistency.rawValue }
+        let routing: ReadRouting =
+            switch (consistency, condition) {
+            case (.stale, _): .configuredNode
+            case (.linearizable, nil): .anyNode
+            case (.linearizable, let condition?):
+                .filter(table: table, condition: condition, parameters: parameters)
+            }
+        return MarbleBatches(
+            database: self, ticket: Self.text(of: ticket), table: table, isWrite: false,
+            routing: routing)
+    }
+
+    /// Reads a large table from several nodes at once. The batches are in no particular order, and
+    /// come from a single linearizable snapshot.
+    ///
+    /// Each shard of a partitioned table is read from one of its replicas. The read pins a snapshot
+    /// first, and buffers up to 8 MiB per shard, so prefer
+    /// ``read(_:columns:where:_:order:limit:consistency:)`` for small results. The parameters are
+    /// the same as for that method.
+    public func readInParallel(
+        _ table: String, columns: [String]? = nil, where condition: String? = nil,
+        _ parameters: [any Encodable & Sendable] = []
+    ) -> MarbleBatches {
+        var ticket = Self.scan(table, columns, condition, parameters)
+        ticket["order"] = MarbleOrder.any.rawValue
+        return MarbleBatches(
+            database: self, ticket: Self.text(of: ticket), table: table, isWrite: false,
+            routing: .parallel(table: table))
+    }
+
+    private static func scan(
+        _ table: String, _ columns: [String]?, _ condition: String?,
+        _ parameters: [any Encodable & Sendable]
+    ) -> [String: any Encodable] {
         var ticket: [String: any Encodable] = ["table": table]
         ticket["columns"] = columns
         ticket["where"] = condition
         if !parameters.isEmpty { ticket["params"] = parameters.map(ConditionParameter.init) }
-        ticket["order"] = order?.rawValue
-        ticket["limit"] = limit
-        if consistency != .linearizable { ticket["consistency"] = consistency.rawValue }
-        return MarbleBatches(
-            database: self, ticket: Self.text(of: ticket), table: table, isWrite: false)
+        return ticket
     }
 
     /// Reads rows and decodes them as values of a type, matching properties to columns by name.
@@ -85,7 +119,8 @@ extension MarbleDatabase {
         _ sql: String, _ parameters: [any Encodable & Sendable] = []
     ) -> MarbleBatches {
         MarbleBatches(
-            database: self, ticket: Self.ticket(sql, parameters), table: nil, isWrite: false)
+            database: self, ticket: Self.ticket(sql, parameters), table: nil, isWrite: false,
+            routing: .anyNode)
     }
 
     /// Runs a SQL query and decodes its result as values of a type.
@@ -102,7 +137,8 @@ extension MarbleDatabase {
         _ sql: String, _ parameters: [any Encodable & Sendable] = []
     ) async throws(MarbleDatabaseError) -> Int {
         let statement = MarbleBatches(
-            database: self, ticket: Self.ticket(sql, parameters), table: nil, isWrite: true)
+            database: self, ticket: Self.ticket(sql, parameters), table: nil, isWrite: true,
+            routing: .configuredNode)
         var count = 0
         for batch in try await statement.collect().batches {
             guard let rows = batch.column("rows"), rows.type == .int64, batch.rowCount == 1 else {

@@ -27,6 +27,10 @@ public final class MarbleDatabase: Sendable {
     var calls: any DatabaseCalls { openCalls.withLock { $0 } ?? ClosedCalls() }
 
     /// Connects to a node of a cluster.
+    ///
+    /// If the cluster's shards are on subsets of its nodes, the database discovers the other nodes
+    /// in the background. It then spreads its calls over those that it can reach, and sends key
+    /// lookups to a replica of the key's shard.
     /// - Parameters:
     ///   - endpoint: `host:port`, or `[address]:port` for IPv6.
     ///   - tls: The TLS configuration, or `nil` for plaintext.
@@ -66,7 +70,7 @@ public final class MarbleDatabase: Sendable {
                 await client.close()
                 throw error
             }
-            return MarbleDatabase(client)
+            return MarbleDatabase(RoutedCalls(client))
         } catch {
             throw MarbleDatabaseError(error)
         }

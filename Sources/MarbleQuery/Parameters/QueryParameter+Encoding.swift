@@ -1,11 +1,11 @@
 internal import Foundation
-internal import MarbleArrow
+package import MarbleArrow
 
 extension QueryParameter {
     /// The value that a Swift program gives for a `?`, as it would come to a database in JSON.
     ///
     /// - Parameter number: its place among the parameters, from 1.
-    init(_ value: any Encodable, number: Int) throws(ArrowError) {
+    package init(_ value: any Encodable, number: Int) throws(ArrowError) {
         let json = (try? JSONEncoder().encode(ConditionParameter(value))) ?? Data()
         switch json.first ?? 0 {
         case UInt8(ascii: "n"): self = .null

@@ -6,7 +6,7 @@ import MarbleClient
 struct RegistersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "registers",
-        abstract: "Reads and writes single rows with MarbleClient, as requested on standard input.",
+        abstract: "Reads and writes rows with MarbleClient, as requested on standard input.",
         discussion: """
             Each line is a request in JSON, and is answered by a line with the rows that were read, or \
             with an error's code and message.
@@ -18,7 +18,7 @@ struct RegistersCommand: AsyncParsableCommand {
     }
 
     private struct Request: Decodable {
-        enum Operation: String, Decodable { case read, write, delete }
+        enum Operation: String, Decodable { case read, scan, write, delete }
 
         var endpoints: [String]
         var table: String
@@ -59,6 +59,10 @@ struct RegistersCommand: AsyncParsableCommand {
             let read = database.read(
                 request.table, as: Row.self, where: "key = ?", [request.row.key])
             for try await row in read { rows.append(row) }
+        case .scan:
+            for try await batch in database.readInParallel(request.table) {
+                rows += try ArrowRowDecoder().decode(from: batch) as [Row]
+            }
         case .write: try await database.write([request.row], to: request.table)
         case .delete: try await database.delete([request.row], from: request.table)
         }
