@@ -136,6 +136,7 @@ peers() {
     need golang-go command -v go
     need golang-etcd-server-dev test -d /usr/share/gocode/src/go.etcd.io/etcd/clientv3
     need g++ command -v g++
+    need iproute2 command -v ss
     install_missing
 }
 
