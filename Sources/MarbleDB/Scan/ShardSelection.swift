@@ -44,7 +44,7 @@ package struct ShardSelection: Sendable, Equatable {
     }
 
     /// The same rows as shards of a table's map; nil unless that is this map, or the result of splitting it.
-    func shards(inMapOf count: Int) -> ShardSet? {
+    package func shards(inMapOf count: Int) -> ShardSet? {
         count.isMultiple(of: shardCount) ? shards.converted(from: shardCount, to: count) : nil
     }
 }
