@@ -212,7 +212,6 @@ let package = Package(
             resources: [
                 .embedInCode("Page/page.html"), .embedInCode("Page/page.css"),
                 .embedInCode("Page/page.js"),
-                .embedInCode("Page/shards.js"),
                 .embedInCode("Page/modules/calls.js"),
                 .embedInCode("Page/modules/clipboard.js"),
                 .embedInCode("Page/modules/cluster.js"),

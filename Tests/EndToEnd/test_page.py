@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 import pyarrow as pa
 import pytest
-from rig.client import Access, read_system, write
+from rig.client import Access, act, read, read_system, write
 from rig.processes import binary, wait_until
 from selenium import webdriver
 from selenium.webdriver.common.keys import Keys
@@ -83,6 +83,39 @@ class Page:
         return self.browser.execute_script(
             "return [...document.querySelectorAll('#rows tbody tr')]"
             ".map((row) => [...row.cells].map((cell) => cell.innerText))"
+        )
+
+    def table(self, selector):
+        """The rows of a table, each as a dictionary from a column's heading to the first line of its cell."""
+        heads, *rows = self.browser.execute_script(
+            "return [...document.querySelector(arguments[0]).rows]"
+            ".map((row) => [...row.cells].map((cell) => cell.innerText.split('\\n')[0]))",
+            selector,
+        )
+        return [dict(zip(heads, row, strict=True)) for row in rows]
+
+    def nodes(self, column):
+        """A column of the table of nodes, by node ID."""
+        return {int(row["Node"].split()[0]): row.get(column) for row in self.table("#members")}
+
+    def rates(self):
+        lines = [each.split("\n") for each in self.texts("#rates div")]
+        return {line[0]: line[1] for line in lines}
+
+    def mock(self, **responses):
+        """Replaces the node's responses to some actions. With None, the action never responds."""
+        self.browser.execute_script(
+            """
+            const responses = JSON.parse(arguments[0]);
+            const real = (window.realFetch ??= window.fetch);
+            window.fetch = async (address, options) => {
+                const body = responses[JSON.parse(options.body).type];
+                if (body === undefined) return real(address, options);
+                return body === null ? new Promise(() => {}) : Response.json([{ body }]);
+            };
+            return import("./modules/monitor.js").then(({ refresh }) => refresh());
+            """,
+            json.dumps(responses),
         )
 
     def requested(self):
@@ -209,7 +242,9 @@ def test_a_transaction_is_open_until_it_is_committed(cluster, open_page, table):
 def test_csv_keeps_texts_and_gives_no_formulas(cluster, open_page):
     page = open_page(cluster.nodes[0])
     page.run("""select '=1+1' as "a,b", 'a "b"' as c, null as d, '' as e, -5 as f, 'x\ny' as g""")
-    lines = page.browser.execute_script("return csv(shown)").split("\r\n")
+    page.browser.execute_script("navigator.clipboard.writeText = (text) => (window.copied = text)")
+    page.click("#copy")
+    lines = page.browser.execute_script("return window.copied").split("\r\n")
     assert lines == ['"a,b",c,d,e,f,g', '\'=1+1,"a ""b""",,"",-5,"x\ny"', ""]
 
 
@@ -228,11 +263,25 @@ def test_earlier_statements_come_back(cluster, open_page):
 
 def test_the_cluster_is_shown(cluster, open_page):
     page = open_page(cluster.followers()[0])
-    page.wait(lambda: len(page.texts("#members li")) == 3, "the members")
+    page.wait(lambda: page.nodes("State") == {1: "live", 2: "live", 3: "live"}, "the members")
     leader = cluster.leader().number
     page.wait(lambda: f"Node {leader} is the leader" in page.text("#cluster-note"), "the leader")
-    page.wait(lambda: "commits/s" in page.text("#rates"), "rates")
-    assert not page.texts("#shards")
+    assert page.nodes("Role")[leader] == "leader"
+    assert not page.texts("#shards") and not page.texts("#moves")
+
+
+def test_rates_follow_writes_and_reads(cluster, open_page, table):
+    node = cluster.nodes[0]
+    page = open_page(node)
+    page.wait(lambda: set(page.rates().values()) == {"0", "0 B"}, "an idle cluster")
+
+    def is_busy():
+        write(node, table, pa.table({"id": range(100)}))
+        read(node, table, limit=100)
+        return not {"0", "0 B", "unknown"} & set(list(page.rates().values())[:3])
+
+    page.wait(is_busy, "commits, writes and reads")
+    assert page.rates()["statements/s on this node"] == "0"
 
 
 def test_shards_and_partition_keys_are_shown(make_cluster, open_page):
@@ -246,10 +295,12 @@ def test_shards_and_partition_keys_are_shown(make_cluster, open_page):
     assert page.texts("#tables .partition") == [f"partitioned by {HOSTILE}, id"]
 
     def shards():
-        return [row.split("\t") for row in page.texts("#shards tbody tr")]
+        return [list(row.values()) for row in page.table("#shard-details")]
 
-    spread = "12 of 12 shards have a leader: 4 on node 1, 4 on node 2, 4 on node 3."
-    wait_until(lambda: page.text("#shards p") == spread, 60, "the page shows even leaders")
+    wait_until(lambda: page.nodes("Leaders") == {1: "4", 2: "4", 3: "4"}, 60, "the page shows even leaders")
+    assert page.text("#shards-note") == "12 of 12 shards have a leader."
+    assert page.nodes("Replicas") == {1: "12", 2: "12", 3: "12"}
+    page.click("#shards summary")
     expected = [
         [str(each["shard"]), f"node {each['leader']}", str(each["rows"]), "healthy"]
         for each in read_system(node, "shards").to_pylist()
@@ -260,16 +311,134 @@ def test_shards_and_partition_keys_are_shown(make_cluster, open_page):
 
     for other in cluster.nodes[1:]:
         other.kill()
-    page.wait(lambda: page.text("#shards p") == "0 of 12 shards have a leader.", "no leaders")
+    page.wait(lambda: page.text("#shards-note") == "0 of 12 shards have a leader.", "no leaders")
     assert {(row[1], row[4]) for row in shards()} == {("none", "no leader")}
+    assert "Shards 0–11 have no known leader" in page.text("#problems")
+
+
+def test_the_loss_of_a_leader_and_then_of_the_quorum_is_explained(make_cluster, open_page):
+    cluster = make_cluster()
+    killed = cluster.leader()
+    write(killed, "orders", pa.table({"id": [1]}))
+    killed.kill()
+    leader = cluster.leader()
+    (follower,) = [each for each in cluster.nodes if each not in (killed, leader)]
+    page = open_page(leader)
+    lags = {killed.number: "unknown", leader.number: "0", follower.number: "0"}
+    page.wait(lambda: page.nodes("Lag") == lags, "that the former leader's lag is unknown")
+    assert re.search(f"Node {killed.number} is (unreachable|down)", page.text("#problems"))
+
+    follower.kill()
+    page.wait(lambda: page.nodes("State")[leader.number] == "no quorum", "that its node has no quorum")
+    assert page.texts("#problems strong")[0] == "No quorum: this node reaches 1 of 3 voters, and needs 2."
+    low, high = sorted((killed.number, follower.number))
+    assert f"Nodes {low}, {high} are unreachable" in page.text("#problems")
+    assert "leader" not in page.nodes("Role").values()
+    page.wait(lambda: page.rates()["commits/s in the cluster"] == "unknown", "that commits are unknown")
 
 
 def test_a_node_that_is_gone_is_named_so(make_cluster, open_page):
     node = make_cluster(size=1).nodes[0]
     page = open_page(node)
-    page.wait(lambda: page.texts("#members li"), "the node")
+    page.wait(lambda: page.nodes("State") == {1: "live"}, "the node")
     node.kill()
     page.wait(lambda: "hasn't answered" in page.text("#offline"), "that the node is gone")
+    assert page.nodes("State") == {1: "was live"}
+    assert re.fullmatch(r"This data is \d+ s old\.", page.text("#age"))
+    page.wait(lambda: set(page.rates().values()) == {"unknown"}, "that the rates are unknown")
+
+
+def test_data_is_old_while_the_node_hangs(cluster, open_page):
+    page = open_page(cluster.nodes[0])
+    page.wait(lambda: page.nodes("State").get(1) == "live", "the node")
+    page.mock(status=None)
+    page.wait(lambda: page.nodes("State")[1] == "was live", "that the state is old")
+    page.wait(lambda: "hasn't answered" in page.text("#offline"), "that the node is silent")
+
+
+def large_cluster(node, down=()):
+    """Responses of node 1 of 30 nodes with 64 shards. Shard s is on node s % 30 + 1 and the two after it."""
+    status = act(node, "status")
+    members = [
+        {
+            "node_id": id, "endpoint": f"localhost:{5000 + id}", "healthy": id not in down, "match_index": None,
+            **dict.fromkeys(("kind", "membership"), "voter" if id <= 3 else "learner"),
+        }
+        for id in range(1, 31)
+    ]  # fmt: skip
+    root = {**status["groups"][0], "leader": {"node_id": 2}, "members": members}
+    nodes = [
+        {
+            "node_id": id, "client_endpoint": f"localhost:{5000 + id}", "zone": "abc"[id % 3],
+            "state": "down" if id in down else "live", "live": id not in down,
+            "bytes": 3 << 30, "disk_free_bytes": 60 << 30, "disk_total_bytes": 100 << 30,
+        }
+        for id in range(1, 31)
+    ]  # fmt: skip
+    shards = []
+    for shard in range(64):
+        replicas = [(shard + step) % 30 + 1 for step in range(3)]
+        holders = [id for id in replicas if id not in down]
+        shards.append({
+            "shard": shard, "leader": holders[0] if len(holders) > 1 else None, "replicas": replicas,
+            "learners": [], "holders": holders, "rows": 1000, "bytes": 1 << 29, "healthy": len(holders) > 1,
+        })  # fmt: skip
+    balance = {
+        "distributed": True, "paused": False, "balanced": not down, "view_age_ms": 100, "view_current": True,
+        "nodes": nodes, "shards": shards, "moves": [], "problems": [],
+    }  # fmt: skip
+    return {"status": {**status, "node_id": 1, "groups": [root]}, "balance": balance}
+
+
+def test_the_placement_of_a_large_cluster_is_shown(cluster, open_page):
+    responses = large_cluster(cluster.nodes[0])
+    balance = responses["balance"]
+    balance["nodes"][8] |= {"zone": HOSTILE, "state": "draining", "disk_free_bytes": 1 << 30}
+    balance["shards"][8]["learners"] = [20]
+    move = {"shard": 8, "from": 9, "to": 20, "reason": "drain"}
+    balance["moves"] = [
+        {**move, "state": "copying", "bytes": 1 << 27, "bytes_total": 1 << 29},
+        {**move, "shard": 7, "to": None, "state": "planned"},
+    ]
+    page = open_page(cluster.nodes[0])
+    page.browser.set_window_size(1280, 900)
+    page.mock(**responses)
+    page.wait(lambda: page.texts("#move-list li") and len(page.nodes("State")) == 30, "the cluster")
+    assert page.table("#members")[8] == {
+        "Node": "9 localhost:5009", "State": "live", "Role": "learner, draining", "Zone": HOSTILE,
+        "Replicas": "6", "Leaders": "2", "Shard data": "3.0 GiB", "Disk free": "1.0 GiB of 100 GiB",
+    }  # fmt: skip
+    assert re.search(r"Disk space is low on nodes? (1, )?9\.", page.text("#problems"))
+    marks = {int(row[""].split()[1]): row["8"] for row in page.table("#shard-map") if row["8"]}
+    assert marks == {9: "●", 10: "○", 11: "○", 20: "+"}
+    frame = page.element("#shards [role=region]")
+    assert frame.get_property("scrollWidth") == frame.get_property("clientWidth")
+    assert [each.split("\n") for each in page.texts("#move-list li")] == [
+        ["Shard 8: node 9 → 20", "drain · copying · 128 MiB of 512 MiB"],
+        ["Shard 7: remove from node 9", "drain · planned"],
+    ]
+    assert page.element("#move-list progress").get_property("position") == 0.25
+    assert not page.browser.find_elements("css selector", "img")
+
+
+def test_failed_shards_are_named_and_old_reports_are_not_trusted(cluster, open_page):
+    responses = large_cluster(cluster.nodes[0], down=(10, 11))
+    page = open_page(cluster.nodes[0])
+    page.mock(**responses)
+    page.wait(lambda: "Nodes 10, 11 are down." in page.text("#problems"), "the failed nodes")
+    problems = page.texts("#problems p")
+    offline = "Replicas are offline on nodes 10, 11."
+    assert problems[0] == f"Shards 8, 9, 38, 39 have no known leader. Writes to these shards fail. {offline}"
+    assert f"Shards 7, 10, 37, 40 have reduced redundancy. {offline}" in problems
+    assert page.nodes("Disk free")[10] == "was 60 GiB of 100 GiB"
+
+    responses["balance"] |= {"view_age_ms": 300_000, "view_current": False}
+    page.mock(**responses)
+    page.wait(lambda: "reports of the other nodes are 5 min" in page.text("#age"), "the age of the reports")
+    assert page.text("#shards-note") == "The current state of the 64 shards is unknown."
+    assert "no known leader" not in page.text("#problems")
+    assert page.nodes("Leaders")[5] == "was 2"
+    assert (page.nodes("State")[9], page.nodes("State")[10]) == ("reachable", "unreachable")
 
 
 def test_a_token_opens_the_page(make_cluster, open_page, tmp_path):
@@ -291,7 +460,7 @@ def test_a_token_opens_the_page(make_cluster, open_page, tmp_path):
     page.wait(lambda: "the token is unknown" in page.text("#login-error"), "that the token is wrong")
     page.element("#token").clear()
     page.element("#token").send_keys(tokens["reader"], Keys.ENTER)
-    page.wait(lambda: page.texts("#members li") and not page.texts("#login"), "the node")
+    page.wait(lambda: page.nodes("State") and not page.texts("#login"), "the node")
     page.run("select 6 * 7 as answer")
     assert page.rows() == [["42"]]
     assert "role doesn't permit" in page.run("create table mine (id bigint primary key)")

@@ -7,8 +7,37 @@ enum NodePage {
         resource("/", "text/html", PackageResources.page_html),
         resource("/page.css", "text/css", PackageResources.page_css),
         resource("/page.js", "text/javascript", PackageResources.page_js),
-        resource("/shards.js", "text/javascript", PackageResources.shards_js),
+        module("calls", PackageResources.calls_js),
+        module("clipboard", PackageResources.clipboard_js),
+        module("cluster", PackageResources.cluster_js),
+        module("columns", PackageResources.columns_js),
+        module("csv", PackageResources.csv_js),
+        module("dom", PackageResources.dom_js),
+        module("editor", PackageResources.editor_js),
+        module("format", PackageResources.format_js),
+        module("history", PackageResources.history_js),
+        module("login", PackageResources.login_js),
+        module("monitor", PackageResources.monitor_js),
+        module("moves", PackageResources.moves_js),
+        module("nodes", PackageResources.nodes_js),
+        module("placement", PackageResources.placement_js),
+        module("plot", PackageResources.plot_js),
+        module("problems", PackageResources.problems_js),
+        module("rates", PackageResources.rates_js),
+        module("reader", PackageResources.reader_js),
+        module("result", PackageResources.result_js),
+        module("runner", PackageResources.runner_js),
+        module("series", PackageResources.series_js),
+        module("source", PackageResources.source_js),
+        module("statements", PackageResources.statements_js),
+        module("storage", PackageResources.storage_js),
+        module("tables", PackageResources.tables_js),
+        module("ticks", PackageResources.ticks_js),
     ]
+
+    private static func module(_ name: String, _ bytes: [UInt8]) -> FlightHTTPResource {
+        resource("/modules/\(name).js", "text/javascript", bytes)
+    }
 
     private static func resource(
         _ path: String, _ type: String, _ bytes: [UInt8]

@@ -15,15 +15,13 @@ function quorumOf(root) {
 }
 
 /** The nodes' reports, which the leader collects and `balance` returns, with their age in milliseconds. */
-function reportsOf(balance, status, now) {
+function reportsOf(balance, now) {
     if (!balance.value) return null;
-    const viewAge = balance.value.view_age_ms ?? null;
-    // Nodes report twice per election timeout.
-    const ageMax = Math.max(3000, 2 * status.settings.election_timeout_ms);
+    const viewAge = balance.value.view_age_ms;
     return {
         ...balance.value,
         age: viewAge === null ? null : viewAge + Math.max(0, now - balance.receivedAt),
-        isOld: balance.isOld(now) || viewAge === null || viewAge > ageMax,
+        isOld: balance.isOld(now) || !balance.value.view_current,
     };
 }
 
@@ -46,8 +44,8 @@ function ownState({ quorum, leader, flaws }, health) {
     return flaws.length > 0 ? "degraded" : "live";
 }
 
-function peerState({ leader, reports }, member, reported) {
-    if (reported === "down" || reported === "dead") return reported;
+function peerState({ leader, reports }, member, report) {
+    if (report?.live === false && !reports.isOld) return report.state === "dead" ? "dead" : "down";
     if (!member.healthy) return "unreachable";
     // An open connection doesn't show that a node can serve.
     return leader === null || (reports?.distributed && reports.isOld) ? "reachable" : "live";
@@ -64,7 +62,7 @@ function describeNode(cluster, root, member, health, metrics) {
     const { reports } = cluster;
     const isHere = member.node_id === cluster.id;
     const report = reports?.nodes.find(({ node_id }) => node_id === member.node_id);
-    const state = isHere ? ownState(cluster, health) : peerState(cluster, member, !reports?.isOld && report?.state);
+    const state = isHere ? ownState(cluster, health) : peerState(cluster, member, report);
     const isAbsent = ["unreachable", "down", "dead"].includes(state);
     // Every report includes the size of the disk.
     const hasReported = Boolean(report?.disk_total_bytes);
@@ -110,15 +108,15 @@ function localShards(groups, metrics) {
 }
 
 /** Adds `state`, and `missing`: the replicas that are absent or have no current copy. */
-function judgeShard(shard, nodes, isOld) {
+function judgeShard(shard, nodes, isUnknown) {
     const isAbsent = (id) => nodes.get(id)?.isAbsent ?? true;
     const lacksCopy = (id) => !shard.holders.includes(id) && !nodes.get(id).isWitness;
     const missing = shard.replicas.filter((id) => isAbsent(id) || lacksCopy(id));
-    const leader = shard.leader ?? null;
+    const leader = shard.available === false && shard.holders.length > 0 ? null : shard.leader;
     let state = "healthy";
-    if (isOld) state = "unknown";
-    else if (leader === null) state = "no leader";
+    if (isUnknown) state = "unknown";
     else if (shard.holders.length === 0) state = "no current copy";
+    else if (leader === null) state = "no leader";
     else if (missing.length > 0 || !shard.healthy) state = "degraded";
     const size = shard.holders.length === 0 ? { rows: null, bytes: null } : {};
     return { ...shard, ...size, leader, missing, state, isUnavailable: ["no leader", "no current copy"].includes(state) };
@@ -141,7 +139,7 @@ export function describeCluster(sources, now) {
         quorum,
         leader: quorum.isLost ? null : leaderOf(root),
         flaws: flawsOf(health),
-        reports: reportsOf(sources.balance, status, now),
+        reports: reportsOf(sources.balance, now),
         failures: [sources.health, sources.metrics, sources.balance]
             .filter(({ error }) => !isOld && error && !error.isSilence)
             .map(({ action, error }) => ({ action, message: error.message })),
@@ -152,7 +150,9 @@ export function describeCluster(sources, now) {
     const nodes = root.members.map((member) => describeNode(cluster, root, member, health, metrics));
     const byID = new Map(nodes.map((node) => [node.id, node]));
     const areShardsOld = isOld || Boolean(reports?.distributed && reports.isOld);
-    const shards = (reports?.distributed ? reports.shards : localShards(groups, metrics))
-        .map((shard) => judgeShard(shard, byID, areShardsOld));
+    const unreported = reports?.problems.flatMap(({ condition, shards }) => (condition === "unreported" ? shards : [])) ?? [];
+    // In a distributed cluster, `status` lists only this node's shards.
+    const shards = (reports?.distributed ? reports.shards : status.distributed ? [] : localShards(groups, metrics))
+        .map((shard) => judgeShard(shard, byID, areShardsOld || unreported.includes(shard.shard)));
     return { ...cluster, nodes, shards, areShardsOld };
 }

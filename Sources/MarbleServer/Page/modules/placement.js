@@ -8,7 +8,7 @@ const marks = {
     leader: ["●", "leader"],
     replica: ["○", "replica"],
     learner: ["+", "learner (joining or leaving)"],
-    outdated: ["!", "copy out of date"],
+    outdated: ["!", "no current copy known"],
     offline: ["×", "offline"],
 };
 

@@ -32,11 +32,11 @@ function missingReplicas(shards, nodes) {
     const absent = missing.filter((id) => !stale.includes(id));
     return [
         absent.length > 0 && `Replicas are offline on ${named("node", absent)}.`,
-        stale.length > 0 && `Copies are out of date on ${named("node", stale)}.`,
+        stale.length > 0 && `No current copy is known on ${named("node", stale)}.`,
     ].filter(Boolean).join(" ");
 }
 
-function shardProblems({ shards, nodes }) {
+function shardProblems({ shards, nodes, reports }) {
     const kinds = [
         ["no leader", critical, "no known leader", "Writes to these shards fail."],
         ["no current copy", critical, "no current copy", "Reads of these shards fail."],
@@ -46,9 +46,10 @@ function shardProblems({ shards, nodes }) {
         const affected = shards.filter((shard) => shard.state === state);
         if (affected.length === 0) return [];
         const replicas = `The replicas are on ${named("node", affected.flatMap((shard) => shard.replicas))}.`;
+        const remedy = reports?.problems.find((each) => each.shards.includes(affected[0].shard))?.remedy;
         return problem(
             `${capitalized(named("shard", numbersOf(affected)))} ${verb(affected, "has", "have")} ${lack}.`,
-            `${effect} ${missingReplicas(affected, nodes) || replicas}`.trim());
+            `${effect} ${missingReplicas(affected, nodes) || replicas} ${remedy ? `${capitalized(remedy)}.` : ""}`.trim());
     });
 }
 
