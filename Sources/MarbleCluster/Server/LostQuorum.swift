@@ -46,6 +46,15 @@ public struct LostQuorum: Sendable {
     /// - Throws: `RaftError` with code `.storage` in the same cases as `inspect`, if the node is a
     ///   witness or isn't a member, or if the disk can't be written.
     public static func recover(dataDirectory: String) throws(RaftError) -> LostQuorum {
+        try recover(dataDirectory: dataDirectory, lost: nil)
+    }
+
+    /// The same, but only some members are removed. The others stay as learners, because they have shards that this node lacks.
+    ///
+    /// - Parameter lost: nil for all other members.
+    package static func recover(dataDirectory: String, lost: [RaftNodeID]?) throws(RaftError)
+        -> LostQuorum
+    {
         try opening(dataDirectory) { opened throws(RaftError) in
             let found = opened.found
             guard !found.isOutsider else {
@@ -63,10 +72,15 @@ public struct LostQuorum: Sendable {
                     "node \(found.nodeID) is a witness, whose directory has no tables; recover another node's directory"
                 )
             }
-            let alone = found.members.keeping(found.nodeID, endpoint: opened.identity.endpoint)
-            let shards = try found.members.shardPool.map { pool throws(RaftError) in
+            let endpoint = opened.identity.endpoint
+            let alone =
+                lost.map { found.members.keeping(found.nodeID, endpoint: endpoint, losing: $0) }
+                ?? found.members.keeping(found.nodeID, endpoint: endpoint)
+            // The planner recovers placed shards once the node runs.
+            let unplaced = found.members.shardPool.flatMap { $0.placements == nil ? $0 : nil }
+            let shards = try unplaced.map { pool throws(RaftError) in
                 try RaftShards.open(
-                    pool, store: opened.store, fileSystem: opened.fileSystem,
+                    0..<pool.count, store: opened.store, fileSystem: opened.fileSystem,
                     dataDirectory: dataDirectory, soleMember: found.nodeID)
             }
             try opened.store.truncateSuffix(group: groupID, from: found.lastIndex + 1)
@@ -80,9 +94,10 @@ public struct LostQuorum: Sendable {
             try opened.store.sync()
             var identity = opened.identity
             identity.membership = alone
-            identity.firstMajority = nil
-            identity.peers = [:]
-            identity.peerRecords = [:]
+            if alone.members.count == 1 { identity.firstMajority = nil }
+            let kept = Set(alone.members.map { String($0.nodeID) })
+            identity.peers = identity.peers.filter { kept.contains($0.key) }
+            identity.peerRecords = identity.peerRecords.filter { kept.contains($0.key) }
             identity.isProven = true
             identity.hasForgotten = false
             identity.divergence = nil
@@ -134,7 +149,8 @@ public struct LostQuorum: Sendable {
         let members = recovered.members.last?.members ?? identity.lastMembers
         let log = try store.recovery(group: groupID)
         let unresolved =
-            try members.shardPool == nil || identity.isWitness
+            try members.shardPool == nil || members.shardPool?.placements != nil
+            || identity.isWitness
             ? nil
             : StoredLinks(store).firstUnresolved(
                 ofGroup: groupID, from: recovered.snapshotIndex + 1, through: log.lastIndex)

@@ -73,7 +73,9 @@ struct MemberChange: Sendable {
             guard member.kind != .voter else { return driver.members }
             return driver.members.changing(nodeID, to: .voter)
         }
-        if members.shardPool != nil, !onlyChecks { try await waitForShards(toPromote: nodeID) }
+        if let pool = members.shardPool, pool.placements == nil, !onlyChecks {
+            try await waitForShards(toPromote: nodeID)
+        }
         return members
     }
 
@@ -108,29 +110,74 @@ struct MemberChange: Sendable {
     }
 
     /// Records a pool of shards, unless there is one.
-    func addShards(count: Int) async throws {
+    ///
+    /// - Parameter placements: gives the nodes of each shard; nil if every shard is to be on every node.
+    func addShards(count: Int, placements: @escaping @Sendable (RaftMembers) -> [ShardPlacement]?)
+        async throws
+    {
         _ = try await change { driver throws(RaftError) in
             var members = driver.members
             guard driver.areMembersSettled else {
                 throw RaftError(.superseded, "a membership change is in progress; try again later")
             }
             members.shardPool =
-                members.shardPool ?? ShardPool(count: count, founders: members.membership)
+                members.shardPool ?? placements(members).map {
+                    ShardPool($0, root: members.membership)
+                }
+                ?? ShardPool(count: count, founders: members.membership)
             return members
+        }
+    }
+
+    /// Changes the pool of shards.
+    func changePool(_ edit: @escaping @Sendable (inout ShardPool) throws(RaftError) -> Void)
+        async throws
+    {
+        let isPlaced = peers.shards?.pool?.placements != nil
+        guard isPlaced || peers.memberFeatures.contains(.placement) else {
+            throw RaftError(
+                .unavailable,
+                "not all nodes are known to support the placement of shards; run the same version on all nodes, and let each connect at least once"
+            )
+        }
+        _ = try await change(checksFeatures: false) { driver throws(RaftError) in
+            var members = driver.members
+            guard var pool = members.shardPool else {
+                throw RaftError(
+                    .unavailable, "the cluster has no shards; create a partitioned table first")
+            }
+            try edit(&pool)
+            members.shardPool = pool
+            return members
+        }
+    }
+
+    /// Removes members whose disks are lost, without draining them.
+    func removeLost(_ nodeIDs: [RaftNodeID]) async throws {
+        _ = try await change { driver throws(RaftError) in
+            nodeIDs.reduce(driver.members) { $0.removing($1) }
         }
     }
 
     /// Makes a change that also removes a member.
     ///
     /// A removed node stops at once, but shards need its vote until they have copied the change. So where there are shards, a voter
-    /// becomes a learner first.
+    /// becomes a learner first. Where the shards are placed, the node is drained instead.
     private func change(
         removing nodeID: RaftNodeID, onlyChecks: Bool,
         _ target: @escaping @Sendable (RaftDriver) throws(RaftError) -> RaftMembers
     ) async throws -> RaftMembers {
         while true {
+            if !onlyChecks, peers.shards?.pool?.placements != nil {
+                _ = try await change(removing: nodeID, onlyChecks: true, target)
+                try await ShardDrain(change: self, nodeID: nodeID).run()
+            }
             let members = try await change(onlyChecks: onlyChecks) { driver throws(RaftError) in
                 let next = try target(driver)
+                if let pool = next.shardPool, pool.placements != nil {
+                    return onlyChecks || pool.shards(of: nodeID).isEmpty
+                        ? next.removing(nodeID) : driver.members
+                }
                 return next.shardPool != nil && next[nodeID]?.kind == .voter && !onlyChecks
                     ? next.changing(nodeID, to: .learner) : next.removing(nodeID)
             }
@@ -189,10 +236,10 @@ struct MemberChange: Sendable {
     ///
     /// - Parameter onlyChecks: returns as soon as the change could begin, and leaves the log alone.
     private func change(
-        onlyChecks: Bool = false,
+        onlyChecks: Bool = false, checksFeatures: Bool = true,
         _ target: @escaping @Sendable (RaftDriver) throws(RaftError) -> RaftMembers
     ) async throws -> RaftMembers {
-        guard peers.memberFeatures.contains(.members) else {
+        guard !checksFeatures || peers.memberFeatures.contains(.members) else {
             throw RaftError(
                 .unavailable,
                 """
@@ -202,7 +249,7 @@ struct MemberChange: Sendable {
             )
         }
         let deadline = ContinuousClock.now + group.changeTimeout
-        var wanted: RaftMembers?
+        var wanted: Begun?
         var obstacle = "another membership change is in progress; try again later"
         while true {
             let isWanted = wanted
@@ -214,7 +261,7 @@ struct MemberChange: Sendable {
             }.get()
             switch step {
             case .done(let members): return members
-            case .begun(let members): wanted = members
+            case .begun(let begun): wanted = begun
             case .waiting: break
             case .lacking: obstacle = Self.lacking
             case .shardsLag: obstacle = Self.shardsLag
@@ -247,21 +294,36 @@ struct MemberChange: Sendable {
         when marble status shows that all shards have leaders and all nodes have caught up
         """
 
+    /// A change that is in the log.
+    private struct Begun: Sendable {
+        var members: RaftMembers
+        var index: RaftIndex
+        var term: RaftTerm
+
+        /// The planner may have changed the pool again right afterward.
+        func isComplete(in driver: RaftDriver) -> Bool {
+            if driver.areMembersSettled, driver.members == members { return true }
+            let committed = driver.committedMembers
+            return driver.core.term == term && driver.core.commitIndex >= index
+                && committed.outgoingVoters.isEmpty && committed.members == members.members
+        }
+    }
+
     private enum Step: Sendable {
         case shardsLag
         case waiting
         /// The voters that there would be lack entries.
         case lacking
-        case begun(RaftMembers)
+        case begun(Begun)
         case done(RaftMembers)
     }
 
     private func step(
-        _ driver: RaftDriver, _ wanted: RaftMembers?, onlyChecks: Bool,
+        _ driver: RaftDriver, _ wanted: Begun?, onlyChecks: Bool,
         _ target: (RaftDriver) throws(RaftError) -> RaftMembers
     ) throws(RaftError) -> Step {
         if let wanted {
-            if driver.areMembersSettled, driver.members == wanted { return .done(wanted) }
+            if wanted.isComplete(in: driver) { return .done(wanted.members) }
             guard driver.core.role == .leader else {
                 throw RaftError(
                     .outcomeUnknown,
@@ -290,7 +352,9 @@ struct MemberChange: Sendable {
         let rejection = driver.changeMembers(to: peers.identifying(next), now: RaftGroup.now())
         group.flush()
         switch rejection {
-        case nil: return .begun(next)
+        case nil:
+            return .begun(
+                Begun(members: next, index: driver.core.membershipIndex, term: driver.core.term))
         case .changing, .notReady: return .waiting
         case .notLeader, .malformed:
             throw RaftError(.unavailable, rejection?.description ?? "")

@@ -8,12 +8,14 @@ struct PeerDownload: Sendable {
     let transport: ArrowFlightTransport
     /// Where files are read and written.
     let thread: BlockingThread
+    /// Returns how long to wait after so many bytes have come.
+    var pause: @Sendable (Int) -> Duration = { _ in .zero }
 
     private static let partTimeMin = Duration.seconds(3)
 
     /// How long other nodes are asked, which may just be starting.
     static let patience = Duration.seconds(30)
-    private static let pause = Duration.milliseconds(500)
+    private static let retryPause = Duration.milliseconds(500)
 
     /// Asks peers in turn until `fetch` succeeds with one, which is returned. One that says `notFound` isn't asked again.
     static func firstThatGives(
@@ -37,7 +39,7 @@ struct PeerDownload: Sendable {
                     failures[peer] = "\(peer): \((error as? RaftError)?.message ?? "\(error)")"
                 }
             }
-            guard ContinuousClock.now < deadline, (try? await Task.sleep(for: pause)) != nil
+            guard ContinuousClock.now < deadline, (try? await Task.sleep(for: retryPause)) != nil
             else { break }
         }
         throw RaftError(.unavailable, peers.compactMap { failures[$0] }.joined(separator: " / "))
@@ -51,12 +53,17 @@ struct PeerDownload: Sendable {
         let client = try transport.client(endpoint)
         let options = FlightCallOptions(metadata: FlightMetadata(clusterHeader: config.clusterID))
         let limit = max(config.electionTimeout * 2, Self.partTimeMin)
-        let thread = thread
+        let (thread, pause) = (thread, pause)
         try await withProgress(every: limit, from: endpoint) { advanced in
             for try await part in try await client.doGet(ticket, options: options) {
                 let body = part.dataBody
                 try await thread.run { try take(body) }
                 advanced()
+                let end = ContinuousClock.now + pause(body.readableBytes)
+                while ContinuousClock.now < end {
+                    try await Task.sleep(until: min(end, .now + limit / 2), clock: .continuous)
+                    advanced()
+                }
             }
         }
     }

@@ -31,6 +31,8 @@ extension RaftGroup: RaftDriverPorts {
 
     var snapshotByteCount: Int? { fileStateMachine?.snapshotByteCount }
 
+    var skippedShards: ShardSet? { shardedStateMachine?.skippedShards }
+
     func makeSnapshot(index: RaftIndex, term: RaftTerm) {
         let name = SnapshotStore.Name(index: index, term: term)
         submit(.capture(name, driver.members(at: index), keeping: driver.offeredIndices, self))
@@ -66,8 +68,13 @@ extension RaftGroup: RaftDriverPorts {
     }
 
     func membersChanged(_ members: RaftMembers, isSettled: Bool) {
+        // The root's entries change also when only the placement of shards does.
+        let isNews =
+            loggedMembers.map { $0.members != members.members || isSettled && !$0.isSettled }
+            ?? true
+        if isNews { loggedMembers = (members.members, isSettled) }
         logger.log(
-            level: isShard ? .debug : .notice,
+            level: isShard || !isNews ? .debug : .notice,
             isSettled ? "the members have changed" : "the members are changing",
             metadata: [
                 "members":
@@ -85,7 +92,7 @@ extension RaftGroup: RaftDriverPorts {
             published.leaderID = leader
             return before
         }
-        groupMetrics.roleChanged(role, term: term, hasLeader: leader != nil)
+        groupMetrics?.roleChanged(role, term: term, hasLeader: leader != nil)
         if role == .candidate, before.role != .candidate, !isShard { metrics.elections.increment() }
         if role == .leader || leader != before.leaderID {
             logger.log(

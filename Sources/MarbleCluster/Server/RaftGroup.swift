@@ -38,7 +38,8 @@ final class RaftGroup: @unchecked Sendable {
     let logger: Logger
     let logLogger: Logger
     let metrics: RaftMetrics
-    let groupMetrics: RaftGroupMetrics
+    /// Nil while this node takes no part in the shard.
+    private(set) var groupMetrics: RaftGroupMetrics?
     let log: LogQueue
     var logWriter: LogWriter { log.writer }
     let snapshots: SnapshotStore
@@ -57,6 +58,7 @@ final class RaftGroup: @unchecked Sendable {
     private(set) var driver: RaftDriver!
     let promptStateMachine: (any RaftPromptStateMachine)?
     let fileStateMachine: (any RaftFileStateMachine)?
+    let shardedStateMachine: (any RaftShardedStateMachine)?
     private let durableStateMachine: (any RaftDurableStateMachine)?
     private let forwardingStateMachine: (any ForwardingStateMachine)?
     /// Jobs that the apply thread has in hand.
@@ -79,6 +81,8 @@ final class RaftGroup: @unchecked Sendable {
     /// How often in a row a snapshot wasn't installed.
     private var installFailureCount = 0
     var isStopped = false
+    /// The members that were last logged, and whether they were settled.
+    var loggedMembers: (members: [RaftMembers.Member], isSettled: Bool)?
 
     enum ApplyJob: Sendable {
         case apply([RaftEntry], RaftGroup)
@@ -103,6 +107,7 @@ final class RaftGroup: @unchecked Sendable {
         self.stateMachine = stateMachine
         promptStateMachine = stateMachine as? any RaftPromptStateMachine
         fileStateMachine = stateMachine as? any RaftFileStateMachine
+        shardedStateMachine = stateMachine as? any RaftShardedStateMachine
         durableStateMachine = stateMachine as? any RaftDurableStateMachine
         forwardingStateMachine = stateMachine as? any ForwardingStateMachine
         self.transferThread = transferThread
@@ -129,8 +134,8 @@ final class RaftGroup: @unchecked Sendable {
             $0.term = recovered.hardState.term
             $0.appliedIndex = recovered.appliedIndex
         }
-        groupMetrics.roleChanged(.follower, term: recovered.hardState.term, hasLeader: false)
-        groupMetrics.applied(recovered.appliedIndex)
+        groupMetrics?.roleChanged(.follower, term: recovered.hardState.term, hasLeader: false)
+        groupMetrics?.applied(recovered.appliedIndex)
         if fileStateMachine != nil || durableStateMachine != nil {
             maintenance = eventLoop.scheduleRepeatedTask(
                 initialDelay: Self.maintenanceInterval, delay: Self.maintenanceInterval
@@ -165,6 +170,20 @@ final class RaftGroup: @unchecked Sendable {
     func join() {
         workers.join()
         transferThread.join()
+    }
+
+    /// Starts or stops the shard's timer and gauges, if this node has joined or left it. On the loop.
+    func followDormancy() {
+        guard driver.isDormant == (groupMetrics != nil) else { return }
+        groupMetrics.take()?.destroy()
+        if !driver.isDormant {
+            groupMetrics = metrics.group(groupID)
+            groupMetrics?.roleChanged(
+                driver.core.role, term: driver.core.term, hasLeader: driver.core.leader != nil)
+            groupMetrics?.committed(driver.core.commitIndex)
+            groupMetrics?.applied(driver.appliedIndex)
+        }
+        flush()
     }
 
     /// For events that are routine in a shard.
@@ -264,14 +283,14 @@ final class RaftGroup: @unchecked Sendable {
 
     private func publishApplied(_ index: RaftIndex) {
         published.withLockedValue { $0.appliedIndex = index }
-        groupMetrics.applied(index)
+        groupMetrics?.applied(index)
     }
 
     private func publishCommit(_ index: RaftIndex) {
         guard index != publishedCommitIndex else { return }
         publishedCommitIndex = index
         published.withLockedValue { $0.commitIndex = index }
-        groupMetrics.committed(index)
+        groupMetrics?.committed(index)
     }
 
     private func publishLease(_ end: RaftInstant?) {

@@ -33,6 +33,15 @@ struct RaftGroupMetrics: Sendable {
         isCandidate.record(role == .candidate || role == .preCandidate ? 1 : 0)
     }
 
+    /// Removes the gauges.
+    func destroy() {
+        for gauge in [
+            term, commitIndex, appliedIndex, hasLeader, isLeader, isCandidate, isFollower,
+        ] {
+            gauge.destroy()
+        }
+    }
+
     func committed(_ index: RaftIndex) { commitIndex.record(index) }
 
     func applied(_ index: RaftIndex) { appliedIndex.record(index) }

@@ -453,6 +453,7 @@ extension RaftPeers: RaftGroupLink {
                 try snapshots.write(name, EmptySnapshot(), members: head.members)
             }
         }
+        try await shards?.custodian.waitUntilDispensable()
         let others = replicas.filter { other in
             other != peer && state.withLockedValue { $0.reaches(other) }
         }

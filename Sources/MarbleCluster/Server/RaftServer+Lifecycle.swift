@@ -66,6 +66,7 @@ extension RaftServer: Service {
             )
         }
         let stateMachine = identity.isWitness ? WitnessStateMachine() : stateMachine
+        (stateMachine as? any RaftShardedStateMachine)?.setNodeID(identity.nodeID)
         let transferThread = BlockingThread(name: "marble-transfer")
         func repairAndOpen(loss: RaftError?) async throws -> OpenedNode {
             if !identity.isWitness {
@@ -109,7 +110,8 @@ extension RaftServer: Service {
         let openedShards = try await NIOThreadPool.singleton.runIfActive { [self] in
             try pool.map {
                 try RaftShards.open(
-                    $0, store: opened.store, fileSystem: fileSystem, dataDirectory: dataDirectory,
+                    0..<$0.count, store: opened.store, fileSystem: fileSystem,
+                    dataDirectory: dataDirectory,
                     soleMember: isAlone == true ? nodeID : nil)
             }
         }
@@ -261,6 +263,9 @@ extension RaftServer: Service {
         if let stateMachine = stateMachine as? any RaftEvolvingStateMachine {
             configuration.isIncompatible = type(of: stateMachine).isIncompatible
             configuration.isExtended = type(of: stateMachine).isExtended
+        }
+        if let stateMachine = stateMachine as? any RaftShardedStateMachine {
+            configuration.needsPlacement = type(of: stateMachine).needsPlacement
         }
         if let stateMachine = stateMachine as? any RaftFileStateMachine {
             configuration.spaceEffect = type(of: stateMachine).spaceEffect

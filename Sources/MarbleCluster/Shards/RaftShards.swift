@@ -14,6 +14,9 @@ package final class RaftShards: @unchecked Sendable {
     private struct Running {
         var groups: [RaftGroup] = []
         var workers: GroupWorkers?
+        /// The root's latest.
+        var members: RaftMembers?
+        var routes = ShardRoutes()
     }
 
     private let root: RaftGroup
@@ -26,6 +29,7 @@ package final class RaftShards: @unchecked Sendable {
     private(set) var coordinator: ShardCoordinator?
     private var ticker: RepeatedTask?
     private var isOpening = false
+    private let movePace = NIOLockedValueBox(TransferPace())
 
     private static let pollInterval = Duration.milliseconds(5)
 
@@ -38,29 +42,34 @@ package final class RaftShards: @unchecked Sendable {
 
     // MARK: Lifecycle
 
-    /// Opens all shards of a pool. Blocking.
+    /// Opens shards. Blocking.
     static func open(
-        _ pool: ShardPool, store: any RaftLogStore, fileSystem: any FileSystem,
+        _ shards: Range<Int>, store: any RaftLogStore, fileSystem: any FileSystem,
         dataDirectory: String, soleMember: RaftNodeID? = nil
     ) throws(RaftError) -> [OpenedShard] {
-        try (0..<pool.count).map { shard throws(RaftError) in
+        try shards.map { shard throws(RaftError) in
             try OpenedShard(
                 shard, store: store, fileSystem: fileSystem, dataDirectory: dataDirectory,
                 soleMember: soleMember)
         }
     }
 
-    /// Starts the shards if the root has committed a pool since the last call. On the loop.
+    /// Follows the root's membership, and starts the shards that it has committed since the last call. On the loop.
     func startIfDue() {
-        guard coordinator == nil, !isOpening, !root.isStopped,
-            let pool = root.driver?.committedMembers.shardPool
+        guard !root.isStopped, let driver = root.driver else { return }
+        running.withLockedValue { $0.members = driver.members }
+        coordinator?.followPlacements()
+        for group in groupsOnLoop { group.followDormancy() }
+        guard !isOpening, let pool = driver.committedMembers.shardPool,
+            pool.count > groupsOnLoop.count
         else { return }
         isOpening = true
+        let added = groupsOnLoop.count..<pool.count
         root.log.submit(
             .call { [self] store in
                 let opened = Result { () throws(RaftError) in
                     try Self.open(
-                        pool, store: store, fileSystem: fileSystem, dataDirectory: dataDirectory)
+                        added, store: store, fileSystem: fileSystem, dataDirectory: dataDirectory)
                 }
                 root.eventLoop.execute { self.didOpen(pool, opened) }
             })
@@ -77,11 +86,13 @@ package final class RaftShards: @unchecked Sendable {
         }
     }
 
-    /// On the loop.
+    /// Starts the next shards of a pool. On the loop.
     func start(_ pool: ShardPool, _ opened: [OpenedShard]) {
         guard !root.isStopped else { return }
-        let workers = GroupWorkers(applyName: "marble-shards", snapshotName: "marble-trim")
-        groupsOnLoop = opened.enumerated().map { number, shard in
+        let workers =
+            running.withLockedValue { $0.workers }
+            ?? GroupWorkers(applyName: "marble-shards", snapshotName: "marble-trim")
+        let added = zip(groupsOnLoop.count..., opened).map { number, shard in
             var logger = root.logger
             logger[metadataKey: "shard"] = "\(number)"
             let group = RaftGroup(
@@ -95,23 +106,34 @@ package final class RaftShards: @unchecked Sendable {
             group.start(configuration, recovered: shard.recovered)
             return group
         }
-        running.withLockedValue { $0 = Running(groups: groupsOnLoop, workers: workers) }
-        coordinator = ShardCoordinator(
-            root: root.driver, shards: groupsOnLoop.map(\.driver), now: RaftGroup.now())
-        for group in groupsOnLoop { group.flush() }
-        root.flush()
-        let interval = TimeAmount(root.driver.configuration.core.heartbeatInterval)
-        ticker = root.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { _ in
-            self.tick()
+        groupsOnLoop += added
+        running.withLockedValue {
+            ($0.groups, $0.workers, $0.members) = (groupsOnLoop, workers, root.driver.members)
         }
+        if let coordinator {
+            coordinator.add(added.map(\.driver), now: RaftGroup.now())
+        } else {
+            coordinator = ShardCoordinator(
+                root: root.driver, shards: added.map(\.driver), now: RaftGroup.now())
+            let interval = TimeAmount(root.driver.configuration.core.heartbeatInterval)
+            ticker = root.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) {
+                _ in
+                self.tick()
+            }
+        }
+        for group in added { group.flush() }
+        root.flush()
         root.logger.info("shards started", metadata: ["count": "\(pool.count)"])
     }
 
     private func tick() {
         guard !root.isStopped else { return stop() }
         coordinator?.tick(now: RaftGroup.now())
-        for group in groupsOnLoop where group.driver.core.role == .leader { group.tick() }
-        if root.driver.core.role == .leader { root.flush() }
+        for group in groupsOnLoop {
+            group.followDormancy()
+            if group.driver.core.role == .leader { group.tick() }
+        }
+        if root.driver.core.role == .leader || root.driver.awaitedLink != nil { root.flush() }
     }
 
     /// Hands over all shards that this node leads, and waits for that at most for the given time.
@@ -151,9 +173,39 @@ package final class RaftShards: @unchecked Sendable {
     /// How many shards run on this node.
     package var count: Int { running.withLockedValue { $0.groups.count } }
 
+    /// The root's latest membership; nil before the node has started.
+    package var members: RaftMembers? { running.withLockedValue { $0.members } }
+
+    /// The pool in that membership.
+    package var pool: ShardPool? { running.withLockedValue { $0.members?.shardPool } }
+
     /// The leader of each shard, as far as this node knows.
-    package var leaders: [RaftNodeID?] {
-        groups.map { $0.published.withLockedValue { $0.leaderID } }
+    package var leaders: [RaftNodeID?] { leaders { routes, shard, _ in routes.leader(of: shard) } }
+
+    /// The node to send each shard's pieces to; nil if there is none to try.
+    package var targets: [RaftNodeID?] { leaders { $0.target(for: $1, $2) } }
+
+    /// - Parameter guess: for a placed shard whose leader this node doesn't hear from.
+    private func leaders(guess: (ShardRoutes, Int, ShardPlacement) -> RaftNodeID?) -> [RaftNodeID?]
+    {
+        let running = running.withLockedValue { $0 }
+        let placements = running.members?.shardPool?.placements ?? []
+        return running.groups.enumerated().map { shard, group in
+            let leader = group.published.withLockedValue { $0.leaderID }
+            guard placements.indices.contains(shard) else { return leader }
+            let isReplica = placements[shard].replicas.contains(peers.nodeID)
+            return (isReplica ? leader : nil) ?? guess(running.routes, shard, placements[shard])
+        }
+    }
+
+    /// A node didn't take a shard's piece, so the next attempt goes to another replica.
+    package func noteFailure(of node: RaftNodeID, for shard: Int) {
+        running.withLockedValue { running in
+            guard let placements = running.members?.shardPool?.placements,
+                placements.indices.contains(shard)
+            else { return }
+            running.routes.noteFailure(of: node, for: shard, placements[shard])
+        }
     }
 
     /// The root's term, if this node knows that term's leader.
@@ -178,8 +230,13 @@ package final class RaftShards: @unchecked Sendable {
     /// Has the root record a pool, unless it has one. Returns once the shards run on this node.
     ///
     /// - Throws: as a membership change does; it needs the root's leader.
-    package func create(count: Int) async throws {
-        try await MemberChange(group: root, peers: peers).addShards(count: count)
+    /// - Parameter placements: gives the nodes of each shard; nil if every shard is to be on every node.
+    package func create(
+        count: Int,
+        placements: @escaping @Sendable (RaftMembers) -> [ShardPlacement]? = { _ in nil }
+    ) async throws {
+        try await MemberChange(group: root, peers: peers).addShards(
+            count: count, placements: placements)
         let deadline = ContinuousClock.now + root.changeTimeout
         while self.count == 0 {
             guard ContinuousClock.now < deadline else {
@@ -213,6 +270,41 @@ package final class RaftShards: @unchecked Sendable {
     package func hold(_ links: [RaftLink]) {
         root.eventLoop.execute { self.coordinator?.hold(links) }
     }
+
+    /// Changes the pool, and returns once that is committed.
+    ///
+    /// - Throws: as a membership change does; it needs the root's leader.
+    package func changePool(_ edit: @escaping @Sendable (inout ShardPool) throws(RaftError) -> Void)
+        async throws
+    {
+        try await MemberChange(group: root, peers: peers).changePool(edit)
+    }
+
+    /// Removes members without draining them. The planner then recovers the shards that have lost their majority.
+    package func removeLost(_ nodeIDs: [RaftNodeID]) async throws {
+        try await MemberChange(group: root, peers: peers).removeLost(nodeIDs)
+    }
+
+    /// The entries that this node's shards have in memory.
+    package func recentPayloads(of links: [RaftLink]) async throws -> [ByteBuffer?] {
+        try await root.eventLoop.submit { [self] in
+            links.map { link in
+                groupsOnLoop.indices.contains(link.shard)
+                    ? groupsOnLoop[link.shard].driver.recentPayload(of: link) : nil
+            }
+        }.get()
+    }
+
+    /// This node's part in placed shards, for the services that move them.
+    package var custodian: ShardCustodian {
+        ShardCustodian(shards: self, root: root, peers: peers, pace: movePace)
+    }
+
+    /// Takes the latest view from the root's leader.
+    package func observe(_ view: ClusterView) {
+        running.withLockedValue { $0.routes.observe(view, shardCount: $0.groups.count) }
+        root.input { _ in self.coordinator?.observe(view, now: RaftGroup.now()) }
+    }
 }
 
 extension RaftShards: RaftGroupLink {
@@ -232,9 +324,7 @@ extension RaftShards: RaftGroupLink {
     func fetchSnapshot(_ name: SnapshotStore.Name, group: RaftGroup, from peer: RaftNodeID)
         async throws
     {
-        let install = ShardSnapshotInstall(
-            root: root, download: peers.download(for: root), peer: peer,
-            endpoint: peers.endpoint(of: peer))
+        let install = ShardSnapshotInstall(root: root, peers: peers, peer: peer)
         try await install.fetch(name, of: group)
     }
 

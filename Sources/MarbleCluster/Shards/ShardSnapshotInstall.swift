@@ -4,24 +4,30 @@ internal import NIOCore
 /// Fetches the snapshot of a shard, which makes this node skip the shard's entries up to it.
 ///
 /// The snapshot is empty: the effect of those entries is in the sender's root snapshot. So this node first needs a root snapshot
-/// that is at least as new, its own or the sender's.
+/// that is at least as new, its own or the sender's. A node of a distributed database fetches the shard's rows afterward instead.
 struct ShardSnapshotInstall {
     let root: RaftGroup
-    let download: PeerDownload
+    let peers: RaftPeers
     let peer: RaftNodeID
-    let endpoint: String
+
+    private var download: PeerDownload { peers.download(for: root) }
+    private var endpoint: String { peers.endpoint(of: peer) }
 
     private static let pollInterval = Duration.milliseconds(100)
 
     func fetch(_ name: SnapshotStore.Name, of shard: RaftGroup) async throws {
         let head = try await download.snapshotHead(name, of: shard.groupID, from: endpoint)
-        if !root.isWitness { try await coverSendersRootSnapshot() }
+        if root.skippedShards != nil, let number = ShardPool.shard(ofGroup: shard.groupID) {
+            try await peers.shards?.custodian.prepareToReplaceLog(of: number)
+        } else if !root.isWitness {
+            try await coverSendersRootSnapshot()
+        }
         try await download.thread.run {
             _ = try shard.snapshots.write(name, EmptySnapshot(), members: head.members)
         }
     }
 
-    private func coverSendersRootSnapshot() async throws {
+    func coverSendersRootSnapshot() async throws {
         let required = try await download.snapshotHead(.newest, from: endpoint).name.index
         while true {
             let coverage = try await root.eventLoop.submit { [root] in

@@ -1,4 +1,4 @@
-/// Shares a number of bytes a second among all files that a node is sending.
+/// Shares a number of bytes a second among all files that a node is sending, or receiving.
 struct TransferPace: Sendable {
     /// 0 for no limit.
     var bytesPerSecond = 0
@@ -17,5 +17,15 @@ struct TransferPace: Sendable {
         let start = max(busyUntil ?? now, now)
         busyUntil = start + .seconds(allowed) / bytesPerSecond
         return (allowed, start - now)
+    }
+
+    /// How long a receiver waits after some bytes, before it takes more.
+    mutating func wait(after byteCount: Int, now: ContinuousClock.Instant) -> Duration {
+        guard bytesPerSecond > 0 else { return .zero }
+        // The time that these bytes took to arrive counts, up to a limit.
+        let earliest = now - .seconds(1) / Self.partsPerSecond
+        let end = max(busyUntil ?? now, earliest) + .seconds(byteCount) / bytesPerSecond
+        busyUntil = end
+        return max(end - now, .zero)
     }
 }

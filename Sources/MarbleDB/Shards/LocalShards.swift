@@ -36,7 +36,9 @@ package struct LocalShards: Sendable {
             let state = distribution.current
             var inventory = Inventory(index: database.lastApplied, layout: state.layout)
             let count = state.layout?.shardCount ?? 0
-            (inventory.held, inventory.unsecured) = (.all(count), state.unsecured)
+            (inventory.held, inventory.unsecured) = (
+                .all(count), state.unsecured.union(state.securing)
+            )
             for copies in tables.compactMap(\.partitioned?.copies) {
                 inventory.hasTables = true
                 for shard in 0..<count {
@@ -54,9 +56,11 @@ package struct LocalShards: Sendable {
         return inventory
     }
 
-    /// Records that a durable snapshot has these shards. Doesn't block.
-    package func secure(_ shards: ShardSet) {
-        distribution.update { $0.unsecured.subtract(shards) }
+    /// Counts the shards that have been gained so far as secured, once `makeSnapshot` has returned.
+    package func secure(by makeSnapshot: () async throws -> Void) async rethrows {
+        distribution.update { ($0.securing, $0.unsecured) = ($0.securing.union($0.unsecured), []) }
+        try await makeSnapshot()
+        distribution.update { $0.securing = [] }
     }
 
     /// Gives up this node's copies. Their files go with the next snapshot, unless a pin or a read has them.

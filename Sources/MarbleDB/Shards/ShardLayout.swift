@@ -40,6 +40,8 @@ final class Distribution: Sendable {
         var fetched: ShardSet = []
         /// The shards that were gained since the last snapshot, which a restart would lose.
         var unsecured: ShardSet = []
+        /// Those that the snapshot in progress will have.
+        var securing: ShardSet = []
     }
 
     private let state = Mutex(State())

@@ -36,7 +36,7 @@ struct ShardStateMachine: Sendable {
         distribution.update { state in
             state.layout = layout
             state.fetched = []
-            state.unsecured = state.unsecured.converted(
+            state.unsecured = state.unsecured.union(state.securing).converted(
                 from: current.shardCount, to: layout.shardCount)
         }
     }

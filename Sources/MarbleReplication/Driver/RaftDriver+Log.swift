@@ -152,20 +152,59 @@ extension RaftDriver {
     package var awaitedLink: RaftLink? { links.awaitedLink }
 
     private func applyResolved() {
-        let (shards, now) = (shards, now)
-        let entries = links.takeResolved(byteCountMax: configuration.applyByteCountMax) { link in
-            shards.indices.contains(link.shard)
-                ? shards[link.shard].payload(of: link, now: now) : nil
+        let skipped = ports.skippedShards
+        let entries = links.takeResolved(byteCountMax: configuration.applyByteCountMax) {
+            attachment(for: $0, at: $1, skipping: skipped)
         }
         if entries.isEmpty, applyWaitsSince == nil { applyWaitsSince = now }
         handToStateMachine(entries)
     }
 
-    /// The payload of this shard's entry; nil if the log lacks it, or while it is being read from the disk.
-    private func payload(of link: RaftLink, now: RaftInstant) -> ByteBuffer? {
-        guard link.index >= core.firstIndex, core.term(at: link.index) == link.term else {
-            return nil
+    /// What a root entry gets for a link; nil if it has to wait.
+    private func attachment(for link: RaftLink, at index: RaftIndex, skipping skipped: ShardSet?)
+        -> ByteBuffer?
+    {
+        if skipped?[link.shard] == true { return link.placeholder }
+        if shards.indices.contains(link.shard), shards[link.shard].has(link) {
+            return shards[link.shard].payload(of: link, now: now)
         }
+        guard skipped != nil, isUnobtainable(link) else { return nil }
+        if placement(of: link.shard)?.replicas.contains(core.nodeID) == true {
+            custody.miss(link.shard, at: index)
+        }
+        return link.placeholder
+    }
+
+    private func placement(of shard: Int) -> ShardPlacement? {
+        members.shardPool?.placements.flatMap { $0.indices.contains(shard) ? $0[shard] : nil }
+    }
+
+    /// Whether there is no use in waiting for a shard's entry.
+    func isUnobtainable(_ link: RaftLink) -> Bool {
+        let shard = shards.indices.contains(link.shard) ? shards[link.shard] : nil
+        if shard?.has(link) == true { return false }
+        if let placement = placement(of: link.shard),
+            !placement.includes(core.nodeID) || link.index <= placement.base.index
+        {
+            return true
+        }
+        guard let log = shard?.core else { return false }
+        return link.index < log.firstIndex
+            || custody.hasGivenUp(on: link.shard, lastIndex: log.lastIndex)
+    }
+
+    /// Whether this shard's log has an entry.
+    private func has(_ link: RaftLink) -> Bool {
+        link.index >= core.firstIndex && core.term(at: link.index) == link.term
+    }
+
+    /// The payload of this shard's entry, if it is in memory.
+    package func recentPayload(of link: RaftLink) -> ByteBuffer? {
+        tail[link.index].flatMap { $0.term == link.term ? $0.payload : nil }
+    }
+
+    /// The payload of this shard's entry; nil while it is being read from the disk.
+    private func payload(of link: RaftLink, now: RaftInstant) -> ByteBuffer? {
         if let entry = tail[link.index] ?? linkedEntries.take(link), entry.term == link.term {
             return entry.payload
         }
@@ -290,7 +329,7 @@ extension RaftDriver {
     }
 
     private func considerSnapshot() {
-        if isSnapshotDamaged || core.needsSnapshot || configuration.retainsUnreleasedEntries {
+        if isSnapshotNeeded || configuration.retainsUnreleasedEntries {
             return makeSnapshot()
         }
         if configuration.isStateDurable { return considerCheckpoint() }
@@ -344,19 +383,49 @@ extension RaftDriver {
         if applying == nil { makeSnapshot() }
     }
 
+    /// Whether a snapshot is needed even if nothing was applied since the last one.
+    private var isSnapshotNeeded: Bool {
+        isSnapshotDamaged || core.needsSnapshot || snapshotNumbers.demanded > snapshotNumbers.made
+    }
+
+    /// Asks for a snapshot that begins after this call, and returns its number for `hasSnapshot`.
+    package func demandSnapshot() -> UInt64 {
+        snapshotNumbers.demanded = snapshotNumbers.begun + 1
+        return snapshotNumbers.demanded
+    }
+
+    /// Whether a demanded snapshot is durable. To be called until it is.
+    package func hasSnapshot(_ number: UInt64, now: RaftInstant) -> Bool {
+        self.now = now
+        if snapshotNumbers.made < number, applying == nil { makeSnapshot() }
+        return snapshotNumbers.made >= number
+    }
+
+    /// Begins to replace the whole log with a snapshot that no leader has offered. False if the log goes beyond it, or if that
+    /// isn't possible now. Otherwise, `snapshotInstalled` or `snapshotInstallFailed` must follow.
+    package func beginInstall(of name: SnapshotStore.Name) -> Bool {
+        guard installing == nil, applying == nil, !isMakingSnapshot, core.role != .leader,
+            name.index >= core.lastIndex, name.index > core.commitIndex
+        else { return false }
+        installing = name.index
+        return true
+    }
+
     private var mayMakeSnapshot: Bool {
-        !isMakingSnapshot && installing == nil && snapshotRetryAt.map { $0 <= now } ?? true
+        custody.missedShards.isEmpty && !isMakingSnapshot && installing == nil
+            && snapshotRetryAt.map { $0 <= now } ?? true
     }
 
     func makeSnapshot() {
         let index =
             configuration.retainsUnreleasedEntries
             ? max(min(discardableIndex, appliedIndex), snapshotIndex) : appliedIndex
-        guard mayMakeSnapshot, index > snapshotIndex || isSnapshotDamaged || core.needsSnapshot,
+        guard mayMakeSnapshot, index > snapshotIndex || isSnapshotNeeded,
             let term = core.term(at: index)
         else { return }
         isMakingSnapshot = true
         byteCountSinceSnapshot = 0
+        snapshotNumbers.begun += 1
         snapshotMarks.append((index, appliedByteCount))
         ports.makeSnapshot(index: index, term: term)
     }
@@ -422,6 +491,7 @@ extension RaftDriver {
     /// may go.
     package func snapshotMade(index: RaftIndex, byteCount: UInt64 = 0, now: RaftInstant) {
         snapshotByteCount = byteCount
+        snapshotNumbers.made = snapshotNumbers.begun
         cover(through: index, isCheckpoint: false, now: now)
     }
 
@@ -441,10 +511,22 @@ extension RaftDriver {
         trimLog()
     }
 
+    /// Discards the entries that were kept only until the shards had secured them.
+    func secure(through indexes: [RaftIndex], now: RaftInstant) {
+        self.now = now
+        let before = custody.discardableIndex(in: members.shardPool)
+        guard custody.secure(through: indexes), before < snapshotIndex, installing == nil else {
+            return
+        }
+        trimLog()
+    }
+
     /// Removes the entries before the newest snapshot that nobody needs.
     private func trimLog() {
         let needed = min(offeredIndices.min() ?? snapshotIndex, snapshotIndex)
-        let through = min(trailingStart(of: snapshotIndex), needed)
+        let secured =
+            configuration.core.isWitness ? .max : custody.discardableIndex(in: members.shardPool)
+        let through = min(trailingStart(of: snapshotIndex), needed, secured)
         snapshotMarks.removeAll { $0.index < needed }
         appliedMarks.removeAll { $0.index < through }
         cutLog(through: through)
@@ -500,6 +582,7 @@ extension RaftDriver {
         (installing, isSkippingToSnapshot) = (nil, false)
         guard index > appliedIndex else { return core.snapshotInstallFailed(now: now) }
         links.load([])
+        custody.forgetMisses(of: custody.missedShards)
         if applying == nil { applyWaitsSince = nil }
         noteStall()
         if isSkipping { return skipped(to: index) }

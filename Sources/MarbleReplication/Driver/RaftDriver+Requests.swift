@@ -61,6 +61,7 @@ extension RaftDriver {
                 var entry = RaftEntry(index: index, term: term, kind: .command, payload: payload)
                 entry.isIncompatible = configuration.isIncompatible(payload)
                 entry.isExtended = entry.isIncompatible && configuration.isExtended(payload)
+                entry.needsPlacement = entry.isIncompatible && configuration.needsPlacement(payload)
                 entry.hasLinks = haveLinks
                 tail.append(entry)
                 proposals.add(

@@ -68,6 +68,8 @@ package final class RaftDriver {
         package var isIncompatible: @Sendable (ByteBuffer) -> Bool = { _ in false }
         /// `RaftEvolvingStateMachine.isExtended`.
         package var isExtended: @Sendable (ByteBuffer) -> Bool = { _ in false }
+        /// `RaftShardedStateMachine.needsPlacement`.
+        package var needsPlacement: @Sendable (ByteBuffer) -> Bool = { _ in false }
         /// Which commands a full disk still accepts.
         package var spaceEffect: @Sendable (ByteBuffer) -> RaftSpaceEffect = { _ in .consumes }
         /// Where this node keeps its log, for messages about a full disk.
@@ -167,6 +169,8 @@ package final class RaftDriver {
     /// When the next snapshot may be tried after one that failed.
     var snapshotRetryAt: RaftInstant?
     var snapshotByteCount: UInt64 = 0
+    /// Snapshots are numbered as they begin: the last that has begun, that is durable, and that somebody waits for.
+    var snapshotNumbers: (begun: UInt64, made: UInt64, demanded: UInt64) = (0, 0, 0)
     var byteCountSinceSnapshot: UInt64 = 0
     /// The last entry that was applied by the last `maintain(now:)`.
     var maintainedIndex: RaftIndex = 0
@@ -185,9 +189,12 @@ package final class RaftDriver {
     var shards: [RaftDriver] = []
     var links = LinkResolver()
     var floors = ShardFloors()
+    var custody = ShardCustody()
 
     // Of a shard.
     var linkedEntries = LinkedEntryCache()
+    /// This node takes no part in the shard at present, so it doesn't campaign. It keeps its term and vote.
+    package internal(set) var isDormant = false
     /// The last entry that no root entry needs any more.
     var discardableIndex: RaftIndex = 0
     /// The node is about to stop, and avoids leading.
@@ -239,7 +246,7 @@ package final class RaftDriver {
 
     /// When `tick(now:)` must be called next, if nothing else happens before.
     package var nextDeadline: RaftInstant {
-        var deadline = core.nextDeadline
+        var deadline = isDormant ? now.advanced(by: .seconds(3600)) : core.nextDeadline
         if let other = proposals.deadline, other < deadline { deadline = other }
         if let other = reads.nextDeadline, other < deadline { deadline = other }
         if let other = readRetryAt, other < deadline { deadline = other }
@@ -249,7 +256,7 @@ package final class RaftDriver {
 
     package func tick(now: RaftInstant) {
         self.now = now
-        core.tick(now: now)
+        if !isDormant { core.tick(now: now) }
         if let deadline = proposals.deadline, deadline <= now {
             proposals.failAll(Self.lostLeadership)
         }

@@ -58,6 +58,8 @@ package protocol RaftDriverPorts: AnyObject {
     func apply(_ entries: [RaftEntry], through: RaftIndex)
     /// About how many bytes a snapshot would have that is made now; nil if only the last one's can tell.
     var snapshotByteCount: Int? { get }
+    /// `RaftShardedStateMachine.skippedShards`; nil for any other state machine.
+    var skippedShards: ShardSet? { get }
     /// Capture the state machine at its applied index (= `index`) and make it durable; answered by
     /// `snapshotMade` or `snapshotFailed`.
     func makeSnapshot(index: RaftIndex, term: RaftTerm)
@@ -75,6 +77,7 @@ package protocol RaftDriverPorts: AnyObject {
 
 extension RaftDriverPorts {
     package var snapshotByteCount: Int? { nil }
+    package var skippedShards: ShardSet? { nil }
 
     package func makeCheckpoint(_ checkpoint: RaftCheckpoint) {}
 

@@ -19,6 +19,8 @@ package struct ClusterView: Sendable, Equatable {
     }
 
     package var nodes: [RaftNodeID: Node]
+    /// By shard: the highest `securedIndex` that the leader knows of. Empty while the shards aren't placed.
+    package var securedIndexes: [RaftIndex] = []
 
     package init(nodes: [RaftNodeID: Node] = [:]) { self.nodes = nodes }
 
@@ -63,6 +65,7 @@ package struct ClusterView: Sendable, Equatable {
 
     package var encoded: ByteBuffer {
         var buffer = ByteBuffer()
+        buffer.writeVarints([UInt64(securedIndexes.count)] + securedIndexes)
         for (id, node) in nodes.sorted(by: { $0.key < $1.key }) {
             let milliseconds = UInt64(max(node.silence / .milliseconds(1), 0))
             buffer.writeVarints([id, milliseconds, node.isLive ? 1 : 0, node.report == nil ? 0 : 1])
@@ -74,7 +77,10 @@ package struct ClusterView: Sendable, Equatable {
     /// Nil if the bytes are malformed.
     package init?(decoding bytes: ByteBuffer) {
         var buffer = bytes
-        nodes = [:]
+        guard let count = buffer.readVarints(1)?.first, count <= ShardPool.countMax,
+            let secured = buffer.readVarints(count)
+        else { return nil }
+        (nodes, securedIndexes) = ([:], secured)
         while buffer.readableBytes > 0 {
             guard let head = buffer.readVarints(4) else { return nil }
             let report = head[3] == 1 ? NodeReport(reading: &buffer) : nil

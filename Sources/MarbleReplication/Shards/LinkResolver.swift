@@ -30,16 +30,16 @@ struct LinkResolver {
 
     /// Removes and returns the next entries whose links can be resolved, with their attachments. A release becomes a no-op.
     ///
-    /// - Parameter payload: returns nil if this node can't provide the entry yet.
+    /// - Parameter payload: gets a link and the index of its root entry; returns nil if this node can't provide it yet.
     mutating func takeResolved(
-        byteCountMax: Int, payload: (RaftLink) -> ByteBuffer?
+        byteCountMax: Int, payload: (RaftLink, RaftIndex) -> ByteBuffer?
     ) -> [RaftEntry] {
         var resolved: [RaftEntry] = []
         var byteCount = 0
         while byteCount < byteCountMax, !backlog.isEmpty {
             if unresolved == nil, backlog[0].hasLinks { readTrailer() }
             while let link = unresolved?.first {
-                guard let attachment = payload(link) else { return resolved }
+                guard let attachment = payload(link, backlog[0].index) else { return resolved }
                 backlog[0].attachments.append(attachment)
                 unresolved?.removeFirst()
             }

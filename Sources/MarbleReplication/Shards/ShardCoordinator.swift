@@ -14,30 +14,49 @@ package final class ShardCoordinator {
     }
 
     package let root: RaftDriver
-    package let shards: [RaftDriver]
+    package private(set) var shards: [RaftDriver] = []
     private var schedule: ReleaseSchedule
-    private var leaderships: [Leadership?]
+    private var leaderships: [Leadership?] = []
+    /// By shard, from the cluster's view.
+    private var reportedCommitIndexes: [RaftIndex] = []
 
     private var electionTimeout: Duration { root.configuration.core.electionTimeout }
 
     /// - Parameter shards: by their numbers, configured by `ShardPool.configuration(ofShard:root:)`.
     package init(root: RaftDriver, shards: [RaftDriver], now: RaftInstant) {
         self.root = root
-        self.shards = shards
         schedule = ReleaseSchedule(grace: root.configuration.core.electionTimeout * 2)
-        leaderships = shards.map { _ in nil }
+        add(shards, now: now)
+    }
+
+    /// Takes the next shards, after a split.
+    package func add(_ added: [RaftDriver], now: RaftInstant) {
+        let first = shards.count
+        shards += added
+        leaderships += added.map { _ in nil }
         root.shards = shards
-        if root.core.mayVote { allowVoting(now: now) } else { forbidVoting(now: now) }
+        followPlacements()
+        for number in first..<shards.count {
+            if root.core.mayVote {
+                allowVoting(in: number, now: now)
+            } else {
+                shards[number].forbidVoting(now: now)
+            }
+        }
     }
 
     /// The groups share one log, so a node votes in all of them or in none.
     package func allowVoting(now: RaftInstant) {
-        for (number, shard) in shards.enumerated() {
-            // A new shard starts with the leader that it would be given later.
-            let home = LeaderPlacement.home(ofShard: number, in: shard.core.membership)
-            shard.allowVoting(
-                hastensElection: shard.core.term > 0 || home == shard.core.nodeID, now: now)
-        }
+        for number in shards.indices { allowVoting(in: number, now: now) }
+    }
+
+    private func allowVoting(in number: Int, now: RaftInstant) {
+        let core = shards[number].core
+        // A new shard starts with the leader that it would be given later.
+        let home =
+            placement(of: number)?.leader
+            ?? LeaderPlacement.home(ofShard: number, in: core.membership)
+        shards[number].allowVoting(hastensElection: core.term > 0 || home == core.nodeID, now: now)
     }
 
     package func forbidVoting(now: RaftInstant) {
@@ -45,8 +64,9 @@ package final class ShardCoordinator {
     }
 
     /// Whether all shards are known to have committed the root's voters. Only then may the root change its voters again, or
-    /// remove a former voter.
+    /// remove a former voter. Placed shards have voters of their own.
     package var haveRootVoters: Bool {
+        guard root.members.shardPool?.placements == nil else { return root.areMembersSettled }
         let voters = Set(root.members.membership.voters)
         return root.areMembersSettled
             && shards.allSatisfy {
@@ -56,6 +76,11 @@ package final class ShardCoordinator {
 
     /// To be called once per heartbeat interval.
     package func tick(now: RaftInstant) {
+        followPlacements()
+        let link = root.awaitedLink.flatMap { shards.indices.contains($0.shard) ? $0 : nil }
+        root.custody.noteWait(
+            for: link, lastIndex: link.map { shards[$0.shard].core.lastIndex } ?? 0,
+            patience: electionTimeout * 3, now: now)
         if !root.configuration.core.isWitness {
             release(now: now)
             discardReleased(now: now)
@@ -65,8 +90,42 @@ package final class ShardCoordinator {
                 leaderships[number] = nil
                 continue
             }
-            followRootMembers(shard, knownCommitIndex: leaderships[number]?.commitIndex, now: now)
+            followRootMembers(ofShard: number, now: now)
             placeLeader(ofShard: number, now: now)
+        }
+    }
+
+    // MARK: Placement
+
+    /// What the shell has to do for placed shards.
+    package var duties: ShardDuties { ShardDuties(root: root, shards: shards) }
+
+    /// Takes the latest view from the root's leader.
+    package func observe(_ view: ClusterView, now: RaftInstant) {
+        reportedCommitIndexes = shards.indices.map(view.commitIndex)
+        root.secure(through: view.securedIndexes, now: now)
+    }
+
+    /// Lets the root make snapshots although it has missed pieces of these shards: this node has fetched them anew, or has to
+    /// give their logs up.
+    package func forgetMisses(of shards: ShardSet) { root.custody.forgetMisses(of: shards) }
+
+    /// According to the root's latest committed membership; nil while every shard is on every node.
+    private func placement(of shard: Int) -> ShardPlacement? {
+        root.committedMembers.shardPool?.placements.flatMap {
+            $0.indices.contains(shard) ? $0[shard] : nil
+        }
+    }
+
+    /// Wakes the shards that this node takes part in. To be called when the root's membership has changed, too.
+    package func followPlacements() {
+        let nodeID = root.core.nodeID
+        let placements = root.members.shardPool?.placements ?? []
+        for (number, (shard, placement)) in zip(shards, placements).enumerated() {
+            let isOutdated = shard.core.lastIndex < placement.base.index
+            shard.isDormant =
+                shard.core.role != .leader && (!placement.includes(nodeID) || isOutdated)
+            if !placement.replicas.contains(nodeID) { forgetMisses(of: ShardSet(shard: number)) }
         }
     }
 
@@ -75,10 +134,16 @@ package final class ShardCoordinator {
     /// Keeps the next release from giving up entries that a slow write has yet to commit.
     package func hold(_ links: [RaftLink]) { schedule.hold(links) }
 
+    private var knownCommitIndexes: [RaftIndex] {
+        shards.indices.map { shard in
+            max(shards[shard].core.commitIndex, reportedCommitIndexes.dropFirst(shard).first ?? 0)
+        }
+    }
+
     private func release(now: RaftInstant) {
         guard root.core.role == .leader,
             let floors = schedule.dueFloors(
-                commitIndexes: shards.map(\.core.commitIndex), lateCount: root.floors.lateCount,
+                commitIndexes: knownCommitIndexes, lateCount: root.floors.lateCount,
                 now: now)
         else { return }
         root.release(through: floors, now: now)
@@ -97,10 +162,20 @@ package final class ShardCoordinator {
 
     // MARK: Members
 
-    private func followRootMembers(
-        _ shard: RaftDriver, knownCommitIndex: RaftIndex?, now: RaftInstant
-    ) {
-        let target = root.committedMembers.membership
+    private func followRootMembers(ofShard number: Int, now: RaftInstant) {
+        let (shard, knownCommitIndex) = (shards[number], leaderships[number]?.commitIndex)
+        var target = root.committedMembers.membership
+        if root.committedMembers.shardPool?.placements != nil {
+            guard let placement = placement(of: number),
+                shard.core.lastIndex >= placement.base.index,
+                // A leader that is to leave hands over first, if it can.
+                placement.replicas.contains(shard.core.nodeID)
+                    || successor(in: shard, placement, now: now) == nil
+            else { return }
+            target = placement.membership(witnesses: target.witnesses)
+        } else if number >= root.committedMembers.shardPool?.count ?? .max {
+            return
+        }
         // A leader whose root lags must not bring back an older membership.
         guard !target.isJoint, shard.areMembersSettled, shard.members.membership != target,
             root.core.commitIndex >= shard.members.rootIndex ?? 0
@@ -144,22 +219,46 @@ package final class ShardCoordinator {
             leadership.commitIndex = core.commitIndex
             leaderships[number] = leadership
         }
-        let home = LeaderPlacement.home(ofShard: number, in: core.membership)
-        guard home != core.nodeID, now >= leadership.mayTransferAt, shard.areMembersSettled
-        else { return }
-        var available = Set(
-            core.successors(now: now).filter { core.progress(of: $0)?.isImpaired == false })
-        if !core.isImpaired { available.insert(core.nodeID) }
-        guard
-            let target = LeaderPlacement.leader(
-                ofShard: number, in: core.membership, available: available),
+        guard now >= leadership.mayTransferAt, shard.areMembersSettled,
+            let target = nextLeader(ofShard: number, since: leadership.since, now: now),
             target != core.nodeID,
-            // A new leader hasn't heard from all members yet.
-            target == home || leadership.since.advanced(by: electionTimeout) <= now,
             core.progress(of: target)?.matchIndex ?? 0 >= leadership.commitIndex
         else { return }
         // A transfer that fails holds up the shard's writes for an election timeout.
         leadership.mayTransferAt = now.advanced(by: electionTimeout * 5)
         _ = shard.transferLeadership(to: target, now: now)
+    }
+
+    /// The node that should lead a shard instead of this one, which has led it since some time; nil if there is none.
+    private func nextLeader(ofShard number: Int, since: RaftInstant, now: RaftInstant)
+        -> RaftNodeID?
+    {
+        let core = shards[number].core
+        if let placement = placement(of: number) {
+            guard placement.leader != core.nodeID else { return nil }
+            let successor = successor(in: shards[number], placement, now: now)
+            return successor == placement.leader || !placement.replicas.contains(core.nodeID)
+                ? successor : nil
+        }
+        let home = LeaderPlacement.home(ofShard: number, in: core.membership)
+        guard home != core.nodeID else { return nil }
+        var available = Set(ableSuccessors(in: shards[number], now: now))
+        if !core.isImpaired { available.insert(core.nodeID) }
+        let target = LeaderPlacement.leader(
+            ofShard: number, in: core.membership, available: available)
+        // A new leader hasn't heard from all members yet.
+        return target == home || since.advanced(by: electionTimeout) <= now ? target : nil
+    }
+
+    /// The best replica that could take over a shard's leadership now.
+    private func successor(in shard: RaftDriver, _ placement: ShardPlacement, now: RaftInstant)
+        -> RaftNodeID?
+    {
+        let able = ableSuccessors(in: shard, now: now).filter(placement.replicas.contains)
+        return able.contains(placement.leader) ? placement.leader : able.first
+    }
+
+    private func ableSuccessors(in shard: RaftDriver, now: RaftInstant) -> [RaftNodeID] {
+        shard.core.successors(now: now).filter { shard.core.progress(of: $0)?.isImpaired == false }
     }
 }

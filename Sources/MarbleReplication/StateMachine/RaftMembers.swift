@@ -184,6 +184,19 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         return next
     }
 
+    /// Like `keeping`, but the members that aren't lost stay, as learners.
+    package func keeping(_ nodeID: RaftNodeID, endpoint: String, losing lost: [RaftNodeID])
+        -> RaftMembers
+    {
+        var next = keeping(nodeID, endpoint: endpoint)
+        for var member in members where member.nodeID != nodeID && !lost.contains(member.nodeID) {
+            member.kind = .learner
+            next.members.append(member)
+        }
+        next.members.sort { $0.nodeID < $1.nodeID }
+        return next
+    }
+
     private static let unheardCountMax: RaftNodeID = 100
 
     /// The joint membership on the way to `target`, where voters change.

@@ -1,0 +1,73 @@
+internal import MarbleRaft
+
+/// Decides what a node must keep so that no placed shard loses rows, and when it stops waiting for a piece.
+///
+/// A replica that lags can skip entries, and copy the shard from another node afterward. That is safe only for entries that a
+/// majority of the replicas has secured. For all others, every node keeps the root's log, and thereby the pieces.
+struct ShardCustody {
+    private struct Wait {
+        var link: RaftLink
+        var lastIndex: RaftIndex
+        var since: RaftInstant
+    }
+
+    /// `ClusterView.securedIndexes`, which never decrease.
+    private var securedIndexes: [RaftIndex] = []
+    /// By shard: the first root entry that this replica applied without its piece.
+    private var missedIndexes: [Int: RaftIndex] = [:]
+    /// By shard: where its log ended when this node gave up waiting for it.
+    private var stalledIndexes: [Int: RaftIndex] = [:]
+    private var wait: Wait?
+
+    func securedIndex(of shard: Int) -> RaftIndex {
+        securedIndexes.indices.contains(shard) ? securedIndexes[shard] : 0
+    }
+
+    /// Returns whether an index has increased.
+    mutating func secure(through indexes: [RaftIndex]) -> Bool {
+        let before = securedIndexes
+        securedIndexes = (0..<max(indexes.count, before.count)).map {
+            max(securedIndex(of: $0), indexes.indices.contains($0) ? indexes[$0] : 0)
+        }
+        missedIndexes = missedIndexes.filter { $0.value > securedIndex(of: $0.key) }
+        return securedIndexes != before
+    }
+
+    /// The last root entry that may be discarded.
+    func discardableIndex(in pool: ShardPool?) -> RaftIndex {
+        guard let pool, pool.placements != nil else { return .max }
+        return (0..<pool.count).map(securedIndex).min() ?? 0
+    }
+
+    // MARK: Missed pieces
+
+    /// The shards for which a snapshot has to wait. Until then, a restart can still apply the pieces that were missed.
+    var missedShards: ShardSet { ShardSet(shards: missedIndexes.keys) }
+
+    mutating func miss(_ shard: Int, at index: RaftIndex) {
+        guard index > securedIndex(of: shard), missedIndexes[shard] == nil else { return }
+        missedIndexes[shard] = index
+    }
+
+    mutating func forgetMisses(of shards: ShardSet) {
+        for shard in shards.shards { missedIndexes[shard] = nil }
+    }
+
+    // MARK: Waiting
+
+    /// Whether this node has given up on a shard, whose log still ends at the same index.
+    func hasGivenUp(on shard: Int, lastIndex: RaftIndex) -> Bool {
+        stalledIndexes[shard] == lastIndex
+    }
+
+    /// Notes the piece that the root waits for, and gives up once its shard's log hasn't grown for `patience`.
+    mutating func noteWait(
+        for link: RaftLink?, lastIndex: RaftIndex, patience: Duration, now: RaftInstant
+    ) {
+        guard let link else { return wait = nil }
+        guard let wait, wait.link == link, wait.lastIndex == lastIndex else {
+            return wait = Wait(link: link, lastIndex: lastIndex, since: now)
+        }
+        if wait.since.advanced(by: patience) <= now { stalledIndexes[link.shard] = lastIndex }
+    }
+}

@@ -1,0 +1,86 @@
+package import MarbleRaft
+
+/// Tells a node's shell what its placed shards need done, and what it may do safely. It changes nothing by itself.
+package struct ShardDuties {
+    let root: RaftDriver
+    let shards: [RaftDriver]
+
+    private var nodeID: RaftNodeID { root.core.nodeID }
+    private var placements: [ShardPlacement] { root.members.shardPool?.placements ?? [] }
+
+    /// Whether the root can't apply its next entry without a peer's snapshot: the entry dates from when every node had every
+    /// shard, and this node won't get its piece.
+    package var needsPeerSnapshot: Bool {
+        guard let link = root.awaitedLink, !placements.isEmpty else { return false }
+        return root.ports.skippedShards == nil && root.isUnobtainable(link)
+    }
+
+    /// The shards for which this node must not install a peer's snapshot of the root yet, because its copy is one of the majority
+    /// that has the latest rows.
+    package var indispensable: ShardSet {
+        guard let skipped = root.ports.skippedShards else { return [] }
+        return ShardSet(
+            shards: placements.indices.filter { shard in
+                placements[shard].replicas.contains(nodeID) && !skipped[shard]
+                    && root.custody.securedIndex(of: shard) <= root.appliedIndex
+            })
+    }
+
+    /// The shards whose missed pieces keep the root from making a snapshot.
+    package var missed: ShardSet { root.custody.missedShards }
+
+    /// The shards whose log this node is to found anew: after a root snapshot, with `RaftDriver.beginInstall` of an empty one
+    /// at the placement's `base`.
+    package var toRefound: ShardSet {
+        guard root.areMembersSettled, root.appliedIndex >= root.core.membershipIndex else {
+            return []
+        }
+        return ShardSet(
+            shards: zip(shards, placements).enumerated().filter { _, pair in
+                pair.1.founders == [nodeID] && pair.0.core.lastIndex < pair.1.base.index
+            }.map(\.offset))
+    }
+
+    /// The shards that this node has left, but still has entries of. A replica's snapshot at or beyond the last one frees them.
+    package var toEmpty: ShardSet {
+        ShardSet(
+            shards: zip(shards, placements).enumerated().filter { _, pair in
+                !pair.1.includes(nodeID) && pair.0.core.lastIndex >= pair.0.core.firstIndex
+            }.map(\.offset))
+    }
+
+    /// Whether the root needs a new snapshot before a shard's snapshot replaces its log, which a restart would replay from.
+    package func needsRootSnapshot(beforeReplacing shard: Int) -> Bool {
+        let core = shards[shard].core
+        return root.ports.skippedShards?[shard] == false && core.lastIndex >= core.firstIndex
+    }
+
+    /// Whether a shard's log gets the entries that the root is about to link to, so that a copy can follow them.
+    package func isFollowing(_ shard: Int, commitIndex: RaftIndex) -> Bool {
+        guard shards.indices.contains(shard), !shards[shard].isDormant else { return false }
+        return shards[shard].core.commitIndex >= commitIndex && shards[shard].installing == nil
+    }
+
+    /// Whether this node may delete its copy of a shard.
+    ///
+    /// - Parameter staleIndex: the first entry that the copy lacks; nil if it is current.
+    package func mayDrop(_ shard: Int, staleIndex: RaftIndex?) -> Bool {
+        guard placements.indices.contains(shard), !placements[shard].includes(nodeID) else {
+            return false
+        }
+        return root.custody.securedIndex(of: shard) >= staleIndex ?? 1
+    }
+
+    /// The Raft state of the shards that this node takes part in.
+    package var reports: [NodeReport.Shard] {
+        shards.enumerated().filter { !$0.element.isDormant }.map { number, shard in
+            var report = NodeReport.Shard(shard: number)
+            (report.term, report.isLeader) = (shard.core.term, shard.core.role == .leader)
+            (report.firstIndex, report.commitIndex) = (
+                shard.core.firstIndex, shard.core.commitIndex
+            )
+            if shard.areMembersSettled { report.voters = shard.members.membership.voters }
+            return report
+        }
+    }
+}
