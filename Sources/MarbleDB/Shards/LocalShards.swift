@@ -64,8 +64,12 @@ package struct LocalShards: Sendable {
     }
 
     /// Gives up this node's copies. Their files go with the next snapshot, unless a pin or a read has them.
-    package func drop(_ shards: ShardSet) {
-        changeCopies(of: shards) { copies, shard in copies.set(nil, for: shard) }
+    ///
+    /// - Parameter layout: the one that the numbers refer to. After a split, nothing is dropped.
+    package func drop(_ shards: ShardSet, of layout: ShardLayout) {
+        changeCopies(of: shards) { copies, shard in
+            if copies.partitioning.shardCount == layout.shardCount { copies.set(nil, for: shard) }
+        }
     }
 
     private func changeCopies(of shards: ShardSet, _ change: (inout ShardCopies, Int) -> Void) {

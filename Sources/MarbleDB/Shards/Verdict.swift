@@ -13,8 +13,9 @@ package enum Verdict: Sendable {
     package func merged(with other: Verdict) -> Verdict {
         switch (self, other) {
         case (.accepted(let first), .accepted(let second)): .accepted(rowCount: first &+ second)
-        case (.refused, _): self
-        case (_, .refused): other
+        case (.refused, .refused(let error)): error.isConflict ? other : self
+        case (.refused, .accepted): self
+        case (.accepted, .refused): other
         }
     }
 

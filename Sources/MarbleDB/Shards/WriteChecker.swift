@@ -58,6 +58,11 @@ package struct WriteChecker: Sendable {
         CommandFormat.operation(of: payload) == .upsert
     }
 
+    /// Whether checking a command takes as long as rewriting its table.
+    package static func rewritesRows(_ payload: ByteBuffer) -> Bool {
+        [.alterTable, .redefineTable].contains(CommandFormat.operation(of: payload))
+    }
+
     /// Whether a record's batch was divided among fewer shards than there are now.
     package func isOutdated(_ record: ByteBuffer) -> Bool {
         guard let layout = database.shardLayout, let summary = BatchPieces.Summary(record: record)

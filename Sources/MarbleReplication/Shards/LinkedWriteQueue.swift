@@ -163,6 +163,15 @@ package struct LinkedWriteQueue: Sendable {
         committingCount = 0
     }
 
+    /// Replaces each write, and parks all of them again. No commit request may be outstanding.
+    package mutating func rewrite(_ transform: (Write) throws -> Write) rethrows {
+        precondition(!isCommitting, "the outstanding request links to the present pieces")
+        let writes = try pending.map { try transform($0.write) }
+        beginRound()
+        pending = Deque(writes.map(Pending.init))
+        byteCount = writes.reduce(0) { $0 + $1.byteCount }
+    }
+
     private mutating func beginRound() {
         round += 1
         rootTerm = nil

@@ -16,7 +16,9 @@ package struct ReportCollector: Sendable {
     private let liveness: Duration
 
     /// How often a node reports.
-    package static func interval(electionTimeout: Duration) -> Duration { electionTimeout / 2 }
+    package static func interval(electionTimeout: Duration) -> Duration {
+        min(max(electionTimeout / 2, .milliseconds(150)), .milliseconds(500))
+    }
 
     /// - Parameters:
     ///   - view: the last one that this node got from an earlier leader.

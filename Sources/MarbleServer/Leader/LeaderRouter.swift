@@ -17,6 +17,7 @@ final class LeaderRouter: Sendable {
 
     /// The settings that the node was started with.
     let configuration: NodeConfiguration
+    let latestView = LatestView()
     private let clients: LeaderClients
     /// Calls this node itself, without credentials. It is released when the node stops, because it holds the services.
     private let localClient = NIOLockedValueBox<FlightClient?>(nil)
@@ -40,6 +41,9 @@ final class LeaderRouter: Sendable {
     }
 
     var nodeID: UInt64 { server.withLockedValue { $0 }?.nodeID ?? configuration.nodeID }
+
+    /// Where the shards are.
+    var directory: ShardDirectory { ShardDirectory(router: self) }
 
     /// Whether this node votes and keeps no tables.
     var isWitness: Bool { server.withLockedValue { $0 }?.isWitness ?? false }

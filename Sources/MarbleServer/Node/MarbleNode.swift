@@ -25,6 +25,7 @@ public final class MarbleNode: Service {
     private let raft: RaftServer
     private let services: NodeServices
     private let credentials: NodeCredentials
+    private let shardAgent: ShardAgent
 
     /// Creates a node. No data is opened and no port is bound until `start()`.
     ///
@@ -46,6 +47,7 @@ public final class MarbleNode: Service {
         configuration: NodeConfiguration, logging: NodeLogging, metrics: MetricsRegistry,
         listens: Bool
     ) throws(ServerError) {
+        try configuration.validatePlacement()
         self.listens = listens
         credentials = try NodeCredentials(
             configuration.security, clusterID: configuration.clusterID,
@@ -65,6 +67,8 @@ public final class MarbleNode: Service {
             configuration: configuration, database: database,
             peerConfiguration: credentials.peerConfiguration, metrics: metrics,
             logging: logging, eventLoopGroup: group)
+        shardAgent = ShardAgent(
+            writes: services.writes, settings: services.settings, logger: logging.logger(.node))
         var serverConfiguration = FlightServerConfiguration()
         serverConfiguration.host = configuration.listenHost ?? configuration.endpoint.host
         serverConfiguration.port = configuration.endpoint.port
@@ -148,6 +152,7 @@ public final class MarbleNode: Service {
             try await raft.start()
             services.backups.loadLeases(
                 into: raft, byteCountMax: configuration.archiveLogByteCountMax)
+            shardAgent.start(raft)
             credentials.start(on: MultiThreadedEventLoopGroup.singleton.next())
             Task { [services] in
                 await services.readiness.becomeReady()
@@ -182,6 +187,7 @@ public final class MarbleNode: Service {
     /// Transfers leadership, finishes the open calls, and closes the data directory.
     public func stop() async {
         services.prepareToStop()
+        shardAgent.stop()
         await raft.stop()
         await services.stop()
         credentials.stop()
@@ -196,6 +202,7 @@ public final class MarbleNode: Service {
         } onCancelOrGracefulShutdown: {
             Task { await self.stop() }
         }
+        shardAgent.stop()
         guard let failure else { return await services.stop() }
         await stop()
         throw ServerError(Self.code(of: failure), failure.message, cause: failure)

@@ -38,10 +38,10 @@ final class PartitionedPut: @unchecked Sendable {
         budget = writes.budget
         nextResult = firstBatch
         splitter = StreamSplitter(writer: writer, seed: seed, eventLoop: stream.eventLoop)
-        committer = StreamCommitter(raft: raft, router: writes.shards, eventLoop: stream.eventLoop)
-        {
-            self.answer($0, then: $1)
-        }
+        committer = StreamCommitter(
+            raft: raft, router: writes.shards, eventLoop: stream.eventLoop,
+            redivide: { try writer.redivide($0, seed: seed) }, report: { self.answer($0, then: $1) }
+        )
     }
 
     func received(_ messages: inout [FlightData]) {

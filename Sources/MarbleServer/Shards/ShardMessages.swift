@@ -8,7 +8,7 @@ internal import NIOCore
 enum ShardMessages {
     typealias Item = (number: UInt64, bytes: ByteBuffer)
 
-    private static let malformed = FlightError(
+    static let malformed = FlightError(
         .invalidArgument, "a message about shards from another node is malformed")
 
     /// The numbers of results. A failure's bytes are its message.

@@ -9,7 +9,23 @@ internal import Synchronization
 /// else by an action between peers.
 struct ShardRouter: Sendable {
     let router: LeaderRouter
+    let database: Database
     let gate: WriteGate
+    let latch: LayoutLatch
+    let checks: CheckedWrites
+    let sender: ShardSender
+    let reports: ReportExchange
+
+    init(_ database: Database, router: LeaderRouter, gate: WriteGate, barrier: ReadBarrier) {
+        self.database = database
+        self.router = router
+        self.gate = gate
+        latch = LayoutLatch(barrier)
+        checks = CheckedWrites(database, gate: gate, router: router)
+        sender = ShardSender(
+            database, messageByteCountMax: router.configuration.messageByteCountMax)
+        reports = ReportExchange(router)
+    }
 
     private enum Action: String {
         /// Pieces, each numbered with its shard → their results.
@@ -54,15 +70,23 @@ struct ShardRouter: Sendable {
         _ parcels: [LinkedWriteQueue.Parcel], in shards: RaftShards,
         completion: @escaping @Sendable ([LinkedWriteQueue.Parcel], ProposalResults.Results) -> Void
     ) -> [ParkCall] {
-        let leaders = shards.leaders
+        let leaders = shards.targets
         var calls: [ParkCall] = []
         let byteCountMax = min(
             Self.requestByteCountMax, router.configuration.messageByteCountMax / 2)
         func send(_ request: [LinkedWriteQueue.Parcel], to leader: RaftNodeID) {
             let pieces = request.map { (shard: $0.shard % leaders.count, payload: $0.payload) }
+            @Sendable func complete(_ results: ProposalResults.Results) {
+                var failed: ShardSet = []
+                for case (let piece, .failure) in zip(pieces, results) {
+                    failed[piece.shard] = true
+                }
+                for shard in failed.shards { shards.noteFailure(of: leader, for: shard) }
+                completion(request, results)
+            }
             guard leader != router.nodeID else {
                 return shards.propose(
-                    pieces, owner: ProposalResults(count: pieces.count) { completion(request, $0) })
+                    pieces, owner: ProposalResults(count: pieces.count, completion: complete))
             }
             let items = pieces.map { (number: UInt64($0.shard), bytes: $0.payload) }
             let parkCall = ParkCall(leader: leader, shards: pieces.map(\.shard))
@@ -70,7 +94,7 @@ struct ShardRouter: Sendable {
             parkCall.task.withLock { task in
                 task = call(.park, items, at: shards.endpoint(of: leader)) { results in
                     parkCall.task.withLock { $0 = nil }
-                    completion(request, results)
+                    complete(results)
                 }
             }
         }
@@ -144,7 +168,11 @@ struct ShardRouter: Sendable {
     /// Answers another node's action; nil for an action that isn't one of these.
     func answer(_ request: FlightAction, _ context: FlightCallContext) async throws -> FlightResult?
     {
-        guard let action = Action(rawValue: request.type) else { return nil }
+        guard let action = Action(rawValue: request.type) else {
+            return try await answering { try await answerOther(request, context) }.map {
+                FlightResult(body: $0)
+            }
+        }
         try context.require(.peer, for: "the action \(action.rawValue)")
         let items = try ShardMessages.items(in: request.body)
         let raft = try router.raft()
@@ -169,20 +197,65 @@ struct ShardRouter: Sendable {
         return FlightResult(body: ShardMessages.encode(results))
     }
 
+    /// The actions by which nodes report, check writes, and send shards.
+    private func answerOther(_ request: FlightAction, _ context: FlightCallContext) async throws
+        -> ByteBuffer?
+    {
+        let sending = ShardSender.Action(rawValue: request.type)
+        guard
+            sending != nil
+                || [ReportExchange.action, VerdictCollector.action].contains(request.type)
+        else { return nil }
+        try context.require(.peer, for: "the action \(request.type)")
+        if let sending {
+            return ShardMessages.encode([
+                try await sender.answer(sending, ShardMessages.items(in: request.body)[0])
+            ])
+        }
+        return request.type == ReportExchange.action
+            ? try reports.answer(request.body) : try await checks.collector.answer(request.body)
+    }
+
     private static let notLeader = RaftError(.notLeader, "this node is not the leader")
+    private static let outdated = RaftError(
+        .superseded,
+        "the shards were split before the write was committed; it had no effect, so it is safe to retry"
+    )
 
     private func commitHere(
         _ payloads: [ByteBuffer], _ raft: RaftServer, completion: @escaping Completion
     ) {
-        guard raft.isLeader, !raft.isWitness else {
-            Task { completion(payloads.map { _ in .failure(Self.notLeader) }) }
+        if let term = raft.leadingTerm, !raft.isWitness, latch.tryEnter(in: term) {
+            return commitAdmitted(payloads, raft, term: term, completion: completion)
+        }
+        Task {
+            guard !raft.isWitness, let term = try? await latch.enter(raft) else {
+                return completion(payloads.map { _ in .failure(Self.notLeader) })
+            }
+            commitAdmitted(payloads, raft, term: term, completion: completion)
+        }
+    }
+
+    private func commitAdmitted(
+        _ payloads: [ByteBuffer], _ raft: RaftServer, term: UInt64, completion: @escaping Completion
+    ) {
+        let owner = ProposalResults(count: payloads.count, gate: gate) { results in
+            latch.leave()
+            completion(results)
+        }
+        guard !payloads.contains(where: WriteChecker(database).isOutdated) else {
+            Task { owner.proposalsFailed(payloads.indices.map { UInt64($0) }, Self.outdated) }
             return
         }
-        let owner = ProposalResults(count: payloads.count, gate: gate, completion: completion)
+        let sequence = RaftProposalSequence(term: term)
+        let request = CheckedWrites.Request(
+            payloads: payloads[...], haveLinks: true, owner: owner, sequence: sequence)
+        guard !checks.submit(request, to: raft) else { return }
         gate.submit(
             WriteGate.Proposal(
                 payloads, owner: ObjectIdentifier(owner), firstToken: 0,
                 stream: ObjectIdentifier(owner)
-            ) { raft.propose(payloads, owner: owner, firstToken: 0, haveLinks: true) })
+            ) { raft.propose(payloads, owner: owner, firstToken: 0, in: sequence, haveLinks: true) }
+        )
     }
 }

@@ -13,6 +13,8 @@ final class StreamCommitter: @unchecked Sendable {
     private let raft: RaftServer
     private let router: ShardRouter
     private let eventLoop: any EventLoop
+    /// Divides a write among the shards that its table has now.
+    private let redivide: (LinkedWriteQueue.Write) throws -> LinkedWriteQueue.Write
     private var report: Report?
     private var queue = LinkedWriteQueue()
     /// Since when parking, or committing, has only failed.
@@ -21,14 +23,20 @@ final class StreamCommitter: @unchecked Sendable {
     /// Why the writes after the outstanding commit request will not be committed.
     private var abandonment: FlightError?
     private var isPausing = false
+    private var isRedividing = false
     private var holdTimer: Scheduled<Void>?
     private var parkCalls: [ShardRouter.ParkCall] = []
     private var answeredCount = 0
+    private var knownLayout: ShardLayout?
 
     private static let retryPause = TimeAmount.milliseconds(10)
 
-    init(raft: RaftServer, router: ShardRouter, eventLoop: any EventLoop, report: @escaping Report)
-    {
+    init(
+        raft: RaftServer, router: ShardRouter, eventLoop: any EventLoop,
+        redivide: @escaping (LinkedWriteQueue.Write) throws -> LinkedWriteQueue.Write,
+        report: @escaping Report
+    ) {
+        self.redivide = redivide
         self.raft = raft
         self.router = router
         self.eventLoop = eventLoop
@@ -53,8 +61,12 @@ final class StreamCommitter: @unchecked Sendable {
     }
 
     private func send() {
-        guard report != nil, abandonment == nil, !isPausing, queue.count > 0 else { return }
-        guard let shards = raft.shards, shards.count > 0, let term = shards.rootTerm else {
+        guard report != nil, abandonment == nil, !isPausing, !isRedividing, queue.count > 0 else {
+            return
+        }
+        guard let shards = raft.shards,
+            shards.count >= router.database.shardLayout?.shardCount ?? 1, let term = shards.rootTerm
+        else {
             return retry(
                 since: &parkingFailsSince, RaftError(.unavailable, "this node knows no leader"))
         }
@@ -78,6 +90,7 @@ final class StreamCommitter: @unchecked Sendable {
         _ parcels: [LinkedWriteQueue.Parcel], _ results: ProposalResults.Results, shardCount: Int
     ) {
         var failure: RaftError?
+        var failed: ShardSet = []
         for (parcel, result) in zip(parcels, results) {
             let shard = parcel.shard % shardCount
             switch result {
@@ -90,11 +103,12 @@ final class StreamCommitter: @unchecked Sendable {
                 abandon(FlightError(error))
             case .failure(let error):
                 queue.parkingFailed(parcel)
+                failed[shard] = true
                 failure = RaftError(
                     .unavailable, "shard \(shard) has no working leader", cause: error)
             }
         }
-        if let failure { retry(since: &parkingFailsSince, failure) } else { send() }
+        if let failure { retry(since: &parkingFailsSince, failure, in: failed) } else { send() }
     }
 
     private func committed(_ results: ProposalResults.Results) {
@@ -117,6 +131,7 @@ final class StreamCommitter: @unchecked Sendable {
         queue.commitEnded(appliedCount: receipts.count, parksAgain: refusal?.code == .superseded)
         answeredCount += receipts.count
         if !receipts.isEmpty { commitsFailSince = nil }
+        if refusal?.code == .superseded, raft.shards?.pool?.placements != nil { followSplit() }
         if let refusal {
             retry(
                 since: &commitsFailSince,
@@ -124,6 +139,26 @@ final class StreamCommitter: @unchecked Sendable {
         }
         send()
         finishReport(receipts)
+    }
+
+    /// The shards may have been split. This node knows once it has applied what the leader has.
+    private func followSplit() {
+        isRedividing = true
+        Task {
+            _ = try? await raft.readIndex()
+            onLoop {
+                self.isRedividing = false
+                // Waiting for the split isn't the leader's failure.
+                if self.router.database.shardLayout != self.knownLayout {
+                    self.commitsFailSince = nil
+                }
+                self.knownLayout = self.router.database.shardLayout
+                do { try self.queue.rewrite(self.redivide) } catch {
+                    return self.abandon(FlightError(answering: error))
+                }
+                self.send()
+            }
+        }
     }
 
     private func finishReport(_ receipts: [WriteReceipt]) {
@@ -138,12 +173,13 @@ final class StreamCommitter: @unchecked Sendable {
     }
 
     /// Sends again after a pause, unless the attempts have failed for longer than two elections take.
-    private func retry(since: inout NIODeadline?, _ failure: RaftError) {
+    private func retry(since: inout NIODeadline?, _ failure: RaftError, in shards: ShardSet = []) {
         let start = since ?? .now()
         since = start
         guard .now() < start + TimeAmount(max(electionTimeout * 4, .seconds(3))) else {
+            let isPlaced = !shards.isEmpty && raft.shards?.pool?.placements != nil
             abandonment =
-                abandonment
+                abandonment ?? (isPlaced ? router.router.directory.unavailable(shards) : nil)
                 ?? FlightError(
                     .unavailable,
                     "\(failure.message), so the batch was not written; a majority of the nodes must run and reach each other; check them with marble status, and try again",
@@ -166,7 +202,7 @@ final class StreamCommitter: @unchecked Sendable {
         holdTimer = eventLoop.scheduleTask(in: TimeAmount(electionTimeout / 2)) {
             self.holdTimer = nil
             self.parkCalls.removeAll(where: \.hasEnded)
-            if let leaders = self.raft.shards?.leaders {
+            if let leaders = self.raft.shards?.targets {
                 for call in self.parkCalls { call.cancelIfOutdated(leaders: leaders) }
             }
             if self.answeredCount < appendedCount {

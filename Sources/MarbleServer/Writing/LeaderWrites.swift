@@ -10,6 +10,7 @@ internal import NIOPosix
 struct LeaderWrites: Sendable {
     let database: Database
     let gate: WriteGate
+    let shards: ShardRouter
     let largePutTurns: TurnQueue
     let raft: RaftServer
 
@@ -21,9 +22,8 @@ struct LeaderWrites: Sendable {
     func propose(
         _ command: ByteBuffer, in sequence: RaftProposalSequence = RaftProposalSequence()
     ) async throws -> WriteReceipt {
-        let proposal = GatedProposal(command, gate: gate, raft: raft, sequence: sequence)
-        gate.submit(proposal.entry)
-        return try await proposal.receipt
+        var reservation: WriteGate.ReservationID?
+        return try await propose(command, reading: nil, &reservation, in: sequence)
     }
 
     /// Validates a commit's reads, and applies its writes.
@@ -96,17 +96,26 @@ struct LeaderWrites: Sendable {
     }
 
     private func propose(
-        _ command: ByteBuffer, reading reads: ReadSet,
+        _ command: ByteBuffer, reading reads: ReadSet?,
         _ reservation: inout WriteGate.ReservationID?,
         in sequence: RaftProposalSequence
     ) async throws -> WriteReceipt {
-        guard !reads.tablesWithRows.isEmpty else {
-            try database.checkApplied(against: reads)
+        let hasShards = database.isDistributed || raft.shards?.pool != nil
+        if hasShards { _ = try await shards.latch.enter(raft) }
+        defer { if hasShards { shards.latch.leave() } }
+        let proposal = GatedProposal(command, gate: gate, raft: raft, sequence: sequence)
+        let request = CheckedWrites.Request(
+            payloads: [command], reads: reads, owner: proposal, sequence: sequence)
+        if shards.checks.submit(request, reservation: reservation, to: raft) {
+            return try await proposal.receipt
+        }
+        guard let reads, !reads.tablesWithRows.isEmpty else {
+            if let reads { try database.checkApplied(against: reads) }
             // It must not wait for its own reservation.
             if let ended = reservation.take() { gate.release(ended) }
-            return try await propose(command, in: sequence)
+            gate.submit(proposal.entry)
+            return try await proposal.receipt
         }
-        let proposal = GatedProposal(command, gate: gate, raft: raft, sequence: sequence)
         while try !gate.commit(proposal.entry, reads: reads, reservation: reservation) {
             // Once this is granted, the writes in the way are settled, and no new ones get in the way.
             if let ended = reservation.take() { gate.release(ended) }
@@ -157,6 +166,9 @@ private final class GatedProposal: RaftProposalOwner {
         get async throws {
             guard let outcome = await outcomes.stream.first(where: { _ in true }) else {
                 throw CancellationError()
+            }
+            if case .failure(let error) = outcome, let refusal = error.cause as? DatabaseError {
+                throw refusal
             }
             switch try WriteOutcome(decoding: outcome.get().outcome) {
             case .done(let receipt): return receipt

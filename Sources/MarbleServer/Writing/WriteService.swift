@@ -28,8 +28,8 @@ final class WriteService: Sendable {
         self.router = router
         self.barrier = barrier
         gate = WriteGate(database)
-        shards = ShardRouter(router: router, gate: gate)
-        shardSetup = ShardSetup(database: database, router: router)
+        shards = ShardRouter(database, router: router, gate: gate, barrier: barrier)
+        shardSetup = ShardSetup(database: database, router: router, latch: shards.latch)
         Task { [weak self] in
             var tables = AbandonedStagingTables()
             while (try? await Task.sleep(for: AbandonedStagingTables.idleTimeMax / 12)) != nil {
@@ -51,7 +51,9 @@ final class WriteService: Sendable {
     }
 
     func leaderWrites(_ raft: RaftServer) -> LeaderWrites {
-        LeaderWrites(database: database, gate: gate, largePutTurns: largePutTurns, raft: raft)
+        LeaderWrites(
+            database: database, gate: gate, shards: shards, largePutTurns: largePutTurns, raft: raft
+        )
     }
 
     /// Proposes a command, and throws the error that its outcome holds, if it failed.
