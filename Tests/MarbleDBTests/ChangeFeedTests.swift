@@ -298,3 +298,11 @@ import Testing
         #expect(throws: ChangeFeedError.self) { try subscription.next(after: 2) }
     }
 }
+
+extension ChangeSubscription {
+    /// The batches of the next window, and its last entry.
+    fileprivate func next(after index: RaftIndex) throws -> (batches: [Batch], index: RaftIndex) {
+        let window = try window(after: index)
+        return (try batches(of: window), window.end)
+    }
+}

@@ -10,6 +10,7 @@ import NIOCore
 final class LogFollower {
     /// One request for entries.
     private struct Fetch {
+        var endpoint: String
         /// The oldest entry that the node had before the request.
         var firstIndex: RaftIndex?
         var end: RaftIndex
@@ -167,7 +168,8 @@ final class LogFollower {
         let best = lease.bestNode(having: next)
         let status = try await source.status(of: endpoints[0])
         let fetch = Fetch(
-            firstIndex: status.firstIndex, end: min(status.commitIndex, limit), time: Date(),
+            endpoint: status.endpoint, firstIndex: status.firstIndex,
+            end: min(status.commitIndex, limit), time: Date(),
             earliestTime: lastCheck.time)
         guard status.clusterID == clusterID else {
             throw BackupError(
@@ -196,7 +198,7 @@ final class LogFollower {
                 return false
             }
         }
-        if fetch.end >= min(next, limit), try await !read(fetch, from: status.endpoint) {
+        if fetch.end >= min(next, limit), try await !read(fetch) {
             return false
         }
         lastCheck = began
@@ -204,7 +206,7 @@ final class LogFollower {
     }
 
     /// - Returns: false if the node did not return all entries, because it has discarded some.
-    private func read(_ fetch: Fetch, from endpoint: String) async throws -> Bool {
+    private func read(_ fetch: Fetch) async throws -> Bool {
         let first = last?.index ?? next
         let ticket = JSONWriter.object { writer in
             writer.member("system", "log")
@@ -214,14 +216,14 @@ final class LogFollower {
             writer.array(Self.schema.fields) { $0.value($1.name) }
         }
         do {
-            return try await source.call(endpoint) { client in
+            return try await source.call(fetch.endpoint) { client in
                 for try await batch in try await client.doGet(FlightTicket(ticket)).batches {
                     guard try await take(batch, fetch) else { return false }
                 }
                 return next > fetch.end
             }
         } catch let error as FlightError {
-            throw BackupError(error, at: endpoint)
+            throw BackupError(error, at: fetch.endpoint)
         }
     }
 
@@ -237,7 +239,7 @@ final class LogFollower {
             if let last, last.conflicts(with: entry) { throw otherLog(last) }
             guard entry.index >= next, entry.index <= fetch.end else { continue }
             if entry.index > next {
-                guard fetch.firstIndex ?? .max > next else { return false }
+                guard try await isGapFinal(fetch) else { return false }
                 try await write()
                 openGaps = nil
                 notice(
@@ -251,6 +253,13 @@ final class LogFollower {
             if waitingByteCount >= Self.segmentByteCount { try await write() }
         }
         return true
+    }
+
+    /// Whether no other node can supply the entry `next`, which a response has skipped.
+    private func isGapFinal(_ fetch: Fetch) async throws -> Bool {
+        if fetch.firstIndex ?? .max > next { return true }
+        // A node skips an entry that it still has only if no node has the entry's pieces.
+        return try await source.status(of: fetch.endpoint).firstIndex ?? .max <= next
     }
 
     private func otherLog(_ last: LogAnchor) -> BackupError {

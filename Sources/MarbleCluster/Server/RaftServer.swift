@@ -244,25 +244,32 @@ public final class RaftServer: Sendable {
     }
 
     /// Entries of this node's log from `first` on, at most `byteCountMax` payload bytes (but one
-    /// entry at least); empty where the log doesn't reach. What they link to is inlined (`StoredLinks`).
+    /// entry at least); empty where the log doesn't reach.
     package func entries(from first: RaftIndex, byteCountMax: Int) async throws -> [RaftEntry] {
+        try await readLog { store in
+            let log = try store.recovery(group: Self.groupID)
+            let start = max(first, log.baseIndex + 1)
+            guard start <= log.lastIndex else { return [] }
+            return try store.entries(
+                group: Self.groupID, from: start, through: log.lastIndex, byteCountMax: byteCountMax
+            )
+        }
+    }
+
+    /// What this node's shard logs have for the first links, until that is `byteCountMax` bytes.
+    package func pieces(
+        of links: [RaftLink], byteCountMax: Int
+    ) async throws -> [StoredLinks.Piece] {
+        try await readLog { try StoredLinks($0).pieces(of: links, byteCountMax: byteCountMax) }
+    }
+
+    private func readLog<Value: Sendable>(
+        _ body: @escaping @Sendable (any RaftLogStore) throws -> Value
+    ) async throws -> Value {
         guard let group else { throw RaftGroup.notRunning }
         return try await withCheckedThrowingContinuation { continuation in
-            let groupID = group.groupID
             let isTaken = group.logWriter.submit(
-                .call { store in
-                    continuation.resume(
-                        with: Result {
-                            let log = try store.recovery(group: groupID)
-                            let start = max(first, log.baseIndex + 1)
-                            guard start <= log.lastIndex else { return [] }
-                            let entries = try store.entries(
-                                group: groupID, from: start, through: log.lastIndex,
-                                byteCountMax: byteCountMax)
-                            return try StoredLinks(store).inlining(
-                                entries, byteCountMax: byteCountMax)
-                        })
-                })
+                .call { store in continuation.resume(with: Result { try body(store) }) })
             if !isTaken { continuation.resume(throwing: RaftGroup.notRunning) }
         }
     }

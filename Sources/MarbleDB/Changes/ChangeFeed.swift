@@ -15,6 +15,13 @@ final class ChangeFeed: Sendable {
         let signal: AsyncStream<Void>.Continuation
     }
 
+    /// The positions of another node's subscribers, which fetch rows from this node.
+    private struct Hold {
+        /// By table ID, the entry after which changes are needed.
+        var indexes: [UInt64: RaftIndex]
+        var expiration: ContinuousClock.Instant
+    }
+
     private struct State {
         /// By the IDs that writes name the tables by. Tables that haven't changed since `begin` may be missing.
         var histories: [UInt64: ChangeHistory] = [:]
@@ -29,6 +36,7 @@ final class ChangeFeed: Sendable {
         var shrinksAt: Int
         var subscribers: [UInt64: Subscriber] = [:]
         var nextSubscriberID: UInt64 = 0
+        var holds: [RaftNodeID: Hold] = [:]
         /// Tables with changes that their subscribers haven't heard of.
         var unannounced: Set<UInt64> = []
     }
@@ -76,7 +84,17 @@ final class ChangeFeed: Sendable {
             let isTooMuch = state.byteCount / unreadFactor > state.byteCountMax
             lastRemovable = (isTooMuch ? state.histories[largest]?.indexBeforeLast : nil) ?? needed
         }
-        state.histories[largest]?.shrink(to: before / 2, keepingAfter: lastRemovable)
+        state.holds = state.holds.filter { $0.value.expiration > .now }
+        let held = state.holds.values.compactMap { $0.indexes[largest] }.min()
+        state.histories[largest]?.shrink(
+            to: before / 2, keepingAfter: min(lastRemovable, held ?? .max))
+        if held != nil, state.byteCount / unreadFactor > state.byteCountMax,
+            let indexBeforeLast = state.histories[largest]?.indexBeforeLast
+        {
+            // A hold trails its subscribers. Halving could discard what one that keeps up is about to fetch.
+            let excess = state.byteCount - state.byteCountMax * unreadFactor
+            state.histories[largest]?.shrink(to: before - excess, keepingAfter: indexBeforeLast)
+        }
         state.byteCount -= before - (state.histories[largest]?.byteCount ?? 0)
         // Looking again at each change would take long where there are many tables.
         state.shrinksAt = max(state.byteCountMax, state.byteCount + state.byteCountMax / 8)
@@ -109,6 +127,10 @@ final class ChangeFeed: Sendable {
             state.histories[newID] = history ?? ChangeHistory(after: state.begin)
             for id in state.subscribers.keys where state.subscribers[id]?.tableID == tableID {
                 state.subscribers[id]?.tableID = newID
+            }
+            for node in state.holds.keys {
+                let index = state.holds[node]?.indexes.removeValue(forKey: tableID)
+                state.holds[node]?.indexes[newID] = index
             }
         }
         let overhead = 256
@@ -205,6 +227,31 @@ final class ChangeFeed: Sendable {
             guard history.reachesBack(to: index) else { return nil }
             return history.changes(after: index, through: .max, byteCountMax: .max).changes
         }
+    }
+
+    // MARK: Serving other nodes
+
+    /// The changes in a range of entries, for the entries whose changes are all retained; nil if the ID has no history.
+    func retainedChanges(
+        of tableID: UInt64, in entries: ClosedRange<RaftIndex>
+    ) -> [TableChange]? {
+        state.withLock { state in
+            guard let history = state.histories[tableID] else { return nil }
+            return history.changes(
+                after: max(max(entries.lowerBound, 1) - 1, history.begin),
+                through: min(entries.upperBound, state.end), byteCountMax: .max
+            ).changes
+        }
+    }
+
+    /// Retains changes for the subscribers of another node, in place of that node's previous hold.
+    ///
+    /// - Parameter indexes: by table ID, the entry after which changes are needed.
+    func hold(
+        _ indexes: [UInt64: RaftIndex], for node: RaftNodeID,
+        until expiration: ContinuousClock.Instant
+    ) {
+        state.withLock { $0.holds[node] = Hold(indexes: indexes, expiration: expiration) }
     }
 
     // MARK: Subscribing

@@ -21,7 +21,7 @@ package final class ChangeSubscription: Sendable {
     package let schema: ArrowSchema
     /// The entry after which the changes begin.
     package let startIndex: RaftIndex
-    /// Has an element whenever `next(after:)` may have something new.
+    /// Has an element whenever `window(after:)` may have something new.
     package let signals: AsyncStream<Void>
 
     private let feed: ChangeFeed
@@ -29,7 +29,7 @@ package final class ChangeSubscription: Sendable {
     private let signal: AsyncStream<Void>.Continuation
     private let limit: ScanBatchLimit
     /// The table's part of the schema.
-    private let columns: ArrowSchema
+    package let columns: ArrowSchema
 
     /// - Parameters:
     ///   - id: by which the changes are known.
@@ -48,11 +48,7 @@ package final class ChangeSubscription: Sendable {
                 """
             )
         }
-        // What is deleted has a key only.
-        columns = ArrowSchema(
-            selected.fields.map { field in
-                ArrowField(field.name, field.type, nullable: true, metadata: field.metadata)
-            }, metadata: selected.metadata)
+        columns = selected.forChanges
         schema = ArrowSchema(
             columns.fields + [
                 ArrowField(Self.operationColumn, .utf8, nullable: false),
@@ -69,15 +65,17 @@ package final class ChangeSubscription: Sendable {
     /// Makes `signals` have an element.
     package func wake() { signal.yield() }
 
-    /// What has changed after an entry.
-    ///
-    /// - Returns: some of it, and the entry up to which that is all; nothing more is there for now if that is as far as the
-    ///   last call's.
-    package func next(
-        after index: RaftIndex
-    ) throws -> (batches: [Batch], index: RaftIndex) {
+    /// The next changes after an entry. Nothing more is there for now if the window ends at that entry.
+    package func window(after index: RaftIndex) throws(ChangeFeedError) -> ChangeWindow {
         let (changes, through) = try feed.changes(
             for: id, after: index, byteCountMax: Self.byteCountMax)
+        return ChangeWindow(changes, after: index, through: through)
+    }
+
+    /// The rows of a window, which must not lack any shard.
+    package func batches(of window: ChangeWindow) throws -> [Batch] {
+        precondition(window.gap == nil, "the changes lack rows of other nodes")
+        let (changes, index, through) = (window.changes, window.start, window.end)
         var batches: [Batch] = []
         var pending: [ArrowRecordBatch] = []
         var (rowCount, byteCount) = (0, 0)
@@ -99,7 +97,7 @@ package final class ChangeSubscription: Sendable {
             batches += try cut(pending, from: batches.last?.index ?? index, through: complete)
         }
         if !batches.isEmpty { batches[batches.count - 1].index = through }
-        return (batches, through)
+        return batches
     }
 
     /// A change's rows with all columns, the two that say what happened included.
@@ -107,7 +105,7 @@ package final class ChangeSubscription: Sendable {
         guard change.operation != .truncate else {
             return [try marked(ArrowRecordBatch(schema: ArrowSchema([]), columns: []), 1, change)]
         }
-        return try change.batches.map { (batch) throws(ArrowError) in
+        return try change.batchesInShardOrder.map { (batch) throws(ArrowError) in
             try marked(batch, batch.rowCount, change)
         }
     }
@@ -115,17 +113,7 @@ package final class ChangeSubscription: Sendable {
     private func marked(
         _ batch: ArrowRecordBatch, _ rowCount: Int, _ change: TableChange
     ) throws(ArrowError) -> ArrowRecordBatch {
-        var byteCountMax = Table.batchByteCountMax
-        var arrays: [ArrowArray] = []
-        for field in columns.fields {
-            if let values = batch.column(field.name) {
-                arrays.append(values)
-            } else {
-                arrays.append(
-                    try ArrowConversion.nulls(
-                        rowCount, of: field.type, name: field.name, byteCountMax: &byteCountMax))
-            }
-        }
+        var arrays = try batch.changeColumns(columns, rowCount: rowCount)
         arrays.append(
             try ArrowArray([String](repeating: change.operation.rawValue, count: rowCount)))
         arrays.append(try ArrowArray([UInt64](repeating: change.index, count: rowCount)))
@@ -153,5 +141,32 @@ package final class ChangeSubscription: Sendable {
             left.append(rows.slice(offset: 0, length: half))
         }
         return batches
+    }
+}
+
+extension ArrowSchema {
+    /// The same columns, all nullable, because a deleted row has only its key.
+    var forChanges: ArrowSchema {
+        ArrowSchema(
+            fields.map { ArrowField($0.name, $0.type, nullable: true, metadata: $0.metadata) },
+            metadata: metadata)
+    }
+}
+
+extension ArrowRecordBatch {
+    /// The values of a change for the subscribed columns, with nulls for those that it lacks.
+    func changeColumns(_ schema: ArrowSchema, rowCount: Int) throws(ArrowError) -> [ArrowArray] {
+        var byteCountMax = Table.batchByteCountMax
+        var arrays: [ArrowArray] = []
+        for field in schema.fields {
+            if let values = column(field.name) {
+                arrays.append(values)
+            } else {
+                arrays.append(
+                    try ArrowConversion.nulls(
+                        rowCount, of: field.type, name: field.name, byteCountMax: &byteCountMax))
+            }
+        }
+        return arrays
     }
 }

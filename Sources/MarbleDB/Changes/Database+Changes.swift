@@ -16,17 +16,61 @@ extension Database {
         let result = applying.withLock { _ in
             Result { () throws(DatabaseError) in
                 let table = try catalog.find(name)
-                let former = index.flatMap { changeFeed.former(of: table.writeID, after: $0) }
-                let schema = former?.columns ?? table.schema
+                let (id, schema) = history(of: table, after: index)
                 let positions = try Self.positions(of: columns, in: table, schema: schema)
                 return try ChangeSubscription(
-                    to: table, id: former?.id ?? table.writeID,
+                    to: table, id: id,
                     columns: positions.map { schema.select($0) } ?? schema, after: index,
                     feed: changeFeed,
                     limit: configuration.scanLimit(columnCount: table.schema.fields.count + 2))
             }
         }
         return try result.get()
+    }
+
+    /// The ID under which a table's changes after an entry are retained, and their columns.
+    private func history(
+        of table: Table, after index: RaftIndex?
+    ) -> (id: UInt64, columns: ArrowSchema) {
+        index.flatMap { changeFeed.former(of: table.writeID, after: $0) }
+            ?? (table.writeID, table.schema)
+    }
+
+    /// What this node retains of the rows that another node's subscriber lacks.
+    ///
+    /// - Parameter columns: the subscribed columns, in order; nil for all.
+    package func shardChanges(
+        of name: String, filling gap: ChangeGap, columns: [String]?
+    ) throws -> [ShardChange] {
+        func find() -> (table: Table, columns: ArrowSchema, changes: [TableChange])? {
+            guard let table = try? catalog.find(name) else { return nil }
+            let (id, columns) = history(of: table, after: max(gap.entries.lowerBound, 1) - 1)
+            return changeFeed.retainedChanges(of: id, in: gap.entries).map { (table, columns, $0) }
+        }
+        // The catalog and the feed disagree while an entry gives the table another ID.
+        var found = find()
+        if found?.changes.isEmpty != false { found = applying.withLock { _ in find() } }
+        guard let (table, schema, changes) = found, !changes.isEmpty else { return [] }
+        let positions = try Self.positions(of: columns, in: table, schema: schema)
+        let selected = (positions.map { schema.select($0) } ?? schema).forChanges
+        return try zip(ChangeID.of(changes), changes).compactMap { id, change in
+            try ShardChange(change, id: id, shards: gap.shards, columns: selected)
+        }
+    }
+
+    /// Retains changes for the subscribers of another node, in place of that node's previous hold.
+    ///
+    /// - Parameter positions: the entries after which changes are needed.
+    package func holdChanges(
+        _ positions: [(table: String, index: RaftIndex)], for node: RaftNodeID, duration: Duration
+    ) {
+        var indexes: [UInt64: RaftIndex] = [:]
+        for (name, index) in positions {
+            guard let table = try? catalog.find(name) else { continue }
+            let id = history(of: table, after: index).id
+            indexes[id] = min(indexes[id] ?? .max, index)
+        }
+        changeFeed.hold(indexes, for: node, until: .now + duration)
     }
 
     /// Changes about how much memory the newest changes may take that subscribers can go back to.

@@ -1,36 +1,31 @@
 package import MarbleRaft
-internal import NIOCore
+package import NIOCore
 
 /// Resolves links in a node's log store, for readers of the log other than the driver. Blocking.
 package struct StoredLinks {
+    /// What the store has for a link.
+    package enum Piece: Sendable {
+        case found(ByteBuffer)
+        /// The shard's log begins after the piece.
+        case discarded
+        /// The piece has not arrived, or the shard is not on this node.
+        case absent
+    }
+
     private let store: any RaftLogStore
 
     package init(_ store: any RaftLogStore) { self.store = store }
 
-    /// The entries in a form that needs no shard: each command is followed by its attachments, and a release is a no-op.
-    ///
-    /// The result ends before the first entry that the store can't resolve, or once it has `byteCountMax` bytes.
-    package func inlining(_ entries: [RaftEntry], byteCountMax: Int) throws(RaftError)
-        -> [RaftEntry]
-    {
-        var inlined: [RaftEntry] = []
+    /// The pieces of the first links, until they have `byteCountMax` bytes.
+    package func pieces(of links: [RaftLink], byteCountMax: Int) throws(RaftError) -> [Piece] {
+        var pieces: [Piece] = []
         var byteCount = 0
-        for var entry in entries where byteCount < byteCountMax {
-            if entry.hasLinks, let (command, trailer) = RaftLinks.split(entry.payload) {
-                (entry.payload, entry.hasLinks) = (command, false)
-                if trailer.kind == .release { entry.kind = .noop }
-                for link in trailer.links where trailer.kind == .command {
-                    guard let attachment = try payload(of: link) else { return inlined }
-                    entry.payload.writeInteger(
-                        UInt64(attachment.readableBytes), endianness: .little)
-                    entry.payload.writeImmutableBuffer(attachment)
-                    entry.payload.writeRepeatingByte(0, count: -attachment.readableBytes & 7)
-                }
-            }
-            byteCount += entry.payload.readableBytes
-            inlined.append(entry)
+        for link in links where byteCount < byteCountMax {
+            let piece = try piece(of: link)
+            if case .found(let payload) = piece { byteCount += payload.readableBytes }
+            pieces.append(piece)
         }
-        return inlined
+        return pieces
     }
 
     /// The first entry of the root in a range that depends on shard entries which the store lacks; nil if there is none.
@@ -57,19 +52,14 @@ package struct StoredLinks {
         return nil
     }
 
-    private func payload(of link: RaftLink) throws(RaftError) -> ByteBuffer? {
+    private func piece(of link: RaftLink) throws(RaftError) -> Piece {
         let group = ShardPool.groupID(ofShard: link.shard)
         let log = try store.recovery(group: group)
-        guard link.index > log.baseIndex else {
-            throw RaftError(
-                .unavailable,
-                "this node no longer has entry \(link.index) of shard \(link.shard); read the log on another node"
-            )
-        }
-        guard log.has(link) else { return nil }
-        return try store.entries(
-            group: group, from: link.index, through: link.index, byteCountMax: 1
-        ).first?.payload
+        guard link.index > log.baseIndex else { return .discarded }
+        guard log.has(link) else { return .absent }
+        let entries = try store.entries(
+            group: group, from: link.index, through: link.index, byteCountMax: 1)
+        return entries.first.map { .found($0.payload) } ?? .absent
     }
 }
 

@@ -49,6 +49,7 @@ struct ChangeStream: Sendable {
     let database: Database
     let router: LeaderRouter
     let barrier: ReadBarrier
+    let holds: ChangeHolds
 
     /// So often a subscriber hears how far it is while nothing changes.
     private static let progressInterval = Duration.seconds(5)
@@ -64,9 +65,11 @@ struct ChangeStream: Sendable {
         let subscription = try database.subscribe(
             to: request.table, columns: request.columns, after: request.index)
         var index = subscription.startIndex
+        let hold = await holds.begin(table: request.table, after: index)
+        defer { hold.end() }
         try await writer.write(FlightData(schema: subscription.schema.withoutPandasRangeLabels))
         guard request.follows else {
-            let isRead = try await send(subscription, request.table, from: &index, to: writer)
+            let isRead = try await send(subscription, request, hold, from: &index, to: writer)
             if !isRead { try await writer.write(progress(index, subscription)) }
             return
         }
@@ -77,7 +80,7 @@ struct ChangeStream: Sendable {
         defer { timer.cancel() }
         subscription.wake()
         for await _ in subscription.signals {
-            if try await send(subscription, request.table, from: &index, to: writer) { continue }
+            if try await send(subscription, request, hold, from: &index, to: writer) { continue }
             if let end, ContinuousClock.now > end {
                 throw FlightError(
                     ChangeFeedError.interrupted("the subscription must authenticate again"),
@@ -85,7 +88,7 @@ struct ChangeStream: Sendable {
             }
             // Nothing is new only if the other nodes say so, too.
             try await barrier.linearize()
-            if try await send(subscription, request.table, from: &index, to: writer) { continue }
+            if try await send(subscription, request, hold, from: &index, to: writer) { continue }
             try await writer.write(progress(index, subscription))
         }
         try Task.checkCancellation()
@@ -95,38 +98,61 @@ struct ChangeStream: Sendable {
     ///
     /// - Returns: whether there was anything.
     private func send(
-        _ subscription: ChangeSubscription, _ table: String, from index: inout UInt64,
-        to writer: FlightWriter<FlightData>
+        _ subscription: ChangeSubscription, _ request: ChangesRequest, _ hold: ChangeHolds.Hold,
+        from index: inout UInt64, to writer: FlightWriter<FlightData>
     ) async throws -> Bool {
         var hasSent = false
         while true {
-            let (batches, reached) = try await next(
-                of: subscription, after: index, table, for: writer)
-            for batch in batches {
+            let window = try await window(of: subscription, after: index, request, for: writer)
+            hold.advance(to: window.end)
+            for batch in try subscription.batches(of: window) {
                 var message = FlightData(batch: batch.rows)
                 message.appMetadata = Self.progress(batch.index)
                 try await writer.write(message)
                 hasSent = true
             }
-            guard reached > index else { return hasSent }
-            index = reached
+            guard window.end > index else { return hasSent }
+            index = window.end
         }
     }
 
-    private func next(
-        of subscription: ChangeSubscription, after index: UInt64, _ table: String,
+    /// The next changes, with the rows of all shards.
+    private func window(
+        of subscription: ChangeSubscription, after index: UInt64, _ request: ChangesRequest,
         for writer: FlightWriter<FlightData>
-    ) async throws -> (batches: [ChangeSubscription.Batch], index: UInt64) {
+    ) async throws -> ChangeWindow {
         do {
-            return try subscription.next(after: index)
+            var window = try subscription.window(after: index)
+            guard window.gap != nil else { return window }
+            var search = ShardSearch(router)
+            try await RemoteChanges(table: request.table, columns: request.columns)
+                .fill(&window, schema: subscription.columns, &search)
+            guard let gap = window.gap else { return window }
+            // The other nodes discard the changes of a table that is dropped or renamed, and may be ahead of this node.
+            try await barrier.linearize()
+            _ = try subscription.window(after: index)
+            throw failure(for: gap, search, table: request.table, index: index)
         } catch let error as ChangeFeedError {
             // A stream has one schema. Who wants the other one, too, learns where it begins.
             if case .columnsChanged(let changed) = error {
                 let end = Self.progress(index, columnsChanged: changed)
                 try await writer.write(FlightData(summary: end, schema: subscription.schema))
             }
-            throw FlightError(error, table: table, index: index, nodeID: router.nodeID)
+            throw FlightError(error, table: request.table, index: index, nodeID: router.nodeID)
         }
+    }
+
+    private func failure(
+        for gap: ChangeGap, _ search: ShardSearch, table: String, index: UInt64
+    ) -> FlightError {
+        if var error = search.outage(of: gap.shards) {
+            error.message += "; then resume after index \(index) on any node"
+            return error
+        }
+        return FlightError(
+            .outOfRange,
+            "the nodes no longer retain all changes of table \(JSONValue.quoted(table)) in \(gap.shards) after index \(index); read the table, then resume after the index of that read",
+            reason: .changesUnavailable)
     }
 
     private func progress(_ index: UInt64, _ subscription: ChangeSubscription) -> FlightData {

@@ -18,6 +18,7 @@ final class ReadService: Sendable {
     private let callLog: CallLog
     private let planner: FlightPlanner
     private let witness: WitnessProxy
+    let history: HistoryService
 
     init(
         tables: TableReads, pins: FlightPins, system: SystemFlightSources,
@@ -31,6 +32,7 @@ final class ReadService: Sendable {
         self.callLog = callLog
         planner = FlightPlanner(database: database, router: router, pins: pins)
         witness = WitnessProxy(router: router)
+        history = HistoryService(database: database, router: router, barrier: barrier)
     }
 
     // MARK: Rows
@@ -38,6 +40,7 @@ final class ReadService: Sendable {
     func read(
         _ ticket: FlightTicket, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
     ) async throws {
+        if try await history.answer(ticket, to: writer, context) { return }
         let request = try FlightRequest(json: ticket.bytes, subject: "the ticket")
         if router.isWitness, try await witness.isAnsweredElsewhere(request) {
             return try await witness.readAtLeader(ticket, writer)
@@ -61,8 +64,10 @@ final class ReadService: Sendable {
         case .flightSQL(let command):
             try await flightSQL.read(command, to: writer, context: context)
         case .changes(let request):
-            try await ChangeStream(database: database, router: router, barrier: barrier)
-                .write(request, to: writer, context)
+            try await ChangeStream(
+                database: database, router: router, barrier: barrier, holds: history.holds
+            )
+            .write(request, to: writer, context)
         case .backup(let index):
             try context.require(.admin, for: "a backup")
             try await BackupStream(database: database, router: router, barrier: barrier)

@@ -68,6 +68,7 @@ struct DatabaseFlightService: FlightService {
         if let result = try await services.writes.shards.answer(action, context) {
             return try await writer.gather(result)
         }
+        if try await services.reads.history.holds.answer(action, context) { return }
         let results = try await answering {
             try await services.callLog.timing(action.body, action: action.type, context) {
                 try await perform(action, context)

@@ -21,9 +21,6 @@ struct SystemFlightSources: Sendable {
 
 /// Makes the rows of the system flights, batch after batch.
 struct SystemFlightRows {
-    /// The log is read in pieces of about so many bytes.
-    private static let logByteCountMax = 2 << 20
-
     let sources: SystemFlightSources
     let request: SystemRequest
     let positions: [Int]?
@@ -65,24 +62,17 @@ struct SystemFlightRows {
             var names = LogTableNames(database: sources.database)
             // Looking back reads the whole log, which an archiver would pay for with every request.
             var hasLookedBack = start == status.firstIndex || schema.index(of: "table") == nil
-            var next = start
-            while next <= status.lastIndex, remaining > 0 {
-                let entries = try await entries(from: next)
-                guard let last = entries.last else { break }
+            var log = InlinedLog(from: start, through: status.lastIndex, router: sources.router)
+            while remaining > 0, let entries = try await log.next(countMax: remaining) {
                 let rows = names.rows(of: entries)
                 if !hasLookedBack, rows.contains(where: names.isUnknown) {
                     hasLookedBack = true
                     try await learn(&names, from: status.firstIndex, to: start)
                 }
                 try await emit(Self.log(rows, names))
-                next = last.index + 1
             }
         }
         return rowCount
-    }
-
-    private func entries(from index: UInt64) async throws -> [RaftEntry] {
-        try await sources.router.raft().entries(from: index, byteCountMax: Self.logByteCountMax)
     }
 
     /// Reads the entries before those that were asked for, to find the names of tables that have been
@@ -92,9 +82,11 @@ struct SystemFlightRows {
     ) async throws {
         var next = first
         while next < end {
-            let entries = try await entries(from: next)
+            let entries = try await sources.router.raft().entries(
+                from: next, byteCountMax: InlinedLog.byteCountMax)
             guard let last = entries.last else { break }
-            _ = names.rows(of: entries)
+            // An entry with links is a write, which names no table.
+            _ = names.rows(of: entries.filter { !$0.hasLinks })
             next = last.index + 1
         }
     }

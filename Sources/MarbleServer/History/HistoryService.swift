@@ -1,0 +1,69 @@
+internal import MarbleDB
+internal import MarbleFlight
+internal import NIOCore
+
+/// The tickets by which change feeds, backups and the log flight obtain the shards that their node lacks: a name, a slash, and
+/// the request.
+enum HistoryTicket: String, CaseIterable {
+    case changes = "marble.changes"
+    case sections = "marble.backup_sections"
+    case file = "marble.backup_file"
+    case pieces = "marble.pieces"
+
+    static let malformed = FlightError(
+        .invalidArgument, "a message about the history of shards is malformed")
+
+    /// The kind of a ticket and its request; nil for any other ticket.
+    static func parse(_ ticket: FlightTicket) -> (kind: HistoryTicket, request: ByteBuffer)? {
+        for kind in allCases where ticket.bytes.readableBytesView.starts(with: kind.rawValue.utf8) {
+            var request = ticket.bytes
+            request.moveReaderIndex(forwardBy: kind.rawValue.utf8.count)
+            if request.readInteger() == UInt8(ascii: "/") { return (kind, request) }
+        }
+        return nil
+    }
+
+    /// Sends a request to another node.
+    func read(_ request: ByteBuffer, at client: FlightClient) async throws(FlightError)
+        -> FlightReader<FlightData>
+    {
+        var ticket = ByteBuffer(string: rawValue + "/")
+        ticket.writeImmutableBuffer(request)
+        return try await client.doGet(FlightTicket(ticket), options: Self.options)
+    }
+
+    /// `max_message_bytes` limits what clients write, and may be less than a part of a snapshot or a file.
+    static let options = FlightCallOptions(messageByteCountMax: Int(Int32.max))
+}
+
+/// Answers the history tickets, and the holds of other nodes' subscribers.
+struct HistoryService: Sendable {
+    private let database: Database
+    private let router: LeaderRouter
+    private let barrier: ReadBarrier
+    let holds: ChangeHolds
+
+    init(database: Database, router: LeaderRouter, barrier: ReadBarrier) {
+        self.database = database
+        self.router = router
+        self.barrier = barrier
+        holds = ChangeHolds(database: database, router: router, barrier: barrier)
+    }
+
+    /// Returns false for any other ticket.
+    func answer(
+        _ ticket: FlightTicket, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
+    ) async throws -> Bool {
+        guard let (kind, request) = HistoryTicket.parse(ticket) else { return false }
+        try context.require(kind == .file ? .admin : .peer, for: "the ticket \(kind.rawValue)")
+        switch kind {
+        case .changes: try await RemoteChanges.answer(request, database, barrier, to: writer)
+        case .sections:
+            try await BackupStream(database: database, router: router, barrier: barrier)
+                .write(RemoteSections.Request(request), to: writer)
+        case .file: try await RemoteFiles(router: router).relay(String(buffer: request), to: writer)
+        case .pieces: try await InlinedLog.answer(request, router.raft(), to: writer)
+        }
+        return true
+    }
+}
