@@ -12,6 +12,7 @@ final class AdminService: Sendable {
     private let tables: TableActions
     private let pins: PinActions
     private let members: MemberActions
+    private let balance: BalanceActions
     private let settings: SettingsActions
     private let diagnostics: DiagnosticActions
 
@@ -25,6 +26,7 @@ final class AdminService: Sendable {
         tables = TableActions(database: writes.database, barrier: writes.barrier, writes: writes)
         pins = PinActions(database: writes.database, writes: writes)
         members = MemberActions(router: router)
+        balance = BalanceActions(router: router, observations: diagnostics.observations)
         settings = SettingsActions(router: router, live: diagnostics.settings)
         self.diagnostics = diagnostics
     }
@@ -61,7 +63,7 @@ final class AdminService: Sendable {
         _ kind: ServerAction, _ action: FlightAction, _ context: FlightCallContext,
         isForwarded: Bool
     ) async throws -> [FlightResult] {
-        let deadline = router.leaderDeadline
+        var deadline = router.leaderDeadline
         while true {
             let place: LeaderPlace
             do {
@@ -76,16 +78,17 @@ final class AdminService: Sendable {
                     return [try await perform(kind, action.body)]
                 } catch let error as RaftError where error.isLeaderChange {
                     // Nothing happened: whoever leads now can be asked.
-                    try await router.pauseForLeader(until: deadline)
                 }
             case .there(let client, let endpoint):
                 if kind == .createTable { try tables.checkForwardedCreation(action.body) }
                 if let results = try await router.forward(kind, action, to: client, endpoint) {
                     return results
                 }
-                // The leader may have just died: wait for another one.
-                try await router.pauseForLeader(until: deadline)
             }
+            // The time that a drain took doesn't count as waiting for a leader.
+            if kind.drainsNode, ContinuousClock.now > deadline { deadline = router.leaderDeadline }
+            // The leader may have just died: wait for another one.
+            try await router.pauseForLeader(until: deadline)
         }
     }
 
@@ -112,6 +115,10 @@ final class AdminService: Sendable {
             case .promoteMember: try await members.promoteMember(reader)
             case .removeMember: try await members.removeMember(reader)
             case .replaceMember: try await members.replaceMember(reader)
+            case .balance: try await balance.balance(reader)
+            case .pauseBalance: try await balance.setPaused(true, reader)
+            case .resumeBalance: try await balance.setPaused(false, reader)
+            case .recoverShards: try await balance.recoverShards(reader)
             case .pin: try await pins.pin(reader, purpose: .client)
             case .unpin: try await pins.unpin(reader, purpose: .client)
             case .pinBackup: try await pins.pin(reader, purpose: .backup)

@@ -18,11 +18,16 @@ struct DiagnosticActions: Sendable {
     let logging: NodeLogging
     let statements: RunningStatements
 
-    /// `status`: what the node knows of its groups: the root, and then the shards.
+    /// `status`: what the node knows of its groups: the root, and then the shards that it takes part in.
     func status(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
         let raft = try router.raft()
-        let groups = try await [raft.status] + (raft.shards?.statuses ?? [])
+        var groups = [try await raft.status]
+        let shards = try await raft.shards?.statuses ?? []
+        let pool = raft.shards?.pool
+        groups += shards.indices.filter { pool?.shards(of: router.nodeID)[$0] ?? true }.map {
+            shards[$0]
+        }
         let settings = self.settings.current
         return JSONWriter.object { writer in
             writer.member("cluster_id", router.configuration.clusterID)
@@ -30,6 +35,7 @@ struct DiagnosticActions: Sendable {
             writer.member("endpoint", router.configuration.endpoint.description)
             writer.member("version", MarbleVersion.current)
             writer.member("unix_time_ms", Int64(Date().timeIntervalSince1970 * 1000))
+            if pool?.placements != nil { writer.member("distributed", true) }
             writer.key("settings")
             writer.object { writer in
                 for setting in NodeSetting.common {

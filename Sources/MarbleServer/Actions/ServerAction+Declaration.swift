@@ -180,13 +180,43 @@ extension ServerAction {
             Declaration(
                 purpose: "Permanently removes a node from the cluster.",
                 body: #"{"node_id", "dry_run"}"#,
-                details: "Rejected if the cluster would lose its quorum",
+                details:
+                    "Rejected if the cluster would lose its quorum. In a distributed cluster, the action first waits until the node's shards have moved, which can take hours; it is safe to repeat",
                 result: "Same as `members`, after the change completes")
         case .replaceMember:
             Declaration(
                 purpose: "Promotes a learner and removes another node in one membership change.",
                 body: #"{"node_id", "by", "dry_run"}"#,
                 details: "Node `by` replaces node `node_id`", result: "Same as `members`")
+        case .balance:
+            Declaration(
+                purpose:
+                    "Reports the placement of shards on nodes, and the planned and running moves.",
+                details:
+                    "Any node answers from its latest view of the cluster, even without a quorum",
+                result:
+                    #"`{"distributed", "paused", "balanced", "shard_count", "shard_replicas", "view_age_ms", "view_current", "nodes", "shards", "moves", "problems"}`"#
+            )
+        case .pauseBalance:
+            Declaration(
+                purpose: "Stops the cluster from starting shard moves and splits.",
+                details:
+                    "Running moves complete. Repairs and drains wait too, until `resume_balance`",
+                result: #"`{"paused": true}`"#)
+        case .resumeBalance:
+            Declaration(
+                purpose: "Lets the cluster start shard moves and splits again.",
+                result: #"`{"paused": false}`"#)
+        case .recoverShards:
+            Declaration(
+                purpose:
+                    "Removes permanently lost nodes without draining them, and recovers the shards that have lost their quorum.",
+                body: #"{"lost": [node ID, …], "dry_run"}"#,
+                details:
+                    "Used by `marble recover`, and can lose data. With `dry_run` set to `true`, it only reports what remains of each shard. Rejected if one of the nodes is running",
+                result:
+                    #"`{"lost", "recovered", "shards": [{"shard", "remaining", "survivor", "copy", "stale_index", "rows"}]}`. `copy` is `current`, `stale` or `none`. `survivor` is null if the shard keeps a majority of its replicas"#
+            )
         case .members:
             Declaration(
                 purpose: "Lists the cluster's members and its quorum size.",

@@ -21,6 +21,10 @@ enum ServerAction: String, CaseIterable {
     case promoteMember = "promote_member"
     case removeMember = "remove_member"
     case replaceMember = "replace_member"
+    case balance
+    case pauseBalance = "pause_balance"
+    case resumeBalance = "resume_balance"
+    case recoverShards = "recover_shards"
     case pin
     case unpin
     case compact
@@ -45,7 +49,8 @@ enum ServerAction: String, CaseIterable {
         switch self {
         case .tables, .status, .health, .metrics, .settings, .members, .pin, .unpin, .session:
             .reader
-        case .retainLog: .reader
+        case .retainLog, .balance: .reader
+        case .pauseBalance, .resumeBalance, .recoverShards: .admin
         case .pinBackup, .unpinBackup, .recordBackup: .admin
         case .createTable, .writeTables: .writer
         case .dropTable, .truncateTable, .alterTable, .setLogLevel, .changeSetting,
@@ -63,6 +68,7 @@ enum ServerAction: String, CaseIterable {
         case .createTable: "retry the action; ALREADY_EXISTS then means that the table exists"
         case .dropTable: "retry the action; NOT_FOUND then means that the table was dropped"
         case .pinBackup, .unpinBackup, .recordBackup, .retainLog: "retry the action"
+        case .balance, .pauseBalance, .resumeBalance, .recoverShards: "retry the action"
         case .alterTable: "check the table's columns"
         case .writeTables: "check whether the rows were written"
         case .transferLeadership: "check the current leader with marble status"
@@ -77,6 +83,9 @@ enum ServerAction: String, CaseIterable {
     /// Whether a node without tables has others do it, though it needn't be the leader.
     var needsTables: Bool { self == .tables || self == .session }
 
+    /// Whether it waits until a node's shards have moved, which can take hours.
+    var drainsNode: Bool { self == .removeMember || self == .replaceMember }
+
     /// Whether only the leader can do it.
     var needsLeader: Bool {
         switch self {
@@ -85,8 +94,8 @@ enum ServerAction: String, CaseIterable {
             .addMember,
             .promoteMember, .removeMember, .replaceMember:
             true
-        case .pinBackup, .unpinBackup: true
-        case .recordBackup, .retainLog: false
+        case .pinBackup, .unpinBackup, .pauseBalance, .resumeBalance, .recoverShards: true
+        case .recordBackup, .retainLog, .balance: false
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
             .reloadSettings, .session, .cancelStatement:
             false

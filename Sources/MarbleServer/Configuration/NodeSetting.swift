@@ -152,7 +152,7 @@ extension NodeSetting {
     /// Those of which all nodes should have the same value.
     static let common: [NodeSetting] = [
         .electionTimeout, .heartbeatInterval, .snapshotDistance, .messageByteCountMax,
-        .enablePreVote, .leaseReads,
+        .enablePreVote, .leaseReads, .shardReplicaCount, .repairDelay,
     ]
 
     /// Throws where a number is outside the setting's limits.

@@ -85,11 +85,11 @@ extension ServerAction {
         switch self {
         case .createTable, .dropTable, .truncateTable, .alterTable, .setLogLevel,
             .changeSetting, .reloadSettings, .transferLeadership, .addMember, .promoteMember,
-            .removeMember, .replaceMember,
+            .removeMember, .replaceMember, .pauseBalance, .resumeBalance, .recoverShards,
             .compact, .cancelStatement:
             true
         case .tables, .writeTables, .status, .health, .metrics, .settings, .members, .pin, .unpin,
-            .session, .pinBackup, .unpinBackup, .recordBackup, .retainLog:
+            .session, .pinBackup, .unpinBackup, .recordBackup, .retainLog, .balance:
             false
         }
     }

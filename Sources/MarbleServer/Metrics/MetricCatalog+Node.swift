@@ -18,11 +18,37 @@ extension MetricCatalog {
             "shards",
             meaning: "Number of shards; 0 until the first partitioned table is created."),
         gauge("shard_leaders", meaning: "Shards that this node leads."),
-        gauge("shard_leaderless", meaning: "Shards for which this node knows no leader."),
-        gauge("shard_rows", by: "shard", meaning: "Rows of all partitioned tables, per shard."),
+        gauge("shard_leaderless", meaning: "Shards on this node for which it knows no leader."),
+        gauge("shard_local_replicas", meaning: "Shards of which this node is a replica."),
+        gauge(
+            "shard_stale_copies",
+            meaning: "Shards whose copy on this node has missed a write and is not served."),
+        gauge(
+            "shards_distributed",
+            meaning: "1 if shards are placed on subsets of the nodes, otherwise 0."),
+        gauge(
+            "shards_unavailable",
+            meaning:
+                "Shards of the cluster without a quorum, or without a current copy on a live node."),
+        gauge(
+            "shards_under_replicated",
+            meaning:
+                "Available shards of a distributed cluster that have too few live, current replicas."
+        ),
+        gauge(
+            "shard_moves", by: "state", meaning: "Moves of shard replicas in the cluster.",
+            details: "The states are `planned`, `copying` and `switching`"),
+        gauge(
+            "shard_move_remaining_bytes",
+            meaning:
+                "Estimated bytes that the cluster's planned and running moves have yet to copy."),
+        gauge("shard_balance_paused", meaning: "1 if balancing is paused, otherwise 0."),
+        gauge(
+            "shard_rows", by: "shard",
+            meaning: "Rows of all partitioned tables, per shard on this node."),
         gauge(
             "shard_bytes", by: "shard",
-            meaning: "Size of the rows of all partitioned tables, per shard."),
+            meaning: "Size of the rows of all partitioned tables, per shard on this node."),
         gauge("tables", meaning: "Number of tables."),
         gauge(
             "table_rows", by: "table", meaning: "Rows per table, for the largest tables.",

@@ -47,6 +47,10 @@ extension MetricCatalog {
         gauge(
             "raft_voter", by: "group", meaning: "1 if this node is a voter, 0 if it is a learner."),
         gauge(
+            "raft_learner", by: "group",
+            meaning: "1 if this node is a member that has not been promoted, otherwise 0.",
+            details: "A voter that has lost its data reports 0 here and in `raft_voter`"),
+        gauge(
             "raft_witness", by: "group",
             meaning: "1 if this node is a witness, otherwise 0."),
         gauge("raft_term", by: "group", meaning: "Current Raft term."),

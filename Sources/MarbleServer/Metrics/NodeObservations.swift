@@ -15,6 +15,7 @@ struct NodeObservations: Sendable {
     let backups: BackupMonitor
     let tableReads: TableReads
     let statements: RunningStatements
+    let settings: LiveSettings
 
     /// Only so many tables, the largest, have series of their own: users decide how many tables there are.
     private static let observedTableCountMax = 100
@@ -25,10 +26,14 @@ struct NodeObservations: Sendable {
         let ofSystem = try? await NIOThreadPool.singleton.runIfActive { [backups] in
             Self.observeSystem(dataDirectory: directory) + backups.observations()
         }
-        let shards = try? await ShardReport(router.raft(), database)
+        let shards = try? await shardReport()
         return metrics.families(
             adding: (ofSystem ?? []) + observeTables() + observeStorage()
                 + (await observeGroup()) + (shards?.observations ?? []))
+    }
+
+    func shardReport() async throws -> ShardReport {
+        try await ShardReport(router, database, settings: settings.read { $0 })
     }
 
     /// What the operating system says of the process and its disk. Blocking.
@@ -111,9 +116,14 @@ struct NodeObservations: Sendable {
     private func observeGroup() async -> [MetricObservation] {
         guard let group = try? await router.raft().status else { return [] }
         let isVoter = group.members.contains { $0.nodeID == group.nodeID && $0.kind == .voter }
+        let isLearner = group.members.contains {
+            $0.nodeID == group.nodeID && $0.membership == .learner
+        }
         var observations = [
             MetricObservation(
                 "raft_voter", isVoter ? 1 : 0, dimensions: [("group", String(group.groupID))]),
+            MetricObservation(
+                "raft_learner", isLearner ? 1 : 0, dimensions: [("group", String(group.groupID))]),
             MetricObservation(
                 "raft_witness", router.isWitness ? 1 : 0,
                 dimensions: [("group", String(group.groupID))]),
@@ -121,6 +131,8 @@ struct NodeObservations: Sendable {
         // Only the leader knows how far the others are.
         guard group.role == .leader else { return observations }
         for member in group.members where member.nodeID != group.nodeID {
+            // A new leader doesn't know the log of a member that has never answered it.
+            guard member.isHealthy || member.matchIndex ?? 0 > 0 else { continue }
             let lag = group.lastIndex - min(member.matchIndex ?? 0, group.lastIndex)
             observations.append(
                 MetricObservation(

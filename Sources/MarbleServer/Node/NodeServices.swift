@@ -55,7 +55,7 @@ final class NodeServices: Sendable {
         backups = BackupMonitor(dataDirectory: configuration.dataDirectory, logger: logger)
         let observations = NodeObservations(
             database: database, router: router, metrics: metrics, backups: backups,
-            tableReads: tableReads, statements: statements)
+            tableReads: tableReads, statements: statements, settings: settings)
         resources = NodeResources(router: router, readiness: readiness, observations: observations)
         let diagnostics = DiagnosticActions(
             router: router, readiness: readiness, observations: observations, settings: settings,

@@ -34,7 +34,8 @@ struct NodeHealth {
     /// - Parameters:
     ///   - raft: nil until the node has one.
     ///   - filesFailure: what keeps the tables' rows from being written to files; nil if nothing does.
-    init(_ raft: RaftServer?, filesFailure: StoreError?) {
+    ///   - shards: nil if the cluster has none.
+    init(_ raft: RaftServer?, filesFailure: StoreError?, shards: HealthStatus?) {
         guard let raft else {
             self = NodeHealth(notServing: "the node is starting; wait until it is ready")
             return
@@ -62,7 +63,7 @@ struct NodeHealth {
                 )
             } ?? .healthy
         components.append(Component(name: "tables", status: files, isNeeded: false))
-        if let shards = ShardReport.health(of: raft) {
+        if let shards {
             components.append(Component(name: "shards", status: shards, isNeeded: false))
         }
         components.append(Component(name: "vote", status: Self.vote(raft), isNeeded: false))

@@ -32,7 +32,9 @@ final class NodeReadiness: Sendable {
     var nodeHealth: NodeHealth {
         stage.withLockedValue { $0 == .stopping }
             ? .stopping
-            : NodeHealth(try? router.raft(), filesFailure: database.storage.filesFailure)
+            : NodeHealth(
+                try? router.raft(), filesFailure: database.storage.filesFailure,
+                shards: ShardReport.health(router))
     }
 
     /// Tries linearizable reads until one works: from then on the node is ready.

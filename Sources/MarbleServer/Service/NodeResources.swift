@@ -28,6 +28,12 @@ final class NodeResources: Sendable {
             FlightHTTPResource(path: "/health/ready") { [weak self] in
                 self?.readinessResponse() ?? Self.stopped
             },
+            FlightHTTPResource(path: "/balance", requiredRole: .reader) { [weak self] in
+                guard let report = try? await self?.observations.shardReport(),
+                    let body = try? ByteBuffer(json: report.balance)
+                else { return Self.stopped }
+                return FlightHTTPResponse(body: body)
+            },
             FlightHTTPResource(path: "/metrics", requiredRole: .reader) { [weak self] in
                 guard let families = await self?.observations.metricFamilies() else {
                     return Self.stopped

@@ -52,7 +52,7 @@ struct SystemFlightRows {
         case .metrics: try await emit(await metrics())
         case .tables: try await emit(tables())
         case .pins: try await emit(pins())
-        case .shards: try await emit(ShardReport(sources.router.raft(), sources.database).rows())
+        case .shards: try await emit(sources.observations.shardReport().rows())
         case .sstables: try await emit(files())
         case .statements: try await emit(statements())
         case .compactions: try await emit(compactions())

@@ -1,0 +1,76 @@
+internal import MarbleCluster
+internal import MarbleFlight
+internal import MarbleJSON
+internal import NIOCore
+
+/// The actions that show and control the placement of shards.
+struct BalanceActions: Sendable {
+    /// How long `recover_shards` waits for the shards to work again.
+    private static let recoveryTimeout = Duration.seconds(45)
+    private static let pollInterval = Duration.milliseconds(100)
+
+    let router: LeaderRouter
+    let observations: NodeObservations
+
+    /// `balance`: `{}` → `BalanceReport`.
+    func balance(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+        try reader.finish()
+        return try ByteBuffer(json: await observations.shardReport().balance)
+    }
+
+    /// `pause_balance` and `resume_balance`: `{}` → `{"paused"}`.
+    func setPaused(_ isPaused: Bool, _ reader: JSONObjectReader) async throws -> ByteBuffer {
+        try reader.finish()
+        if let shards = try router.raft().shards, shards.pool != nil {
+            try await shards.changePool { $0.isPaused = isPaused }
+        } else if isPaused {
+            throw FlightError(
+                .failedPrecondition,
+                "balancing can't be paused, because the cluster has no shards until its first partitioned table is created"
+            )
+        }
+        return JSONWriter.object { $0.member("paused", isPaused) }
+    }
+
+    /// `recover_shards`: `{"lost": [node ID], "dry_run"}` → `ShardRecovery`.
+    func recoverShards(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+        var reader = reader
+        let given = reader.value("lost")
+        let isDryRun = try reader.bool("dry_run") ?? false
+        try reader.finish()
+        guard let given else { throw reader.missing("lost") }
+        let lost = (given.arrayValue ?? []).compactMap {
+            $0.integerValue.flatMap(UInt64.init(exactly:))
+        }
+        guard !lost.isEmpty, lost.count == given.arrayValue?.count else {
+            throw FlightError(.invalidArgument, "\"lost\" must be an array of one or more node IDs")
+        }
+        var recovery = try ShardRecovery(
+            lost: Set(lost).sorted(), PlacementState(router),
+            repairDelay: observations.settings.read(\.repairDelay))
+        if !isDryRun {
+            try await router.raft().shards?.removeLost(recovery.lost)
+            try await waitUntilAvailable(recovery.shards.filter { $0.survivor != nil }.map(\.shard))
+            recovery.recovered = true
+        }
+        return try ByteBuffer(json: recovery)
+    }
+
+    private func waitUntilAvailable(_ shards: [Int]) async throws {
+        let deadline = ContinuousClock.now + Self.recoveryTimeout
+        while true {
+            let all = try PlacementState(router).diagnosis.shards
+            let waiting = all.filter {
+                shards.contains($0.number) && !($0.isAvailable && $0.leader != nil)
+            }
+            guard !waiting.isEmpty else { return }
+            guard ContinuousClock.now < deadline else {
+                throw FlightError(
+                    .unavailable,
+                    "the lost nodes were removed, but \(waiting.map(\.number).listed(as: "shard", "is", "are")) not available yet; follow the recovery with marble balance"
+                )
+            }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+    }
+}

@@ -1,0 +1,66 @@
+internal import MarbleCluster
+
+extension BalanceReport {
+    /// - Parameters:
+    ///   - shards: in the order of their numbers.
+    ///   - settings: this node's, which stand in for the leader's.
+    ///   - clientEndpoint: where clients reach a member, if that is known.
+    init(
+        _ state: PlacementState, shards: [Shard], settings: NodeConfiguration,
+        clientEndpoint: (RaftNodeID) -> Endpoint?
+    ) {
+        let planner = PlacementPlanner(
+            members: state.members, view: state.view, repairDelay: settings.repairDelay)
+        let nodes = state.members.members.map { member in
+            let id = member.nodeID
+            let seen = state.view.nodes[id]
+            let isLive = seen?.isLive == true
+            let report = seen?.report
+            // The planner counts a node as down until it has a report.
+            let known: Node.State =
+                switch planner.state(of: id) {
+                case .draining: .draining
+                case _ where isLive && report == nil, .live: .live
+                case .down: .down
+                case .dead: .dead
+                }
+            let zone = id == state.nodeID ? settings.zone : report?.zone
+            return Node(
+                nodeID: id, endpoint: member.endpoint,
+                clientEndpoint: clientEndpoint(id)?.description ?? member.endpoint,
+                zone: zone?.isEmpty == false ? zone : nil, state: known, isLive: isLive,
+                isVoter: member.kind != .learner, isWitness: member.isWitness,
+                replicaCount: shards.count { $0.replicas.contains(id) },
+                leaderCount: shards.count { $0.leader == id },
+                rowCount: report?.shards.reduce(0) { $0 &+ $1.rowCount },
+                byteCount: report?.shards.reduce(0) { $0 &+ $1.byteCount },
+                diskFreeByteCount: report?.diskFreeByteCount, diskByteCount: report?.diskByteCount)
+        }
+        self.init(
+            isDistributed: state.isDistributed, isPaused: state.pool?.isPaused ?? false,
+            isBalanced: planner.isBalanced && (state.isViewCurrent || !state.isDistributed),
+            shardCount: shards.count,
+            replicaCount: state.replicaCount ?? settings.shardReplicaCount,
+            viewAgeMilliseconds: state.viewAge.map { Int64($0 / .milliseconds(1)) },
+            isViewCurrent: state.isViewCurrent, nodes: nodes, shards: shards,
+            moves: planner.plannedMoves.map { Move($0, state) }, problems: state.diagnosis.problems)
+    }
+}
+
+extension BalanceReport.Move {
+    fileprivate init(_ move: PlannedMove, _ placement: PlacementState) {
+        let target = move.to.flatMap { placement.view.nodes[$0]?.report }
+        let size = placement.size(of: move.shard)?.byteCount ?? 0
+        let (state, copied, total): (State, UInt64, UInt64) =
+            switch (move.state, target?[shard: move.shard]) {
+            case (.planned, _): (.planned, 0, move.to == nil ? 0 : size)
+            case (.copying, let copy?) where copy.copyByteCount > 0:
+                (.copying, min(copy.copiedByteCount, copy.copyByteCount), copy.copyByteCount)
+            case (.copying, _): (.copying, target?.held[move.shard] == true ? size : 0, size)
+            case (.switching, _): (.switching, size, size)
+            }
+        self.init(
+            shard: move.shard, from: move.from, to: move.to, reason: move.reason.rawValue,
+            state: state, copiedByteCount: copied, byteCount: total)
+    }
+}

@@ -1,0 +1,126 @@
+internal import MarbleCluster
+internal import MarbleFlight
+
+/// The result of the action `recover_shards`: what remains of each shard once some nodes are removed without draining.
+package struct ShardRecovery: Codable, Sendable {
+    package struct Shard: Codable, Sendable {
+        /// The best copy on a live node.
+        package enum Copy: String, Codable, Sendable { case current, stale, none }
+
+        package var shard: Int
+        /// The replicas that are not lost.
+        package var remaining: [UInt64]
+        /// The node that becomes the only replica; nil if the shard keeps a majority of its replicas.
+        @Nullable package var survivor: UInt64?
+        package var copy: Copy
+        /// The root index at which a stale copy stopped.
+        @Nullable package var staleIndex: UInt64?
+        /// According to the last report of a node with a current copy.
+        @Nullable package var rowCount: UInt64?
+
+        private enum CodingKeys: String, CodingKey {
+            case shard, remaining, survivor, copy
+            case staleIndex = "stale_index"
+            case rowCount = "rows"
+        }
+    }
+
+    package var lost: [UInt64]
+    /// False for a dry run.
+    package var recovered = false
+    /// The shards that have a replica on a lost node.
+    package var shards: [Shard]
+}
+
+extension ShardRecovery {
+    /// Plans a recovery on the root's leader. Nodes that were removed already may be among the lost ones.
+    ///
+    /// - Throws: if a lost node is running, or if a node that is down may have a better copy than any live node.
+    init(lost: [RaftNodeID], _ state: PlacementState, repairDelay: Duration) throws(FlightError) {
+        guard let placements = state.pool?.placements else {
+            throw FlightError(
+                .failedPrecondition,
+                "no shard needs recovery, because this cluster's shards are not distributed; remove a lost node with marble members remove"
+            )
+        }
+        try Self.check(lost: lost, state)
+        let members = lost.reduce(state.members) { $0.removing($1) }
+        var view = state.view
+        for id in lost { view.nodes[id] = nil }
+        let planner = PlacementPlanner(members: members, view: view, repairDelay: repairDelay)
+        let lostShards = planner.lostShards
+        self.lost = lost
+        shards = []
+        for (number, placement) in placements.enumerated() {
+            let nodes = placement.replicas + placement.outgoing
+            guard nodes.contains(where: lost.contains) else { continue }
+            let remaining = placement.replicas.filter { members[$0] != nil }
+            let found = lostShards.first { $0.shard == number }
+            if found?.copy != .current,
+                found != nil || 2 * remaining.count <= placement.replicas.count
+            {
+                try Self.requireSurvivor(of: number, found, among: nodes, members, view)
+            }
+            let staleIndex =
+                view.liveReports.compactMap { $0[shard: number]?.staleIndex }.max() ?? 0
+            let best: LostShard.Copy =
+                found?.copy
+                ?? (!view.holders(of: number).isEmpty
+                    ? .current : staleIndex > 0 ? .stale(staleIndex) : .none)
+            var shard = Shard(
+                shard: number, remaining: remaining, survivor: found?.survivor, copy: .none,
+                staleIndex: nil, rowCount: state.size(of: number)?.rowCount)
+            switch best {
+            case .current: shard.copy = .current
+            case .stale(let index): (shard.copy, shard.staleIndex) = (.stale, index)
+            case .none: break
+            }
+            shards.append(shard)
+        }
+    }
+
+    private static func check(lost: [RaftNodeID], _ state: PlacementState) throws(FlightError) {
+        let unknown = lost.filter { $0 == 0 || $0 > state.members.lastNodeID }
+        guard unknown.isEmpty else {
+            throw FlightError(
+                .notFound,
+                "the cluster has no \(unknown.listed(as: "node")); its members are \(state.members.members.map(\.nodeID).listed(as: "node"))"
+            )
+        }
+        let live = state.view.nodes.filter(\.value.isLive)
+        let silent = live.filter { $0.value.report == nil }.keys.sorted()
+        guard state.isViewCurrent, silent.isEmpty else {
+            throw FlightError(
+                .unavailable, "the leader is still collecting the nodes' reports; try again")
+        }
+        let running = lost.filter { live[$0] != nil }
+        guard running.isEmpty else {
+            throw FlightError(
+                .failedPrecondition,
+                "\(running.listed(as: "node", "is", "are")) running; remove a running node with marble members remove, which moves its shards first"
+            )
+        }
+    }
+
+    /// Refuses to recover a shard from an incomplete copy while a node that may have a better one is merely down.
+    private static func requireSurvivor(
+        of shard: Int, _ found: LostShard?, among nodes: [RaftNodeID], _ members: RaftMembers,
+        _ view: ClusterView
+    ) throws(FlightError) {
+        let down = nodes.filter {
+            members[$0]?.isWitness == false && view.nodes[$0]?.isLive != true
+        }
+        guard down.isEmpty else {
+            throw FlightError(
+                .failedPrecondition,
+                "shard \(shard) can't be recovered while \(down.listed(as: "node", "is", "are")) down and may have its best copy; start \(down.count == 1 ? "that node, or list it" : "those nodes, or list them") as lost too"
+            )
+        }
+        guard found != nil else {
+            throw FlightError(
+                .failedPrecondition,
+                "shard \(shard) can't be recovered, because one of its remaining nodes can't vote; run marble doctor"
+            )
+        }
+    }
+}
