@@ -54,7 +54,8 @@ struct MarbleCommand: ParsableCommand {
         version: "marble \(MarbleVersion.current)",
         subcommands: [
             ServeCommand.self, DemoCommand.self, StatusCommand.self, TopCommand.self,
-            DoctorCommand.self, MembersCommand.self, ConfigCommand.self, RecoverCommand.self,
+            DoctorCommand.self, MembersCommand.self, BalanceCommand.self, ConfigCommand.self,
+            RecoverCommand.self,
             BackupCommand.self, ArchiveCommand.self,
             RestoreCommand.self, VerifyCommand.self, SQLCommand.self, ImportCommand.self,
             ExportCommand.self, WatchCommand.self, SQLEngineCommand.self, ArrowCommand.self,

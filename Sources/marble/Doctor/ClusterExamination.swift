@@ -4,6 +4,8 @@ import MarbleServer
 
 /// Looks for what is wrong with a cluster in what its nodes say of themselves.
 struct ClusterExamination: Sendable {
+    private static let voterCountMax = 7
+
     var overview: ClusterOverview
     /// By node ID; of the nodes that answer.
     var metrics: [Int64: NodeMetrics]
@@ -63,7 +65,14 @@ struct ClusterExamination: Sendable {
                     "only one voting node stores tables; if it is lost, all data is lost",
                     "add another data node, and promote it"))
         }
-        if voterCount == 1 {
+        if voterCount > Self.voterCountMax {
+            findings.append(
+                .warning(
+                    "cluster",
+                    "the cluster has \(voterCount) voters; every write waits for a majority of them, so more than \(Self.voterCountMax) add latency for little gain",
+                    "keep at most \(Self.voterCountMax) voters, and leave further nodes as learners, which store and lead shards too"
+                ))
+        } else if voterCount == 1 {
             findings.append(
                 .warning(
                     "cluster",
@@ -94,9 +103,14 @@ struct ClusterExamination: Sendable {
         }
         compare("the version", "finish the upgrade, one node at a time") { $0.version }
         for setting in Set(statuses.flatMap(\.1.settings.keys)).sorted() {
-            compare(setting, "set the same value on all nodes, and restart them one at a time") {
-                $0.settings[setting]
-            }
+            let remedy =
+                switch NodeSetting(rawValue: setting) {
+                case .shardReplicaCount:
+                    "set the same value on all nodes; the cluster uses the highest among its live nodes, and drops replicas while those nodes are down"
+                case .repairDelay: "set the same value on all nodes; the cluster uses the leader's"
+                default: "set the same value on all nodes, and restart them one at a time"
+                }
+            compare(setting, remedy) { $0.settings[setting] }
         }
         // Against the first one, as this machine's own clock may be the wrong one.
         let clocks = statuses.compactMap { nodeID, status in status.clock.map { (nodeID, $0) } }
@@ -134,7 +148,7 @@ struct ClusterExamination: Sendable {
             ]
         }
         guard overview.isOwn(status, node.member) else { return [] }
-        let findings = status.problems.map { problem in
+        let findings = overview.ownProblems(status).map { problem in
             let text = "\(problem.component): \(problem.reason)"
             return status.isReady
                 ? Finding.warning(subject, text, nil) : Finding.problem(subject, text, nil)

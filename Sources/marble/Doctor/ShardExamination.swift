@@ -1,3 +1,5 @@
+import MarbleServer
+
 /// Checks the shards of a cluster: their leaders, the nodes' lag, and the distribution of rows.
 struct ShardExamination: Sendable {
     private static let subject = "shards"
@@ -12,14 +14,20 @@ struct ShardExamination: Sendable {
     var metrics: [Int64: NodeMetrics]
 
     var findings: [Finding] {
-        [leaders] + lags + [unevenLeaders, skewedRows].compactMap(\.self)
+        let placement = shards.balance.map {
+            PlacementExamination(balance: $0, problems: shards.placementProblems).findings
+        }
+        return [leaders].compactMap(\.self) + (placement ?? []) + lags
+            + [unevenLeaders, skewedRows].compactMap(\.self)
     }
 
-    private var leaders: Finding {
-        guard let text = shards.leaderlessText else { return .good(Self.subject, shards.summary) }
+    private var leaders: Finding? {
+        guard let text = shards.leaderlessText else {
+            return shards.isAvailable ? .good(Self.subject, shards.summary) : nil
+        }
         return .problem(
             Self.subject, text,
-            "each shard needs a majority of the voters: start the nodes that are down, and check the network between the nodes and their disks"
+            "each shard needs a majority of its replicas: start the nodes that are down, and check the network between the nodes and their disks"
         )
     }
 
@@ -31,13 +39,16 @@ struct ShardExamination: Sendable {
         }
     }
 
-    /// Leaders are expected to be uneven while a node is down or catching up.
+    /// Leaders are expected to be uneven while a node is down or catching up, and while shards move.
     private var unevenLeaders: Finding? {
         let statuses = overview.ownStatuses
         guard statuses.count == overview.nodes.count, shards.leaderless.isEmpty,
+            shards.balance?.isBalanced != false,
             statuses.allSatisfy({ $0.isReady && $0.problems.isEmpty && shards.lagText($0) == nil })
         else { return nil }
-        let counts = overview.nodes.filter { $0.kind == "voter" && !$0.member.isWitness }
+        // The root's learners lead shards only in a distributed cluster.
+        let counts = overview.nodes
+            .filter { ($0.kind == "voter" || shards.balance != nil) && !$0.member.isWitness }
             .map { (nodeID: $0.member.nodeID, count: shards.leaderCount(of: $0.member.nodeID)) }
         guard let most = counts.map(\.count).max(), let fewest = counts.map(\.count).min(),
             most - fewest > 1
@@ -50,21 +61,30 @@ struct ShardExamination: Sendable {
         )
     }
 
-    private var skewedRows: Finding? {
+    /// The rows of each shard.
+    private var samples: [(shard: String, value: Double)] {
+        if let balance = shards.balance {
+            return balance.shards.map { (String($0.shard), Double($0.rowCount ?? 0)) }
+        }
         // Every node with tables has all shards; the one that has applied the most is current.
-        let samples =
+        let found =
             overview.ownStatuses.sorted { $0.appliedIndex > $1.appliedIndex }
             .compactMap { metrics[$0.nodeID]?["shard_rows"] }
             .first { $0.contains { $0.value > 0 } } ?? []
+        return found.compactMap { sample in sample.labels["shard"].map { ($0, sample.value) } }
+    }
+
+    private var skewedRows: Finding? {
+        let samples = samples
         let total = samples.reduce(0) { $0 + $1.value }
         guard let largest = samples.max(by: { $0.value < $1.value }),
-            let number = largest.labels["shard"], largest.value >= Self.skewRowCountMin,
+            largest.value >= Self.skewRowCountMin,
             largest.value > Self.skewFactor * total / Double(shards.shards.count),
             let percent = Int(exactly: (100 * largest.value / total).rounded())
         else { return nil }
         return .warning(
             Self.subject,
-            "rows are skewed: shard \(number), one of \(shards.shards.count), holds \(percent)% of the rows of partitioned tables",
+            "rows are skewed: shard \(largest.shard), one of \(shards.shards.count), holds \(percent)% of the rows of partitioned tables",
             "copy the table to one whose partition key has many evenly used values, such as the whole primary key; write to a table without a key over several streams, because each stream writes to one shard"
         )
     }

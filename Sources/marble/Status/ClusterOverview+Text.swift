@@ -32,29 +32,38 @@ extension ClusterOverview {
                 ])
         }
         let lines = TextTable(rows: addingShardColumns(to: rows, after: "LAG")).lines
-        let summaries = [spareText, shards?.summary].compactMap(\.self)
+        let summaries = [spareText, shards?.summary, shards?.balance?.summary].compactMap(\.self)
         return (["cluster \(clusterID)"] + lines + summaries + problems).joined(separator: "\n")
     }
 
-    /// Inserts each node's number of shard leaders and its shard lag, if the cluster has shards.
+    /// Inserts each node's number of shard leaders and its shard lag, if the cluster has shards, and its number of
+    /// replicas, if they are distributed.
+    ///
     /// - Parameter rows: a header, and one row for each of `nodes`.
     func addingShardColumns(to rows: [[String]], after header: String) -> [[String]] {
         guard let shards, let position = rows.first?.firstIndex(of: header) else { return rows }
-        let cells = nodes.map { node in
-            guard let status = ownStatus(node) else { return ["-", "-"] }
-            return [
+        let isDistributed = shards.balance != nil
+        let cells = nodes.map { node -> [String] in
+            let placement = shards.placement(of: node.member.nodeID).map { placement in
+                placement.state == .draining
+                    ? "\(placement.replicaCount) (draining)" : "\(placement.replicaCount)"
+            }
+            let replicas = isDistributed ? [placement ?? "-"] : []
+            guard let status = ownStatus(node) else { return replicas + ["-", "-"] }
+            return replicas + [
                 String(shards.leaderCount(of: status.nodeID)),
                 String(shards.lag(status).entryCount),
             ]
         }
-        return zip(rows, [["SHARDS LED", "SHARD LAG"]] + cells).map { row, cells in
+        let head = (isDistributed ? ["REPLICAS"] : []) + ["SHARDS LED", "SHARD LAG"]
+        return zip(rows, [head] + cells).map { row, cells in
             row[...position] + cells + row[(position + 1)...]
         }
     }
 
     private func health(_ status: NodeStatus) -> String {
         // A ready node can do without some of its peers, which have lines of their own.
-        let reasons = status.problems.filter { !status.isReady || !$0.isAboutPeer }
+        let reasons = ownProblems(status).filter { !status.isReady || !$0.isAboutPeer }
             .map { "\($0.component): \($0.reason)" }
         let verdict = status.isReady ? "ready" : "not ready"
         return reasons.isEmpty ? verdict : "\(verdict); \(reasons.joined(separator: "; "))"

@@ -33,11 +33,22 @@ struct ClusterOverview: Sendable {
     /// Long enough for a leadership transfer to complete.
     private static let transferTime = Duration.milliseconds(300)
 
-    private init(clusterID: String, nodes: [Node]) {
+    private init(
+        clusterID: String, nodes: [Node], endpoint: String,
+        _ configuration: FlightClientConfiguration
+    ) async {
         self.clusterID = clusterID
         self.nodes = nodes
+        var balance: BalanceReport?
+        if ownStatuses.contains(where: \.isDistributed) {
+            // The leader has the most recent view.
+            for source in [leader?.endpoint, endpoint].compactMap(\.self) where balance == nil {
+                balance = try? await BalanceReport.fetch(from: source, configuration)
+            }
+        }
         shards = ShardOverview(
-            nodes.compactMap { node in ownStatus(node).map { (node.member, $0) } })
+            nodes.compactMap { node in ownStatus(node).map { (node.member, $0) } },
+            balance: balance?.isDistributed == true ? balance : nil)
     }
 
     /// - Parameter configuration: TLS and credentials, if the nodes want any.
@@ -45,7 +56,7 @@ struct ClusterOverview: Sendable {
         from endpoint: String, _ configuration: FlightClientConfiguration
     ) async throws(ServerError) -> ClusterOverview {
         let overview = try await sample(from: endpoint, configuration)
-        guard overview.leader != nil, !overview.haveShardsLeaders else { return overview }
+        guard overview.leader != nil, !overview.areShardsAvailable else { return overview }
         // Shard leaders move routinely, and a sample taken during a transfer shows none.
         try? await Task.sleep(for: transferTime)
         return (try? await sample(from: endpoint, configuration)) ?? overview
@@ -71,7 +82,8 @@ struct ClusterOverview: Sendable {
             for await node in tasks { nodes.append(node) }
             return nodes.sorted { $0.member.nodeID < $1.member.nodeID }
         }
-        return ClusterOverview(clusterID: first.clusterID, nodes: nodes)
+        return await ClusterOverview(
+            clusterID: first.clusterID, nodes: nodes, endpoint: endpoint, configuration)
     }
 
     /// The answers of the nodes that have the cluster ID and the node ID that are expected of them.
@@ -112,10 +124,15 @@ struct ClusterOverview: Sendable {
     /// The members that are to vote.
     private var voters: [Node] { nodes.filter(\.member.isVoter) }
 
-    /// Whether the root is healthy, and every shard has a leader.
-    var isHealthy: Bool { isRootHealthy && haveShardsLeaders }
+    /// Whether the root is healthy, and every shard is available.
+    var isHealthy: Bool { isRootHealthy && areShardsAvailable }
 
-    private var haveShardsLeaders: Bool { shards?.leaderless.isEmpty ?? true }
+    private var areShardsAvailable: Bool { shards?.isAvailable ?? true }
+
+    /// A node's problems, without those of a distributed cluster's shards, which all nodes repeat.
+    func ownProblems(_ status: NodeStatus) -> [NodeStatus.Problem] {
+        status.problems.filter { shards?.balance == nil || $0.component != "shards" }
+    }
 
     /// Whether there is a leader, and a majority of the voters votes and can serve clients.
     private var isRootHealthy: Bool {
@@ -169,8 +186,9 @@ struct ClusterOverview: Sendable {
 
     private var shardProblems: [String] {
         guard let shards, secondCluster == nil else { return [] }
-        let leaderless = shards.leaderlessText.map { ["\($0); run marble doctor"] } ?? []
-        return leaderless + ownStatuses.compactMap(shards.lagText)
+        let faults =
+            shards.placementProblems.map(\.text) + [shards.leaderlessText].compactMap(\.self)
+        return faults.map { "\($0); run marble doctor" } + ownStatuses.compactMap(shards.lagText)
     }
 
     /// The problems that don't concern shards.

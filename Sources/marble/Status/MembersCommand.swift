@@ -32,6 +32,10 @@ struct MembersCommand: AsyncParsableCommand {
                 action, JSONWriter.object(body), at: cluster.available(configuration), configuration
             )
             if let line = line(answer) { try StandardOutput.line(line) }
+            try Self.showMembers(answer)
+        }
+
+        private static func showMembers(_ answer: JSONValue) throws {
             guard let members = answer["members"]?.arrayValue else { return }
             var rows = [["NODE", "ENDPOINT", "KIND"]]
             for member in members {
@@ -55,7 +59,11 @@ struct MembersCommand: AsyncParsableCommand {
         }
 
         /// Says what a change of the voters does to the quorum, then makes it.
-        func change(_ action: String, _ body: (inout JSONWriter) -> Void) async throws {
+        ///
+        /// - Parameter removed: the node that the change removes, if any.
+        func change(
+            _ action: String, removing removed: Int64? = nil, _ body: (inout JSONWriter) -> Void
+        ) async throws {
             let dryRun = JSONWriter.object {
                 body(&$0)
                 $0.member("dry_run", true)
@@ -71,7 +79,13 @@ struct MembersCommand: AsyncParsableCommand {
                 try StandardOutput.line(
                     "this leads to \(Self.quorum(majority, of: voters)): \(spare) may fail")
             }
-            try await run(action, body)
+            guard let removed,
+                let watch = try? await BalanceWatch(
+                    cluster.available(configuration), configuration),
+                watch.report.isDistributed
+            else { return try await run(action, body) }
+            let drain = NodeDrain(nodeID: removed, action: action, body: JSONWriter.object(body))
+            try Self.showMembers(try await drain.run(watch))
         }
 
         private static func quorum(_ majority: Int64, of voters: Int64) -> String {
@@ -121,11 +135,16 @@ struct MembersCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Permanently removes a node, which then shuts down.")
+            abstract: "Permanently removes a node, which then shuts down.",
+            discussion: """
+                If shards are distributed, the command first waits until the node's shards have \
+                moved to other nodes. If it is interrupted, the moves continue; repeat it to \
+                complete the removal.
+                """)
         @Argument(help: "The node's ID.") var node: Int64
         @OptionGroup var target: Target
         func run() async throws {
-            try await target.change("remove_member") { $0.member("node_id", node) }
+            try await target.change("remove_member", removing: node) { $0.member("node_id", node) }
         }
     }
 
@@ -136,7 +155,7 @@ struct MembersCommand: AsyncParsableCommand {
         @Argument(help: "The ID of the learner that replaces it.") var successor: Int64
         @OptionGroup var target: Target
         func run() async throws {
-            try await target.change("replace_member") {
+            try await target.change("replace_member", removing: node) {
                 $0.member("node_id", node)
                 $0.member("by", successor)
             }

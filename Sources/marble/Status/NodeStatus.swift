@@ -41,7 +41,7 @@ struct NodeStatus: Sendable {
     }
 
     /// A node that doesn't answer within this time counts as unreachable.
-    private static let timeLimit = Duration.seconds(3)
+    static let timeLimit = Duration.seconds(3)
 
     /// How far a node's clock is ahead of this machine's.
     struct ClockOffset: Sendable {
@@ -64,8 +64,10 @@ struct NodeStatus: Sendable {
     var appliedIndex: Int64
     var lastIndex: Int64
     var members: [Member]
-    /// By shard number; empty until the cluster has a partitioned table.
+    /// The shards that the node takes part in, by number; empty until the cluster has a partitioned table.
     var shards: [Int64: ShardReplica] = [:]
+    /// Whether shards are placed on subsets of the nodes.
+    var isDistributed: Bool
     /// Whether the node can serve clients.
     var isReady = false
     var problems: [Problem] = []
@@ -91,25 +93,47 @@ struct NodeStatus: Sendable {
     }
 
     /// Has a node carry out an action, and returns its answer.
+    ///
+    /// - Parameter timeLimit: nil for none.
     static func act(
         _ action: String, _ body: ByteBuffer, at endpoint: String,
-        _ base: FlightClientConfiguration
+        _ base: FlightClientConfiguration, timeLimit: Duration? = actionTimeLimit
     ) async throws(ServerError) -> JSONValue {
-        let answer = try await call(endpoint, base) { client in
-            try await client.doAction(
-                FlightAction(type: action, body: body),
-                options: FlightCallOptions(timeout: actionTimeLimit))
-        }
+        let answer = try await perform(action, body, at: endpoint, base, timeLimit: timeLimit)
         do {
-            return try JSONValue(
-                parsing: answer.first?.body ?? ByteBuffer(), subject: "the answer to \(action)")
+            return try JSONValue(parsing: answer, subject: "the answer to \(action)")
         } catch {
             throw unknownAnswer(endpoint)
         }
     }
 
+    /// Has a node carry out an action, and decodes its answer.
+    static func act<Answer: Decodable>(
+        _ action: String, _ body: ByteBuffer, at endpoint: String,
+        _ base: FlightClientConfiguration, timeLimit: Duration, as type: Answer.Type
+    ) async throws(ServerError) -> Answer {
+        let answer = try await perform(action, body, at: endpoint, base, timeLimit: timeLimit)
+        do {
+            return try JSONDecoder().decode(type, from: Data(answer.readableBytesView))
+        } catch {
+            throw unknownAnswer(endpoint)
+        }
+    }
+
+    private static func perform(
+        _ action: String, _ body: ByteBuffer, at endpoint: String,
+        _ base: FlightClientConfiguration, timeLimit: Duration?
+    ) async throws(ServerError) -> ByteBuffer {
+        let results = try await call(endpoint, base) { client in
+            try await client.doAction(
+                FlightAction(type: action, body: body),
+                options: FlightCallOptions(timeout: timeLimit))
+        }
+        return results.first?.body ?? ByteBuffer()
+    }
+
     /// An action may wait for a leader, and then for a majority.
-    private static let actionTimeLimit = Duration.seconds(60)
+    static let actionTimeLimit = Duration.seconds(60)
 
     private static func call<Answer: Sendable>(
         _ endpoint: String, _ base: FlightClientConfiguration,
@@ -158,6 +182,7 @@ struct NodeStatus: Sendable {
         self.clusterID = clusterID
         self.nodeID = nodeID
         version = text["version"]?.stringValue
+        isDistributed = text["distributed"]?.booleanValue == true
         for setting in text["settings"]?.members ?? [] {
             settings[setting.key] =
                 switch setting.value {

@@ -1,4 +1,6 @@
+import MarbleCluster
 import MarbleJSON
+import MarbleServer
 
 /// The shards of a cluster, combined from what each node reports about its replicas.
 struct ShardOverview: Sendable {
@@ -24,11 +26,23 @@ struct ShardOverview: Sendable {
 
     /// In ascending order of their numbers; never empty.
     let shards: [Shard]
+    /// Nil unless the shards are distributed.
+    let balance: BalanceReport?
 
     /// Returns nil if no node reports a shard.
-    /// - Parameter nodes: the members that answered.
-    init?(_ nodes: [(member: NodeStatus.Member, status: NodeStatus)]) {
+    ///
+    /// - Parameters:
+    ///   - nodes: the members that answered.
+    ///   - balance: of a distributed cluster.
+    init?(_ nodes: [(member: NodeStatus.Member, status: NodeStatus)], balance: BalanceReport?) {
+        self.balance = balance
         var shards: [Int64: Shard] = [:]
+        // All replicas of a shard may be down.
+        for number in (balance?.shards ?? []).indices {
+            shards[Int64(number)] = Shard(
+                number: Int64(number), group: Int64(ShardPool.groupID(ofShard: number)), term: 0,
+                commitIndex: 0)
+        }
         for (member, status) in nodes {
             for (number, replica) in status.shards {
                 var shard =
@@ -55,10 +69,29 @@ struct ShardOverview: Sendable {
     /// A node's lag in the shard in which it is furthest behind.
     func lag(_ status: NodeStatus) -> Lag {
         shards.reduce(Lag(shard: shards[0].number, entryCount: 0)) { largest, shard in
+            guard isReplica(status, of: shard.number) else { return largest }
             let count = shard.commitIndex - (status.shards[shard.number]?.commitIndex ?? 0)
             return count > largest.entryCount
                 ? Lag(shard: shard.number, entryCount: count) : largest
         }
+    }
+
+    /// A node that is still copying a shard is not a replica yet.
+    private func isReplica(_ status: NodeStatus, of shard: Int64) -> Bool {
+        guard status.isDistributed else { return true }
+        let placed = balance?.shards.first { $0.shard == shard }
+        return status.shards[shard] != nil
+            && placed?.replicas.contains { $0 == status.nodeID } ?? true
+    }
+
+    /// A node's share of a distributed cluster's shards.
+    func placement(of nodeID: Int64) -> BalanceReport.Node? {
+        balance?.nodes.first { $0.nodeID == nodeID }
+    }
+
+    /// Whether every shard has a leader, a quorum and a current copy.
+    var isAvailable: Bool {
+        leaderless.isEmpty && balance?.shards.allSatisfy(\.isAvailable) ?? true
     }
 
     /// Describes a node's lag, if it is large enough to need attention.
@@ -74,9 +107,11 @@ struct ShardOverview: Sendable {
         return "\(ledCount) of \(shards.count) shards have a leader"
     }
 
-    /// Names the shards without a leader; nil if there are none.
+    /// Names the shards without a leader, unless a problem of `balance` explains that; nil if there are none.
     var leaderlessText: String? {
-        let numbers = leaderless
+        let explained = (balance?.problems ?? []).filter { $0.condition == .noQuorum }
+            .flatMap(\.shards).map { Int64($0) }
+        let numbers = leaderless.filter { !explained.contains($0) }
         guard !numbers.isEmpty else { return nil }
         let list = numbers.map(String.init).joined(separator: ", ")
         let subject =
@@ -84,6 +119,11 @@ struct ShardOverview: Sendable {
             ? "no shard has a leader"
             : numbers.count == 1 ? "shard \(list) has no leader" : "shards \(list) have no leader"
         return "\(subject), so writes to partitioned tables wait or fail"
+    }
+
+    /// The problems of `balance`, except missing leaders, which the nodes' own answers show without delay.
+    var placementProblems: [ShardProblem] {
+        (balance?.problems ?? []).filter { $0.condition != .noLeader }
     }
 
     /// Writes the shards as an array.
@@ -96,6 +136,11 @@ struct ShardOverview: Sendable {
                 ClusterOverview.write(shard.leader, to: &writer)
                 writer.member("term", shard.term)
                 writer.member("commit_index", shard.commitIndex)
+                guard let placed = balance?.shards.first(where: { $0.shard == shard.number }) else {
+                    return
+                }
+                writer.key("replicas")
+                writer.array(placed.replicas) { $0.value($1) }
             }
         }
     }
@@ -104,5 +149,9 @@ struct ShardOverview: Sendable {
     func writeMembers(of status: NodeStatus, to writer: inout JSONWriter) {
         writer.member("shard_leaders", leaderCount(of: status.nodeID))
         writer.member("shard_lag", lag(status).entryCount)
+        guard let placement = placement(of: status.nodeID) else { return }
+        writer.member("shard_replicas", placement.replicaCount)
+        writer.member("state", placement.state.rawValue)
+        if let zone = placement.zone { writer.member("zone", zone) }
     }
 }

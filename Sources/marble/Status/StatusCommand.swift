@@ -8,7 +8,7 @@ struct StatusCommand: AsyncParsableCommand {
         abstract: "Shows the status of every node in a cluster.",
         discussion: """
             Gets the member list from one node, then queries each member. Exits with code 0 if \
-            the cluster and each of its shards have a leader and a majority is ready, 2 if not, \
+            the cluster has a leader, a majority is ready and every shard is available, 2 if not, \
             and 1 if the first node cannot be queried.
             """)
 

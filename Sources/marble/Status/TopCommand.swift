@@ -103,9 +103,10 @@ struct TopCommand: AsyncParsableCommand {
         let clock = Date().formatted(date: .omitted, time: .standard)
         let title = ["cluster \(overview.clusterID)", clock, overview.shards?.summary]
             .compactMap(\.self).joined(separator: ", ")
+        let balance = [overview.shards?.balance?.summary].compactMap(\.self)
         rows = overview.addingShardColumns(to: rows, after: "LAG")
         return
-            ([title] + TextTable(rows: rows).lines + [""]
+            ([title] + TextTable(rows: rows).lines + balance + [""]
             + TextTable(rows: methods).lines + overview.problems).joined(separator: "\n")
     }
 

@@ -1,0 +1,123 @@
+import MarbleServer
+
+extension BalanceReport {
+    /// More planned moves than this are only counted.
+    private static let listedPlanCountMax = 20
+
+    /// Whether nothing is left to wait for.
+    var isSettled: Bool { isBalanced && moves.isEmpty && shards.allSatisfy(\.isHealthy) }
+
+    /// Whether the cluster can't become balanced until balancing resumes.
+    var isHeldByPause: Bool {
+        isPaused && isViewCurrent && !isBalanced && moves.allSatisfy { $0.state == .planned }
+    }
+
+    /// The state of the balance in one line.
+    var summary: String {
+        guard shardCount > 0 else {
+            return "the cluster has no shards until its first partitioned table is created"
+        }
+        guard isDistributed else {
+            return isBalanced
+                ? "every node has all \(shardCount) shards; they are distributed once there are more than \(replicaCount) data nodes (shard_replicas)"
+                : "every node has all \(shardCount) shards; they are distributed once all nodes are up and run a version that supports it"
+        }
+        let down = nodes.filter { $0.state == .down && !$0.isWitness }.map(\.nodeID)
+        let state =
+            if !isViewCurrent {
+                "the balance is unknown"
+            } else if !moves.isEmpty {
+                Self.progress(of: moves)
+            } else if isBalanced {
+                "balanced"
+            } else if !down.isEmpty {
+                "waiting for \(down.listed(as: "node")) to return"
+            } else {
+                "no moves are planned, but shards or leaders are not final yet"
+            }
+        let replicas = replicaCount == 1 ? "1 replica" : "\(replicaCount) replicas"
+        return "\(shardCount) shards with \(replicas) each: \(state)"
+            + (isPaused ? "; balancing is paused" : "")
+    }
+
+    /// Such as "2 moves running, 5 planned, 1.2 GB to copy".
+    static func progress(of moves: [Move]) -> String {
+        let plannedCount = moves.count { $0.state == .planned }
+        let runningCount = moves.count - plannedCount
+        let remaining = moves.reduce(0 as UInt64) {
+            $0 &+ ($1.byteCount - min($1.copiedByteCount, $1.byteCount))
+        }
+        return
+            "\(runningCount) move\(runningCount == 1 ? "" : "s") running, \(plannedCount) planned, \(byteText(remaining)) to copy"
+    }
+
+    /// The report for people.
+    func lines(listingShards: Bool) -> [String] {
+        guard shardCount > 0 else { return [summary] }
+        var sections = [[summary] + [viewWarning].compactMap(\.self), nodeTable]
+        if listingShards { sections.append(shardTable) }
+        if !moves.isEmpty { sections.append(moveTable) }
+        if !problems.isEmpty { sections.append(problems.flatMap { [$0.text, "-> \($0.remedy)"] }) }
+        return Array(sections.joined(separator: [""]))
+    }
+
+    private var viewWarning: String? {
+        guard isDistributed, !isViewCurrent else { return nil }
+        let age = viewAgeMilliseconds.map { "for \($0 / 1000) s" } ?? "since it started"
+        return
+            "this node has had no view of the cluster from a leader \(age), so the tables may be outdated; run marble status"
+    }
+
+    private var nodeTable: [String] {
+        let head = [
+            "NODE", "ENDPOINT", "ZONE", "STATE", "REPLICAS", "LEADERS", "ROWS", "SIZE", "DISK FREE",
+        ]
+        let rows = nodes.map { node -> [String] in
+            var state = node.state.rawValue
+            if node.state == .draining, !node.isLive { state += " (down)" }
+            if node.isWitness { state += " (witness)" }
+            return [
+                String(node.nodeID), node.endpoint, node.zone ?? "-", state,
+                String(node.replicaCount), String(node.leaderCount), Self.cell(node.rowCount),
+                Self.sizeCell(node.byteCount), Self.sizeCell(node.diskFreeByteCount),
+            ]
+        }
+        return TextTable(rows: [head] + rows).lines
+    }
+
+    private var shardTable: [String] {
+        func list(_ nodes: [UInt64]) -> String {
+            nodes.isEmpty ? "-" : nodes.map(String.init).joined(separator: ",")
+        }
+        let head = ["SHARD", "LEADER", "REPLICAS", "LEARNERS", "HOLDERS", "ROWS", "SIZE", "HEALTH"]
+        let rows = shards.map { shard -> [String] in
+            [
+                String(shard.shard), Self.cell(shard.leader), list(shard.replicas),
+                list(shard.learners), list(shard.holders), Self.cell(shard.rowCount),
+                Self.sizeCell(shard.byteCount), shard.reason ?? "healthy",
+            ]
+        }
+        return TextTable(rows: [head] + rows).lines
+    }
+
+    private var moveTable: [String] {
+        let listed = moves.prefix(moves.count { $0.state != .planned } + Self.listedPlanCountMax)
+        let rows = listed.map { move -> [String] in
+            let size = byteText(move.byteCount)
+            return [
+                String(move.shard), Self.cell(move.from), Self.cell(move.to), move.reason,
+                move.state.rawValue,
+                move.state == .planned ? size : "\(byteText(move.copiedByteCount)) of \(size)",
+            ]
+        }
+        let rest = moves.count - listed.count
+        return TextTable(rows: [["SHARD", "FROM", "TO", "REASON", "STATE", "DATA"]] + rows).lines
+            + (rest > 0 ? ["and \(rest) more; --json lists all moves"] : [])
+    }
+
+    private static func cell(_ number: UInt64?) -> String { number.map(String.init) ?? "-" }
+
+    private static func sizeCell(_ byteCount: UInt64?) -> String {
+        byteCount.map { byteText($0) } ?? "-"
+    }
+}

@@ -1,0 +1,51 @@
+import MarbleServer
+
+extension ShardRecovery {
+    /// The report for people: a row for each affected shard, and then the consequences.
+    var lines: [String] {
+        let rows = shards.map { shard -> [String] in
+            [
+                String(shard.shard),
+                shard.remaining.isEmpty
+                    ? "none" : shard.remaining.map(String.init).joined(separator: ","),
+                shard.survivor == nil ? "kept" : "lost", shard.outcome,
+            ]
+        }
+        let table =
+            shards.isEmpty
+            ? ["no shard has a replica on \(lost.listed(as: "node"))"]
+            : TextTable(rows: [["SHARD", "REMAINING", "QUORUM", "DATA"]] + rows).lines
+        return table + [loss, next].compactMap(\.self)
+    }
+
+    private var loss: String? {
+        let damaged = shards.filter { $0.survivor != nil && $0.copy != .current }.map(\.shard)
+        guard !damaged.isEmpty else { return nil }
+        return
+            "DATA LOSS in \(damaged.listed(as: "shard")): every partitioned table may lack rows or changes there, even parts of a batch. Restore them from a backup."
+    }
+
+    private var next: String {
+        let nodes = lost.listed(as: "node", "is", "are")
+        return recovered
+            ? "\(nodes) removed, and the missing replicas are being rebuilt; follow the progress with marble balance. Never start a removed node's directory again."
+            : "with --yes, \(nodes) removed without draining, and each shard that has lost its quorum continues from its best remaining copy. Do this only if the loss is permanent."
+    }
+}
+
+extension ShardRecovery.Shard {
+    fileprivate var outcome: String {
+        guard let survivor else {
+            return copy == .current
+                ? "nothing is lost"
+                : "no live node has a current copy; start or restart the remaining replicas"
+        }
+        return switch copy {
+        case .current: "current copy on node \(survivor): no applied write is lost"
+        case .stale:
+            "stale copy on node \(survivor): writes after index \(staleIndex ?? 0) are lost"
+        case .none:
+            "no copy: all rows are lost" + (rowCount.map { " (\($0) at the last report)" } ?? "")
+        }
+    }
+}
