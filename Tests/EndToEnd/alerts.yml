@@ -125,3 +125,68 @@ tests:
             exp_annotations:
               summary: "One node leads 4 more shards than another"
               description: "Shard leaders have not moved back to a node, although all nodes are up. Run marble doctor."
+  # Distributed clusters. In "cut-off", only a node without a leader reports faults.
+  - interval: 1m
+    input_series:
+      - {series: 'raft_has_leader{job="lost", instance="a:1", group="1"}', values: "1x40"}
+      - {series: 'shards_distributed{job="lost", instance="a:1"}', values: "1x40"}
+      - {series: 'shards_unavailable{job="lost", instance="a:1"}', values: "0 0 2x38"}
+      - {series: 'shards_under_replicated{job="lost", instance="a:1"}', values: "0 0 9x38"}
+      - {series: 'raft_has_leader{job="lost", instance="b:1", group="1"}', values: "1x40"}
+      - {series: 'shards_distributed{job="lost", instance="b:1"}', values: "1x40"}
+      - {series: 'shards_unavailable{job="lost", instance="b:1"}', values: "0 0 2x38"}
+      - {series: 'shards_under_replicated{job="lost", instance="b:1"}', values: "0 0 9x38"}
+      - {series: 'raft_has_leader{job="cut-off", instance="a:1", group="1"}', values: "0x40"}
+      - {series: 'shards_distributed{job="cut-off", instance="a:1"}', values: "1x40"}
+      - {series: 'shards_unavailable{job="cut-off", instance="a:1"}', values: "0 0 2x38"}
+      - {series: 'shards_under_replicated{job="cut-off", instance="a:1"}', values: "0 0 9x38"}
+      - {series: 'shard_balance_paused{job="lost", instance="a:1"}', values: "1x400"}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MarbleShardUnavailable, exp_alerts: []}
+      - eval_time: 4m
+        alertname: MarbleShardUnavailable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: lost}
+            exp_annotations:
+              summary: "2 of the shards have no quorum or no current copy"
+              description: "Reads or writes of partitioned tables fail. Run marble doctor, which names the shards and nodes."
+      - {eval_time: 30m, alertname: MarbleShardUnderReplicated, exp_alerts: []}
+      - eval_time: 33m
+        alertname: MarbleShardUnderReplicated
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lost}
+            exp_annotations:
+              summary: "9 of the shards have too few replicas"
+              description: "The missing replicas have not been rebuilt yet. Run marble balance, and start or add nodes."
+      - {eval_time: 5h, alertname: MarbleBalancePaused, exp_alerts: []}
+      - eval_time: 6h1m
+        alertname: MarbleBalancePaused
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lost}
+            exp_annotations:
+              summary: "Balancing is paused"
+              description: "Lost replicas are not rebuilt. Run marble balance resume."
+  # In a distributed cluster, a learner should lead shards and need not vote. A voter that has lost its data is reported.
+  - interval: 1m
+    input_series:
+      - {series: 'shard_leaders{job="idle", instance="a:1"}', values: "6x30"}
+      - {series: 'shard_leaders{job="idle", instance="learner:1"}', values: "0x30"}
+      - {series: 'shards_distributed{job="idle", instance="learner:1"}', values: "1x30"}
+      - {series: 'raft_voter{job="idle", instance="learner:1", group="1"}', values: "0x30"}
+      - {series: 'raft_learner{job="idle", instance="learner:1", group="1"}', values: "1x30"}
+      - {series: 'shard_leaders{job="moving", instance="a:1"}', values: "6x30"}
+      - {series: 'shard_leaders{job="moving", instance="learner:1"}', values: "0x30"}
+      - {series: 'shards_distributed{job="moving", instance="learner:1"}', values: "1x30"}
+      - {series: 'raft_voter{job="moving", instance="learner:1", group="1"}', values: "0x30"}
+      - {series: 'raft_learner{job="moving", instance="learner:1", group="1"}', values: "1x30"}
+      - {series: 'shard_moves{job="moving", instance="a:1", state="copying"}', values: "1x30"}
+      - {series: 'shards_distributed{job="idle", instance="wiped:1"}', values: "1x30"}
+      - {series: 'raft_voter{job="idle", instance="wiped:1", group="1"}', values: "0x30"}
+      - {series: 'raft_learner{job="idle", instance="wiped:1", group="1"}', values: "0x30"}
+    promql_expr_test:
+      - expr: 'count by (job) (ALERTS{alertname="MarbleShardLeadersUneven", alertstate="firing"})'
+        eval_time: 16m
+        exp_samples: [{labels: '{job="idle"}', value: 1}]
+      - expr: 'count by (instance) (ALERTS{alertname="MarbleNotVoting", alertstate="firing"})'
+        eval_time: 16m
+        exp_samples: [{labels: '{instance="wiped:1"}', value: 1}]

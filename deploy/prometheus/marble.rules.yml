@@ -24,20 +24,53 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no leader for {{ $value }} of its shards"
           description: "Writes to partitioned tables wait or fail. Run marble doctor."
-      # Compares the voters that store tables. Leaders are expected to be uneven while a node is down.
+      # Every node reports the cluster's shards. A node without a leader may have an outdated view.
+      - alert: MarbleShardUnavailable
+        expr: |
+          max by (job) (
+            shards_unavailable and shards_distributed == 1 and on (job, instance) raft_has_leader{group="1"} == 1
+          ) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} of the shards have no quorum or no current copy"
+          description: "Reads or writes of partitioned tables fail. Run marble doctor, which names the shards and nodes."
+      - alert: MarbleShardUnderReplicated
+        expr: max by (job) (shards_under_replicated and on (job, instance) raft_has_leader{group="1"} == 1) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} of the shards have too few replicas"
+          description: "The missing replicas have not been rebuilt yet. Run marble balance, and start or add nodes."
+      - alert: MarbleBalancePaused
+        expr: max by (job) (shard_balance_paused) == 1
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "Balancing is paused"
+          description: "Lost replicas are not rebuilt. Run marble balance resume."
+      # Compares the nodes that can lead shards: voters that store tables, and also learners if shards are distributed.
+      # Leaders are expected to be uneven while a node is down or shards move.
       - alert: MarbleShardLeadersUneven
         expr: |
           max by (job) (shard_leaders)
-            - min by (job) (shard_leaders and on (job, instance) (raft_voter{group="1"} - raft_witness{group="1"} == 1))
+            - min by (job) (
+              shard_leaders
+                and on (job, instance) (raft_voter{group="1"} == 1 or shards_distributed == 1)
+                unless on (job, instance) raft_witness{group="1"} == 1
+            )
             > 1
-          unless on (job) (up == 0 or raft_peer_connected == 0 or shard_leaderless > 0)
+          unless on (job) (
+            up == 0 or raft_peer_connected == 0 or shard_leaderless > 0 or shard_moves > 0 or shard_balance_paused == 1
+          )
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "One node leads {{ $value }} more shards than another"
           description: "Shard leaders have not moved back to a node, although all nodes are up. Run marble doctor."
+      # If shards are distributed, learners are ordinary data nodes.
       - alert: MarbleNotVoting
-        expr: raft_voter == 0
+        expr: raft_voter == 0 unless on (job, instance) (raft_learner == 1 and on (job, instance) shards_distributed == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
