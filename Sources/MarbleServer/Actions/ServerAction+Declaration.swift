@@ -46,11 +46,11 @@ extension ServerAction {
                 result: #"`{"table", "index", "rows"}`"#)
         case .alterTable:
             Declaration(
-                purpose: "Renames a table or changes its columns.",
+                purpose: "Renames a table, changes its columns, or partitions it.",
                 body:
-                    #"{"table", "rename_to"}, or {"table", "schema", "renamed": {new: old}, "defaults": base64 of an IPC stream with one row}"#,
+                    #"{"table", "rename_to"}, {"table", "partition_by": "a,b"}, or {"table", "schema", "renamed": {new: old}, "defaults": base64 of an IPC stream with one row}"#,
                 details:
-                    "`schema` is encoded as for `create_table`. `renamed` maps new column names to old ones, and `defaults` holds the values of added columns. Columns are matched by name, and omitted columns are dropped. After a column change, open write streams to the table fail with `NOT_FOUND`",
+                    "`schema` is encoded as for `create_table`. `renamed` maps new column names to old ones, and `defaults` holds the values of added columns. Columns are matched by name, and omitted columns are dropped. After a column change, open write streams to the table fail with `NOT_FOUND`. `partition_by` partitions an ordinary table by primary key columns, or by `*` if it has no primary key",
                 result: #"`{"table", "index"}`"#)
         case .writeTables:
             Declaration(
