@@ -17,14 +17,20 @@ struct TableActions: Sendable {
     func listTables(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
         try await barrier.linearize()
-        let tables = database.tables
+        let tables = await ClusterReads(database: database, router: writes.router, barrier: barrier)
+            .counts(of: database.tables)
         return JSONWriter.object { writer in
             writer.key("tables")
-            writer.array(tables) { writer, table in
+            writer.array(tables) { writer, counted in
+                let (table, uncounted) = counted
                 writer.object { writer in
                     writer.member("name", table.name)
                     writer.member("rows", table.rowCount)
                     writer.member("bytes", table.byteCount)
+                    if !uncounted.isEmpty {
+                        writer.key("uncounted_shards")
+                        writer.array(uncounted.shards) { $0.value($1) }
+                    }
                     writer.key("primary_key")
                     writer.array(table.primaryKey) { $0.value($1) }
                     writer.key("partition_by")

@@ -1,4 +1,5 @@
 internal import MarbleCluster
+internal import MarbleDB
 internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 
@@ -61,6 +62,11 @@ final class ReadBarrier: Sendable {
                 throw FlightError(.cancelled, "the call was cancelled", cause: error)
             }
         }
+    }
+
+    /// Waits, without polling, until this node has applied an entry that is known to be committed.
+    func reach(committed index: UInt64, in database: Database) async throws(FlightError) {
+        if database.lastApplied < index { try await linearize() }
     }
 
     /// A leader that has just been elected may not have applied its predecessors' entries yet: waits

@@ -20,6 +20,7 @@ final class NodeServices: Sendable {
     let commits: CommitRouter
     let flightSQL: FlightSQLService
     let reads: ReadService
+    let shardReads: ShardReadService
     private let sqlProcess: SQLProcess
 
     init(
@@ -37,7 +38,9 @@ final class NodeServices: Sendable {
         router = LeaderRouter(configuration: configuration, clients: clients)
         let barrier = ReadBarrier(router)
         writes = WriteService(database, router: router, barrier: barrier, logger: logger)
-        let tableReads = TableReads(database, barrier: barrier)
+        let clusterReads = ClusterReads(database: database, router: router, barrier: barrier)
+        let tableReads = TableReads(clusterReads)
+        shardReads = ShardReadService(clusterReads, tables: tableReads)
 
         let sqlMetrics = SQLMetrics(factory: metrics)
         let statements = RunningStatements(timeout: configuration.sql.timeout) {

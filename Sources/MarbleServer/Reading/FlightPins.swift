@@ -54,11 +54,12 @@ struct FlightPins: Sendable {
 
     /// Reports to the leader that a request has been answered, if it is for an endpoint of a flight. Doesn't wait.
     func reportRead(_ request: ScanRequest, _ context: FlightCallContext) {
-        guard let index = request.pinnedIndex, request.part != nil, !request.isExplained,
+        guard let index = request.pinnedIndex, request.part != nil || request.shards != nil,
+            !request.isExplained,
             database.pins.isReleasedWhenRead(index)
         else { return }
         var read = ScanRequest(table: request.table)
-        read.part = request.part
+        (read.part, read.shards) = (request.part, request.shards)
         let body = JSONWriter.object { writer in
             writer.member("index", index)
             writer.member("read", read.json)

@@ -12,6 +12,9 @@ struct FlightPlanner: Sendable {
     let pins: FlightPins
 
     private var configuration: NodeConfiguration { router.configuration }
+    var cluster: ClusterReads {
+        ClusterReads(database: database, router: router, barrier: pins.barrier)
+    }
 
     /// The flight of a table's change feed.
     func info(
@@ -34,6 +37,9 @@ struct FlightPlanner: Sendable {
         _ context: FlightCallContext
     ) async throws -> FlightInfo? {
         guard request.endpointCountMax > 1 else { return nil }
+        if database.isDistributed, try database.demand(of: request) != nil {
+            return try await shardedInfo(request, descriptor, context)
+        }
         var pinned = request
         pinned.endpointCountMax = 1
         guard try database.parts(of: pinned, count: request.endpointCountMax).count > 1 else {
@@ -46,7 +52,8 @@ struct FlightPlanner: Sendable {
             expiration = FlightTimestamp(seconds: Int64(end.timeIntervalSince1970))
         }
         let parts = try database.parts(of: pinned, count: request.endpointCountMax)
-        var info = try info(pinned, descriptor, at: locations)
+        var info = try info(
+            pinned, descriptor, at: locations, rowCount: await cluster.rowCount(of: pinned))
         info.endpoints = parts.enumerated().map { number, part in
             // Each begins with another node, so that clients which take the first place use all of them.
             let own = locations.filter { $0 == .reuseConnection }
@@ -58,6 +65,72 @@ struct FlightPlanner: Sendable {
                 expiration: expiration)
         }
         return info
+    }
+
+    private func shardedInfo(
+        _ request: ScanRequest, _ descriptor: FlightDescriptor, _ context: FlightCallContext
+    ) async throws -> FlightInfo? {
+        guard let endpoints = try await shardEndpoints(request, context),
+            var whole = endpoints.first?.request
+        else { return nil }
+        whole.shards = request.shards
+        var info = try info(whole, descriptor, at: [], rowCount: await cluster.rowCount(of: whole))
+        info.endpoints = endpoints.map {
+            FlightEndpoint(
+                ticket: FlightTicket($0.request.json), locations: $0.locations,
+                expiration: $0.expiration)
+        }
+        info.isOrdered = false
+        return info
+    }
+
+    /// Divides a read of a distributed table by shard, into at most `endpointCountMax` reads of one pinned snapshot. Each is
+    /// located at the nodes that have its shards. The caller has linearized.
+    ///
+    /// - Returns: nil if the read can't be divided this way, or needs a single shard.
+    func shardEndpoints(
+        _ request: ScanRequest, _ context: FlightCallContext
+    ) async throws -> [(
+        request: ScanRequest, locations: [FlightLocation], expiration: FlightTimestamp?
+    )]? {
+        guard request.endpointCountMax > 1, database.isDistributed, request.limit == nil,
+            request.offset == 0, request.order == nil, request.part == nil,
+            try database.demand(of: request)?.needed.count ?? 0 > 1
+        else { return nil }
+        // An invalid request must not leave a pin behind.
+        _ = try database.schema(of: request)
+        var pinned = request
+        pinned.endpointCountMax = 1
+        var expiration: FlightTimestamp?
+        if request.pinnedIndex == nil {
+            guard let (index, end) = try await pinStateIfPossible(for: context) else { return nil }
+            pinned.pinnedIndex = index
+            expiration = FlightTimestamp(seconds: Int64(end.timeIntervalSince1970))
+        }
+        guard let demand = try database.demand(of: pinned), !demand.needed.isEmpty else {
+            return nil
+        }
+        func restricted(to shards: ShardSet) -> ScanRequest {
+            var part = pinned
+            part.shards = ShardSelection(shards, of: demand.shardCount)
+            return part
+        }
+        // The pin is released once all shards have been reported as read.
+        let unneeded = ShardSet.all(demand.shardCount).subtracting(demand.needed)
+        if expiration != nil, !unneeded.isEmpty {
+            pins.reportRead(restricted(to: unneeded), context)
+        }
+        let (view, pool) = (router.directory.view, router.directory.pool)
+        let everywhere = locations(for: context)
+        return ShardEndpoints.groups(of: demand.needed, countMax: request.endpointCountMax) {
+            let holders = view?.holders(of: $0) ?? []
+            guard holders.isEmpty, let placements = pool?.placements else { return holders }
+            return placements[$0 % placements.count].replicas
+        }.map { shards, nodes in
+            let places = nodes.compactMap(location(of:))
+            let own = everywhere.filter { $0 == .reuseConnection }
+            return (restricted(to: shards), places.isEmpty ? everywhere : own + places, expiration)
+        }
     }
 
     /// Nil also where as many states are pinned as may be.
@@ -73,10 +146,11 @@ struct FlightPlanner: Sendable {
         }
     }
 
+    /// - Parameter rowCount: nil if it is unknown.
     func info(
-        _ request: ScanRequest, _ descriptor: FlightDescriptor, at locations: [FlightLocation]
+        _ request: ScanRequest, _ descriptor: FlightDescriptor, at locations: [FlightLocation],
+        rowCount: Int?
     ) throws -> FlightInfo {
-        let rowCount = try database.rowCount(of: request)
         var pinned = request
         if request.pinnedIndex == nil {
             pinned.index = max(database.lastApplied, request.index ?? 0)
@@ -98,7 +172,7 @@ struct FlightPlanner: Sendable {
             isOrdered: !request.isUnordered)
     }
 
-    /// Where a table can be read: at this node first, as all have the same.
+    /// Where a table can be read: at this node first, as every node answers any ticket.
     ///
     /// A client that connected by another address than this node's (through NAT, a container's port, a
     /// forwarded one) may not be able to reach any node's address, so it is offered to reuse its connection
@@ -107,15 +181,24 @@ struct FlightPlanner: Sendable {
         let own = configuration.advertisedEndpoint ?? configuration.endpoint
         let raft = try? router.raft()
         let others = raft?.peerClientEndpoints ?? []
-        let locations = ([own] + others).map {
-            FlightLocation(
-                host: $0.host, port: $0.port, usesTLS: configuration.security.tls != nil)
-        }
+        let locations = ([own] + others).map(location(at:))
         let authority = context.metadata.first(":authority") ?? ""
         let isKnownAddress = (try? Endpoint(authority))?.isSamePlace(as: own) ?? false
         return isKnownAddress ? locations : [.reuseConnection] + locations
     }
 
+    private func location(of node: RaftNodeID) -> FlightLocation? {
+        let endpoint =
+            node == router.nodeID
+            ? configuration.advertisedEndpoint ?? configuration.endpoint
+            : (try? router.raft())?.clientEndpoint(of: node)
+        return endpoint.map(location(at:))
+    }
+
+    private func location(at endpoint: Endpoint) -> FlightLocation {
+        FlightLocation(
+            host: endpoint.host, port: endpoint.port, usesTLS: configuration.security.tls != nil)
+    }
 }
 
 extension Endpoint {

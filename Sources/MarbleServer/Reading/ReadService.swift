@@ -116,7 +116,9 @@ final class ReadService: Sendable {
             let divided =
                 isForSchema
                 ? nil : try await planner.dividedInfo(request, descriptor, at: locations, context)
-            return try divided ?? planner.info(request, descriptor, at: locations)
+            if let divided { return divided }
+            let rowCount = isForSchema ? nil : try await planner.cluster.rowCount(of: request)
+            return try planner.info(request, descriptor, at: locations, rowCount: rowCount)
         }
     }
 
@@ -134,8 +136,11 @@ final class ReadService: Sendable {
         try await barrier.linearize()
         let prefix = criteria.expression.readableBytesView
         let locations = planner.locations(for: context)
-        var infos = try database.tables.filter { $0.name.utf8.starts(with: prefix) }.map {
-            try planner.info(ScanRequest(table: $0.name), .path([$0.name]), at: locations)
+        let tables = database.tables.filter { $0.name.utf8.starts(with: prefix) }
+        var infos = try await planner.cluster.counts(of: tables).map { table, uncounted in
+            try planner.info(
+                ScanRequest(table: table.name), .path([table.name]), at: locations,
+                rowCount: uncounted.isEmpty ? table.rowCount : nil)
         }
         if prefix.isEmpty {
             infos += try SystemFlight.allCases.map { try info(SystemRequest($0), $0.descriptor) }

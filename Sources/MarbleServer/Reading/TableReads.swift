@@ -2,7 +2,6 @@ internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleJSON
 internal import MarbleStore
 internal import NIOConcurrencyHelpers
 internal import NIOCore
@@ -11,11 +10,12 @@ internal import NIOCore
 final class TableReads: Sendable {
     private let database: Database
     private let barrier: ReadBarrier
+    private let cluster: ClusterReads
     private let readRows = NIOLockedValueBox((scannedCount: 0, returnedCount: 0))
 
-    init(_ database: Database, barrier: ReadBarrier) {
-        self.database = database
-        self.barrier = barrier
+    init(_ cluster: ClusterReads) {
+        (database, barrier) = (cluster.database, cluster.barrier)
+        self.cluster = cluster
     }
 
     /// How many rows all scans have examined and returned.
@@ -24,40 +24,73 @@ final class TableReads: Sendable {
     /// A scan that has to look at no more batches is over in a moment.
     private static let shortBatchCountMax = 4
 
+    /// Answers a request, with the help of other nodes if this node lacks shards.
     func write(_ request: ScanRequest, to writer: FlightWriter<FlightData>) async throws {
-        let scan = try await scan(request)
+        var route = ScanRouter(request, cluster)
+        if database.isDistributed, database.isPartitioned(table: request.table),
+            try await route.forward(to: writer)
+        {
+            return
+        }
+        try await wait(for: request)
+        switch try await route.start() {
+        case .local(let scan): try await write(scan, request, to: writer, isForClient: true)
+        case .sharded(var scan):
+            try await withHolderStatus { try await write(&scan, request, to: writer) }
+        }
+    }
+
+    /// Answers a request from this node's shards. Throws the reason `shardUnavailable` if it needs others.
+    func writeLocal(_ request: ScanRequest, to writer: FlightWriter<FlightData>) async throws {
+        try await wait(for: request)
+        try await write(database.scan(request), request, to: writer, isForClient: true)
+    }
+
+    /// - Parameter isForClient: false if another node combines the rows, and counts those that it returns.
+    func write(
+        _ scan: TableScan, _ request: ScanRequest, to writer: FlightWriter<FlightData>,
+        isForClient: Bool
+    ) async throws {
         let isShort = request.isExplained || scan.extent.batchCount <= Self.shortBatchCountMax
         try await writer.write(
             FlightData(schema: scan.schema.withoutPandasRangeLabels), isFollowed: isShort)
-        var rowCount: UInt64 = 0
+        var rowCount = 0
         while !request.isExplained, let batch = try scan.next() {
-            rowCount += UInt64(batch.rowCount)
+            rowCount += batch.rowCount
             try await writer.write(FlightData(batch: batch), isFollowed: isShort)
         }
-        readRows.withLockedValue { reads in
-            reads.scannedCount += scan.rowsScanned
-            reads.returnedCount += Int(rowCount)
-        }
-        let extent = request.isExplained ? scan.extent : scan.extentSoFar
-        let summary = JSONWriter.object { writer in
-            writer.member("index", scan.index)
-            writer.member("rows", rowCount)
-            writer.member("rows_scanned", request.isExplained ? extent.rowCount : scan.rowsScanned)
-            writer.member("bytes", extent.byteCount)
-            writer.member("batches", extent.batchCount)
-            writer.member("batches_skipped", extent.skippedBatchCount)
-            writer.member("files", extent.fileCount)
-            writer.member("files_skipped", extent.skippedFileCount)
-        }
+        count(scanned: scan.rowsScanned, returned: isForClient ? rowCount : 0)
+        let summary = ScanSummary(scan, isExplained: request.isExplained)
+            .json(index: scan.index, rowCount: rowCount)
         try await writer.gather(FlightData(summary: summary, schema: scan.schema))
     }
 
-    /// Waits for the consistency that is asked for, then captures the table.
-    private func scan(_ request: ScanRequest) async throws -> TableScan {
-        if let index = request.pinnedIndex {
-            try await barrier.waitUntilApplied(index)
-            return try database.scan(request)
+    private func write(
+        _ scan: inout ShardedScan, _ request: ScanRequest, to writer: FlightWriter<FlightData>
+    ) async throws {
+        let schema = scan.plan.schema
+        try await writer.write(FlightData(schema: schema.withoutPandasRangeLabels))
+        var rowCount = 0
+        while !request.isExplained, let batch = try await scan.next() {
+            rowCount += batch.rowCount
+            try await writer.write(FlightData(batch: batch))
         }
+        let (summary, localRowsScanned) = await scan.finish()
+        count(scanned: localRowsScanned, returned: rowCount)
+        let json = summary.json(index: scan.cut.index, rowCount: rowCount)
+        try await writer.gather(FlightData(summary: json, schema: schema))
+    }
+
+    private func count(scanned: Int, returned: Int) {
+        readRows.withLockedValue { reads in
+            reads.scannedCount += scanned
+            reads.returnedCount += returned
+        }
+    }
+
+    /// Waits for the consistency that is asked for.
+    private func wait(for request: ScanRequest) async throws {
+        if let index = request.pinnedIndex { return try await barrier.waitUntilApplied(index) }
         switch request.consistency {
         // A lease read is a linearizable one that needs no round trip; the round trip does no harm.
         case .linearizable, .lease:
@@ -69,8 +102,13 @@ final class TableReads: Sendable {
             }
         case .stale:
             if let limit = request.stalenessMax { try await barrier.linearize(atMost: limit) }
+            // The client may know of a split that this node hasn't applied.
+            if let count = request.shards?.shardCount, let own = database.shardLayout?.shardCount,
+                count > own
+            {
+                try await barrier.linearize()
+            }
         }
         if let index = request.index { try await barrier.waitUntilApplied(index) }
-        return try database.scan(request)
     }
 }

@@ -23,7 +23,12 @@ struct DatabaseFlightService: FlightService {
     func doGet(
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
-        try await answering { try await services.reads.read(ticket, to: writer, context) }
+        try await answering {
+            if context.metadata.first(PeerTicket.header) != nil {
+                return try await services.shardReads.read(ticket, to: writer, context)
+            }
+            try await services.reads.read(ticket, to: writer, context)
+        }
     }
 
     func getFlightInfo(
@@ -69,6 +74,8 @@ struct DatabaseFlightService: FlightService {
             return try await writer.gather(result)
         }
         if try await services.reads.history.holds.answer(action, context) { return }
+        let cut = try await answering { try await services.shardReads.answer(action, context) }
+        if let cut { return try await writer.gather(cut) }
         let results = try await answering {
             try await services.callLog.timing(action.body, action: action.type, context) {
                 try await perform(action, context)

@@ -150,9 +150,12 @@ struct SystemFlightRows {
 
     private func tables() async throws -> ArrowRecordBatch {
         try await sources.barrier.linearize()
+        let tables = await ClusterReads(
+            database: sources.database, router: sources.router, barrier: sources.barrier
+        ).descriptions(of: sources.database.tables)
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.tables.schema)
         let columns = builder.columns
-        for table in sources.database.tables {
+        for table in tables {
             columns[0].append(table.name)
             columns[1].append(
                 optional: table.primaryKey.isEmpty

@@ -1,0 +1,162 @@
+internal import MarbleCluster
+internal import MarbleDB
+internal import MarbleFlight
+internal import Synchronization
+
+/// Establishes cuts (`docs/internals/shards.md`). A shard without a reachable holder is missing from the cut, and is not an error.
+struct CutBuilder: Sendable {
+    let database: Database
+    let barrier: ReadBarrier
+    let peers: ShardPeers
+    /// As for `Database.state(of:)`.
+    let names: [String]?
+    /// The request whose shards are needed; nil for all shards of the tables.
+    var request: ScanRequest?
+    /// Nodes that have failed this read.
+    var avoided: Set<RaftNodeID> = []
+
+    private static let attemptCountMax = 4
+
+    /// A cut at an index that is at least this node's applied index.
+    ///
+    /// Each node begins a watch at its own applied index. The highest of these indexes is committed and within every watch, so
+    /// each node can reconstruct its state at that index.
+    mutating func consistent() async throws -> ShardCut {
+        for attempt in 1...Self.attemptCountMax {
+            let current = try await database.watch(names, includesOrdinaryTables: false).first
+            let lease = CutLease(peers)
+            let sought = try shards(missingFrom: current)
+            let opened = await open(.watch, sought, at: current.index, in: current, lease)
+            lease.keep(only: opened.answers.keys)
+            let watch = try await database.watch(names)
+            let index = opened.answers.values.reduce(watch.first.index) { max($0, $1.index) }
+            async let fixing = fix(lease.id, at: index, on: opened.answers.keys, attempt: attempt)
+            try await barrier.reach(committed: index, in: database)
+            let state = try await watch.state(at: index)
+            let fixed = await fixing
+            try Task.checkCancellation()
+            avoided.formUnion(opened.answers.keys.filter { fixed[$0] == nil })
+            guard let state else { continue }
+            let cut = ShardCut(state, holders: fixed, lease: lease, refusal: opened.refusal)
+            // A shard that was not found is not sought again. Any other was lost to a failure, a move or a new table.
+            let lost = try shards(missingFrom: state, cut)
+            let excused = opened.uncovered.shards(inMapOf: lost.shardCount) ?? []
+            if lost.shards.isSubset(of: excused) || attempt == Self.attemptCountMax { return cut }
+        }
+        throw FlightError(
+            .unavailable,
+            "node \(peers.router.nodeID) is catching up with the log, and could not take a snapshot for this read; try again, or use another node"
+        )
+    }
+
+    /// A cut in which each node contributes its own state, at `index` or later.
+    ///
+    /// - Returns: nil if shards are missing because the nodes disagree about a table's definition or shard count.
+    func stale(from index: RaftIndex) async throws -> ShardCut? {
+        let state = try await database.watch(names).first
+        let lease = CutLease(peers)
+        let opened = await open(.stale, try shards(missingFrom: state), at: index, in: state, lease)
+        try Task.checkCancellation()
+        guard opened.uncovered.shards.isEmpty || !opened.hasMismatch else { return nil }
+        return ShardCut(state, holders: opened.answers, lease: lease, refusal: opened.refusal)
+    }
+
+    /// A cut of a pinned snapshot. Each node has the shards that it held when the snapshot was pinned.
+    func pinned(at index: RaftIndex) async throws -> ShardCut {
+        let state = try database.state(of: names, pinnedAt: index)
+        let lease = CutLease(peers)
+        let opened = await open(.pin, try shards(missingFrom: state), at: index, in: state, lease)
+        try Task.checkCancellation()
+        return ShardCut(state, holders: opened.answers, lease: lease, refusal: opened.refusal)
+    }
+
+    /// The needed shards that this node lacks, or that no node of a cut has, in the finest map of the tables.
+    private func shards(
+        missingFrom state: DatabaseState, _ cut: ShardCut? = nil
+    ) throws -> ShardSelection {
+        let holdings = state.holdings
+        let count = holdings.values.map(\.shardCount).max() ?? 1
+        var missing: ShardSet = []
+        for (table, holding) in holdings {
+            var shards = cut?.unavailableShards(of: table) ?? holding.missing
+            if let request, let demand = try database.demand(of: request, in: state) {
+                shards.formIntersection(demand.needed)
+            }
+            missing.formUnion(shards.converted(from: holding.shardCount, to: count))
+        }
+        return ShardSelection(missing, of: count)
+    }
+
+    private struct Opened {
+        var answers: [RaftNodeID: CutContents]
+        var uncovered: ShardSelection
+        var refusal: FlightError?
+        /// Whether a node had another definition or shard count of a table.
+        var hasMismatch: Bool
+    }
+
+    private func open(
+        _ kind: CutOpening.Kind, _ sought: ShardSelection, at index: RaftIndex,
+        in state: DatabaseState, _ lease: CutLease
+    ) async -> Opened {
+        let own = state.holdings
+        let opening = CutOpening(cut: lease.id, kind: kind, index: index, tables: names)
+        // Only a watch can still reach this node's definition of a table.
+        let isExact = kind != .watch
+        let mismatch = MismatchFlag()
+        let (answers, refusal) = await peers.search(for: sought.shards, avoiding: avoided) {
+            [peers] node in
+            lease.add(node)
+            let contents = try CutContents(answer: await peers.call(.open, opening, at: node))
+            if isExact, !contents.matches(own) {
+                mismatch.isSet.store(true, ordering: .relaxed)
+                return (contents, [])
+            }
+            return (contents, contents.held(inMapOf: sought.shardCount))
+        }
+        var uncovered = sought
+        for contents in answers.values {
+            uncovered.shards.subtract(contents.held(inMapOf: sought.shardCount))
+        }
+        return Opened(
+            answers: answers, uncovered: uncovered, refusal: refusal,
+            hasMismatch: mismatch.isSet.load(ordering: .relaxed))
+    }
+
+    /// Returns the answers of the nodes that have the state at the index.
+    private func fix(
+        _ cut: UInt64, at index: RaftIndex, on nodes: some Collection<RaftNodeID> & Sendable,
+        attempt: Int
+    ) async -> [RaftNodeID: CutContents] {
+        // The first attempt soon moves on to other holders. Later ones wait longer, in case all nodes are slow.
+        let timeout =
+            peers.timeout * (attempt * attempt) / (Self.attemptCountMax * Self.attemptCountMax)
+        return await withTaskGroup(of: (RaftNodeID, CutContents?).self) { [peers] group in
+            for node in nodes {
+                group.addTask {
+                    let reference = CutReference(cut: cut, index: index)
+                    let answer = try? await peers.call(.fix, reference, at: node, timeout: timeout)
+                    return (node, answer.flatMap { try? CutContents(answer: $0) })
+                }
+            }
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+}
+
+private final class MismatchFlag: Sendable {
+    let isSet = Atomic(false)
+}
+
+extension CutContents {
+    /// The shards of a map whose rows the node holds entirely, in all tables.
+    fileprivate func held(inMapOf count: Int) -> ShardSet {
+        tables.values.reduce(.all(count)) {
+            $0.subtracting($1.missing.converted(from: $1.shardCount, to: count))
+        }
+    }
+
+    fileprivate func matches(_ own: [String: ShardHolding]) -> Bool {
+        own.allSatisfy { tables[$0]?.isCompatible(with: $1) == true }
+    }
+}

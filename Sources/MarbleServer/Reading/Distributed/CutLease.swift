@@ -1,0 +1,48 @@
+internal import MarbleCluster
+internal import Synchronization
+
+/// Keeps a cut open on other nodes: renews it while the lease exists, and closes it afterward.
+final class CutLease: Sendable {
+    let id = UInt64.random(in: 0..<1 << 53)
+    private let peers: ShardPeers
+    private let state = Mutex<(nodes: Set<RaftNodeID>, renewal: Task<Void, Never>?)>(([], nil))
+
+    init(_ peers: ShardPeers) {
+        self.peers = peers
+        let renewal = Task { [weak self] in
+            while (try? await Task.sleep(for: LeasedCuts.leaseDuration / 4)) != nil {
+                self?.renew()
+            }
+        }
+        state.withLock { $0.renewal = renewal }
+    }
+
+    deinit {
+        state.withLock { $0.renewal }?.cancel()
+        keep(only: [])
+    }
+
+    /// Call before a node is asked to open the cut.
+    func add(_ node: RaftNodeID) { state.withLock { _ = $0.nodes.insert(node) } }
+
+    /// Closes the cut on the other nodes.
+    func keep(only kept: some Sequence<RaftNodeID>) {
+        let kept = Set(kept)
+        let closed = state.withLock { state in
+            defer { state.nodes.formIntersection(kept) }
+            return state.nodes.subtracting(kept)
+        }
+        send(.close, to: closed)
+    }
+
+    private func renew() { send(.renew, to: state.withLock { $0.nodes }) }
+
+    /// If a call fails, the cut expires on that node, which fails only a read that still needs it.
+    private func send(_ action: CutAction, to nodes: Set<RaftNodeID>) {
+        for node in nodes {
+            Task { [peers, id] in
+                _ = try? await peers.call(action, CutReference(cut: id), at: node)
+            }
+        }
+    }
+}

@@ -1,0 +1,74 @@
+internal import MarbleArrow
+internal import MarbleCluster
+internal import MarbleDB
+internal import MarbleFlight
+
+/// The shards of a cut that are on other nodes, for SQL statements and transactions.
+struct CutShards: RemoteShards {
+    private let cut: ShardCut
+    /// This node's part of the cut, by the tables' own names.
+    private let state: DatabaseState
+    private let reads: ClusterReads
+
+    init(_ cut: ShardCut, _ reads: ClusterReads) {
+        self.cut = cut
+        self.reads = reads
+        state = cut.state.byOwnNames
+    }
+
+    func hasShards(of table: String) -> Bool { !cut.remoteShards(of: table).isEmpty }
+
+    func rowCount(of table: String) -> Int? {
+        guard cut.unavailableShards(of: table).isEmpty else { return nil }
+        return cut.size(of: cut.remoteShards(of: table), in: table).rowCount
+    }
+
+    func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
+    {
+        precondition(request.order == nil && request.offset == 0, "remote rows have no order")
+        var request = request
+        request.isUnordered = true
+        guard let shards = try reads.database.demand(of: request, in: state)?.missing,
+            !shards.isEmpty
+        else { return }
+        try await withHolderStatus {
+            var scan = try await ShardedScan(request, of: shards, in: cut, state: state, reads)
+            while let batch = try await scan.next() { try await body(batch) }
+        }
+    }
+
+    func rows(withKeys keys: ArrowRecordBatch, of table: String) async throws -> ArrowRecordBatch {
+        let (shards, schema) = try state.shards(ofKeys: keys, in: table)
+        let wanted = ShardSet(shards: shards).intersection(cut.remoteShards(of: table))
+        let places = try cut.places(of: wanted, in: table, reads.peers.directory)
+        let rowsByNode = Dictionary(grouping: shards.indices) { places[shards[$0]]?.node }
+        let batches = try await withHolderStatus {
+            try await withThrowingTaskGroup(of: [ArrowRecordBatch].self) { group in
+                for case (let node?, let rows) in rowsByNode {
+                    group.addTask {
+                        try await lookUp(
+                            keys.take(rows: rows), of: ShardSet(shards: rows.map { shards[$0] }),
+                            in: table, schema: schema, at: node)
+                    }
+                }
+                return try await group.reduce(into: []) { $0 += $1 }
+            }
+        }
+        return batches.count > 1 ? try .concatenate(batches) : batches.first ?? .empty(schema)
+    }
+
+    private func lookUp(
+        _ keys: ArrowRecordBatch, of shards: ShardSet, in table: String, schema: ArrowSchema,
+        at node: RaftNodeID
+    ) async throws -> [ArrowRecordBatch] {
+        var batches: [ArrowRecordBatch] = []
+        let byteCountMax = min(1 << 20, reads.router.configuration.messageByteCountMax / 2)
+        for part in keys.parts(byteCountMax: byteCountMax) {
+            var rows = try await RemoteRows(
+                .lookUp(table: table, keys: FlightData(batch: part), cut: cut.lease.id), of: shards,
+                at: node, schema: schema, reads.peers)
+            while let batch = try await rows.next() { batches.append(batch) }
+        }
+        return batches
+    }
+}
