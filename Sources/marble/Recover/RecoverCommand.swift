@@ -82,23 +82,31 @@ struct RecoverCommand: AsyncParsableCommand {
                 directory: directory, lost: lost, discardsMissingShards: discardMissingShards)
             return try recovery.run(isConfirmed: yes)
         }
+        for line in try await recoverShards(lost: lost).lines { try StandardOutput.line(line) }
+    }
+
+    private func recoverShards(lost: [UInt64]) async throws(ServerError) -> ShardRecovery {
         let client = try access.configuration()
+        let endpoint = try await cluster.available(client)
         let body = JSONWriter.object { writer in
             writer.key("lost")
             writer.array(lost) { $0.value($1) }
             writer.member("dry_run", !yes)
         }
-        let recovery: ShardRecovery
-        do throws(ServerError) {
-            recovery = try await NodeStatus.act(
-                "recover_shards", body, at: cluster.available(client), client,
-                timeLimit: .seconds(120), as: ShardRecovery.self)
-        } catch  where (error.cause as? FlightError)?.reason == .noLeader {
-            throw ServerError(
-                error.code,
-                "\(error.message). If a majority of the voters is permanently lost, recover a data directory instead; see marble recover --help",
-                cause: error)
+        do {
+            return try await NodeStatus.act(
+                "recover_shards", body, at: endpoint, client, timeLimit: .seconds(120),
+                as: ShardRecovery.self)
+        } catch {
+            throw Self.explained(error)
         }
-        for line in recovery.lines { try StandardOutput.line(line) }
+    }
+
+    private static func explained(_ error: ServerError) -> ServerError {
+        guard (error.cause as? FlightError)?.reason == .noLeader else { return error }
+        return ServerError(
+            error.code,
+            "\(error.message). If a majority of the voters is permanently lost, recover a data directory instead; see marble recover --help",
+            cause: error)
     }
 }
