@@ -19,6 +19,8 @@ package struct LocalShards: Sendable {
         package var present: ShardSet = []
         /// Those that were gained since the last snapshot.
         package var unsecured: ShardSet = []
+        /// Those that are being fetched.
+        package var fetched: ShardSet = []
         /// By shard: the first entry that a stale copy lacks.
         package var staleIndexes: [Int: RaftIndex] = [:]
         /// By shard.
@@ -39,6 +41,7 @@ package struct LocalShards: Sendable {
             (inventory.held, inventory.unsecured) = (
                 .all(count), state.unsecured.union(state.securing)
             )
+            inventory.fetched = state.fetched
             for copies in tables.compactMap(\.partitioned?.copies) {
                 inventory.hasTables = true
                 for shard in 0..<count {
@@ -106,7 +109,12 @@ package struct LocalShards: Sendable {
     }
 
     package func endFetch(of shard: Int) {
-        distribution.update { $0.fetched[shard] = false }
+        // Tables that were created meanwhile have the shard too, but wouldn't get it in a replay of the log.
+        let isHeld = inventory.held[shard]
+        distribution.update { state in
+            state.fetched[shard] = false
+            if isHeld { state.unsecured[shard] = true }
+        }
         changeCopies(of: ShardSet(shard: shard)) { $0.setRecording(false, for: $1) }
     }
 
@@ -143,7 +151,6 @@ package struct LocalShards: Sendable {
                     table.writeID == section.writeID,
                     table.partitioning?.shardCount == section.shardCount
                 else { continue }
-                distribution.update { $0.unsecured[shard] = true }
                 try database.storage.changeCopies(of: table) { copies throws(StoreError) in
                     _ = try copies.install(store, for: shard, stepCount: section.stepCount)
                 }

@@ -35,9 +35,9 @@ struct ShardStateMachine: Sendable {
         }
         distribution.update { state in
             state.layout = layout
-            state.fetched = []
-            state.unsecured = state.unsecured.union(state.securing).converted(
+            state.unsecured = state.unsecured.union(state.securing).union(state.fetched).converted(
                 from: current.shardCount, to: layout.shardCount)
+            state.fetched = []
         }
     }
 

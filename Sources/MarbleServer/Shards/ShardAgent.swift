@@ -110,7 +110,7 @@ final class ShardAgent: Sendable {
         } else if !raft.isWitness, shards.pool?.placements == nil {
             report.held = own
         }
-        report.secured = report.held.subtracting(inventory.unsecured)
+        report.secured = report.held.subtracting(inventory.unsecured).subtracting(inventory.fetched)
         let (running, progress) = (ShardSet(shards: report.shards.map(\.shard)), keeper.progress)
         report.shards += inventory.present.subtracting(running).shards.map(NodeReport.Shard.init)
         for position in report.shards.indices {

@@ -36,6 +36,7 @@ struct ShardBalancer: Sendable {
         if case let lost = planner.lostShards, !lost.isEmpty {
             try await recover(lost, in: &next, raft)
         } else {
+            try await adoptAgain(in: pool, view, raft)
             next = planner.next()
             if next == pool, planner.wantsSplit { next.split() }
         }
@@ -43,6 +44,21 @@ struct ShardBalancer: Sendable {
         try await shards.changePool { [next] current throws(RaftError) in
             guard current == pool else { throw RaftError(.superseded, "the pool has changed") }
             current = next
+        }
+    }
+
+    /// A write that was parked before a shard was lost may be committed after its recovery, and make the only copy stale.
+    private func adoptAgain(in pool: ShardPool, _ view: ClusterView, _ raft: RaftServer)
+        async throws
+    {
+        for (shard, placement) in (pool.placements ?? []).enumerated()
+        where placement.generation > 0 && placement.founders == placement.replicas {
+            guard let (survivor, report) = view.leader(of: shard),
+                report.commitIndex > placement.base.index,
+                report.staleIndex > 0, view.holders(of: shard).isEmpty
+            else { continue }
+            try await writes.leaderWrites(raft).propose(
+                database.commands.adoptShardsCommand(ShardSet(shard: shard), nodeID: survivor))
         }
     }
 

@@ -15,6 +15,7 @@ final class DriverFixture {
         var applying: [RaftEntry]?
         var snapshots: [RaftIndex] = []
         var checkpoints: [RaftIndex] = []
+        var skippedShards: ShardSet?
 
         func write(_ write: RaftLogWrite) { writes.append(write) }
         func read(_ read: RaftLogRead) { reads.append(read) }

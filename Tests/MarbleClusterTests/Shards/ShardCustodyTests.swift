@@ -1,0 +1,155 @@
+import MarbleRaft
+import NIOCore
+import Testing
+
+@testable import MarbleReplication
+
+/// Node 1 follows the root, and is a replica of the only shard, whose log gets no entries.
+@Suite struct ShardCustodyTests {
+    private let root: DriverFixture
+    private let coordinator: ShardCoordinator
+    private let shard = DriverFixture()
+    private let link = RaftLink(shard: 0, index: 1, term: 1)
+
+    private static func members(replicas: [RaftNodeID] = [1, 2, 3]) -> RaftMembers {
+        var members = RaftMembers(RaftMembership(voters: [1, 2, 3], learners: [4]))
+        members.shardPool = ShardPool(
+            [ShardPlacement(replicas: replicas, leader: 2)], root: members.membership)
+        return members
+    }
+
+    init() {
+        root = DriverFixture { $0.members = Self.members() }
+        root.ports.skippedShards = []
+        coordinator = ShardCoordinator(root: root.driver, shards: [shard.driver], now: root.now)
+    }
+
+    private func commitRecord() {
+        var entry = RaftEntry(
+            index: 1, term: 1, kind: .command,
+            payload: RaftLinks(rootTerm: 1, links: [link]).appended(
+                to: ByteBuffer(string: "record")))
+        entry.hasLinks = true
+        root.hear(
+            .appendRequest(
+                RaftAppend(
+                    previousIndex: 0, previousTerm: 0,
+                    termRuns: [RaftTermRun(firstIndex: 1, term: 1)], lastIndex: 1, commitIndex: 1)),
+            entries: [entry])
+        root.persist()
+    }
+
+    private func wait(seconds: Int) {
+        for _ in 0...seconds {
+            coordinator.tick(now: root.now)
+            root.flush()
+            root.now = root.now.advanced(by: .seconds(1))
+        }
+    }
+
+    private func secure(through index: RaftIndex) {
+        var view = ClusterView()
+        view.securedIndexes = [index]
+        coordinator.observe(view, now: root.now)
+    }
+
+    @Test func `a replica waits for a piece, and goes on without it once the shard has stalled`() {
+        commitRecord()
+        wait(seconds: 2)
+        #expect(root.ports.applying == nil)
+        wait(seconds: 1)
+        #expect(root.ports.applying?.first?.attachments == [link.placeholder])
+    }
+
+    @Test func `a database that isn't distributed never goes on without a piece`() {
+        root.ports.skippedShards = nil
+        commitRecord()
+        wait(seconds: 10)
+        #expect(root.ports.applying == nil)
+        #expect(coordinator.duties.needsPeerSnapshot)
+    }
+
+    @Test func `no snapshot covers a missed piece until a majority has secured it`() {
+        commitRecord()
+        wait(seconds: 4)
+        root.applyAll()
+        let number = root.driver.demandSnapshot()
+        #expect(!root.driver.hasSnapshot(number, now: root.now))
+        #expect(root.ports.snapshots.isEmpty)
+        secure(through: 1)
+        #expect(!root.driver.hasSnapshot(number, now: root.now))
+        #expect(root.ports.snapshots == [1])
+        root.driver.snapshotMade(index: 1, now: root.now)
+        #expect(root.driver.hasSnapshot(number, now: root.now))
+    }
+
+    @Test func `the root's log stays until a majority has secured it`() {
+        root.hearAppend(1, count: 10, byteCount: 1, commit: 10)
+        root.persist()
+        root.applyAll()
+        root.driver.requestSnapshot(now: root.now)
+        root.driver.snapshotMade(index: 10, now: root.now)
+        #expect(root.driver.core.firstIndex == 1)
+        secure(through: 6)
+        #expect(root.driver.core.firstIndex == 7)
+        #expect(coordinator.duties.indispensable == ShardSet(shard: 0))
+        secure(through: 11)
+        #expect(root.driver.core.firstIndex == 11)
+        #expect(coordinator.duties.indispensable.isEmpty)
+    }
+
+    @Test func `a node that has left a shard keeps its copy until the replicas have secured more`()
+    {
+        let root = DriverFixture { $0.members = Self.members(replicas: [2, 3, 4]) }
+        let coordinator = ShardCoordinator(root: root.driver, shards: [shard.driver], now: root.now)
+        #expect(shard.driver.isDormant)
+        #expect(!coordinator.duties.mayDrop(0, staleIndex: nil))
+        var view = ClusterView()
+        view.securedIndexes = [5]
+        coordinator.observe(view, now: root.now)
+        #expect(
+            [nil, 5, 6].map { coordinator.duties.mayDrop(0, staleIndex: $0) } == [
+                true, true, false,
+            ])
+    }
+
+    @Test func `the secured index is that of a majority, and survives a change of the leader`()
+        throws
+    {
+        var collector = ReportCollector(
+            after: nil, age: .zero, electionTimeout: .seconds(1), now: root.now)
+        for (node, index, isSecured) in [
+            (1, 30, false), (2, 20, true), (3, 10, true), (4, 40, true),
+        ] as [(RaftNodeID, RaftIndex, Bool)] {
+            var report = NodeReport(nodeID: node)
+            (report.appliedIndex, report.zone, report.shards) = (
+                index, "zone \(node)", [.init(shard: 0)]
+            )
+            report.secured[0] = isSecured
+            collector.receive(report, now: root.now)
+        }
+        let view = collector.view(of: Self.members(), now: root.now)
+        #expect(view.securedIndexes == [10])
+        #expect(ClusterView(decoding: view.encoded) == view)
+        var next = ReportCollector(
+            after: view, age: .seconds(600), electionTimeout: .seconds(1), now: root.now)
+        next.receive(NodeReport(nodeID: 2), now: root.now)
+        let later = next.view(of: Self.members(), now: root.now)
+        #expect(later.securedIndexes == [10])
+        // The time without a leader makes no node dead.
+        #expect(later.nodes[3]?.isLive == false && later.nodes[3]?.silence == .zero)
+    }
+
+    @Test func `a damaged view is refused or read, but never traps`() {
+        var report = NodeReport(nodeID: 1)
+        report.shards = [.init(shard: 3)]
+        let bytes = ClusterView(nodes: [1: .init(report: report)]).encoded
+        #expect(
+            ClusterView(decoding: bytes.getSlice(at: 0, length: bytes.readableBytes - 1)!) == nil)
+        for position in 0..<bytes.readableBytes {
+            var damaged = bytes
+            damaged.setInteger(UInt8(0xFF), at: position)
+            #expect(ClusterView(decoding: damaged) != ClusterView(decoding: bytes))
+        }
+    }
+}

@@ -1,0 +1,410 @@
+import MarbleArrow
+import MarbleEnvironment
+import MarbleReplication
+import MarbleStore
+import NIOCore
+import Testing
+
+@testable import MarbleDB
+
+/// Nodes that each have some shards must together behave like one ordinary table.
+@Suite struct DistributedTableTests {
+    typealias Row = DatabaseFixtures.Row
+
+    private final class Node {
+        let id: UInt64
+        let disk = VirtualFileSystem()
+        private(set) var database: Database!
+
+        init(id: UInt64) {
+            self.id = id
+            open()
+        }
+
+        private func open() {
+            database = Database(
+                configuration: DatabaseConfiguration(), fileSystem: disk, directory: "tables",
+                sealedRowCount: 120, hasThreads: false)
+            database.setNodeID(id)
+            database.commands.setShardCount(3)
+        }
+
+        var held: ShardSet { database.localShards.inventory.held }
+
+        func finishJobs() { while database.runFileJobs() {} }
+
+        func snapshot() throws -> SnapshotChunks {
+            finishJobs()
+            return try SnapshotChunks(of: database)
+        }
+
+        func restart() throws {
+            let (snapshot, index, held) = (try snapshot(), database.lastApplied, held)
+            database.close()
+            open()
+            try database.restore(from: snapshot, index: index)
+            database.snapshotsKept([index])
+            #expect(self.held == held)
+        }
+
+        func rows(of shard: Int) throws -> [Row] {
+            var request = ScanRequest(table: "t")
+            request.shards = ShardSelection(
+                ShardSet(shard: shard), of: database.shardLayout!.shardCount)
+            return try LoggedDatabase.rows(database, request)
+        }
+
+        func copy(_ files: [RaftStateFile], from source: Node) throws {
+            for file in files {
+                _ = try database.receivedByteCount(of: file)
+                try database.receive(
+                    source.database.readFile(file.name, at: 0, byteCountMax: .max), of: file, at: 0)
+                try database.finishReceiving(file)
+            }
+        }
+    }
+
+    /// Four nodes, and a database with the same table that is never partitioned.
+    private final class Cluster {
+        let nodes = (1...4).map(Node.init)
+        let model = LoggedDatabase()
+        /// The nodes that don't apply the log at present.
+        var absent: Set<UInt64> = []
+        private var index: UInt64 = 0
+        private var checksums: [String: ByteBuffer] = [:]
+
+        var present: [Node] { nodes.filter { !absent.contains($0.id) } }
+        var any: Database { present[0].database }
+        var shardCount: Int { any.shardLayout!.shardCount }
+
+        init(partitionBy: String? = "id", key: [String] = ["id"]) throws {
+            try model.create(primaryKey: key)
+            let schema = ArrowSchema(
+                DatabaseFixtures.schema.fields,
+                metadata: partitionBy.map { ["marble.partition_by": $0] } ?? [:])
+            try apply(
+                any.createTableCommand(
+                    name: "t", schemaMessage: DatabaseFixtures.schemaMessage(schema),
+                    primaryKey: key))
+        }
+
+        /// Leaves each shard on two nodes.
+        func distribute() throws {
+            try apply(any.commands.setLayoutCommand(ShardLayout(shardCount: 3)))
+            for (position, node) in nodes.enumerated() {
+                let kept = ShardSet(shards: (0..<3).filter { $0 == position || $0 + 1 == position })
+                node.database.localShards.drop(
+                    ShardSet.all(3).subtracting(kept), of: any.shardLayout!)
+            }
+        }
+
+        func holder(of shard: Int) -> Node { present.first { $0.held[shard] }! }
+
+        /// Applies an entry on all nodes, which must agree on its outcome.
+        ///
+        /// - Parameter losing: a node that gets no pieces.
+        @discardableResult
+        func apply(
+            _ command: ByteBuffer, pieces: [(shard: Int, payload: ByteBuffer)] = [],
+            losing: Node? = nil
+        ) throws -> WriteOutcome {
+            index += 1
+            let outcomes = present.map { node in
+                var entry = RaftEntry(index: index, term: 1, kind: .command, payload: command)
+                let skipped = node === losing ? ShardSet.all(64) : node.database.skippedShards ?? []
+                entry.attachments = pieces.map {
+                    skipped[$0.shard]
+                        ? RaftLink(shard: $0.shard, index: 1, term: 1).placeholder : $0.payload
+                }
+                return node.database.apply([entry])[0]
+            }
+            #expect(Set(outcomes).count == 1)
+            #expect(present.allSatisfy { $0.database.failure == nil })
+            return try WriteOutcome(decoding: outcomes[0])
+        }
+
+        /// As the leader does: asks a holder of each shard, and merges the answers.
+        func verdicts(on writes: [PlannedWrite]) throws -> [Verdict?] {
+            var merged: [Verdict?] = writes.map { _ in .accepted(rowCount: 0) }
+            for shard in 0..<shardCount {
+                let answers = try WriteChecker(holder(of: shard).database)
+                    .verdicts(on: writes, shards: ShardSet(shard: shard), of: shardCount)
+                merged = zip(merged, answers).map { known, answer in
+                    answer.flatMap { known?.merged(with: $0) }
+                }
+            }
+            return merged
+        }
+
+        @discardableResult
+        func checkAndApply(
+            _ command: ByteBuffer, pieces: [(shard: Int, payload: ByteBuffer)] = [],
+            losing: Node? = nil
+        ) throws -> Int? {
+            var command = command
+            let planned = PlannedWrite(command: command, pieces: pieces.map(\.payload))
+            if WriteChecker(any).scope(of: planned).needsVerdict {
+                command = try #require(verdicts(on: [planned])[0]).attached(to: command)
+            }
+            guard case .done(let receipt) = try apply(command, pieces: pieces, losing: losing)
+            else { return nil }
+            return receipt.rowCount
+        }
+
+        func writer(_ database: Database) throws -> TableWriter {
+            try database.writer(
+                table: "t", schemaMessage: DatabaseFixtures.schemaMessage(DatabaseFixtures.schema))
+        }
+
+        func inline(_ rows: [Row], _ operation: String, for database: Database) throws -> ByteBuffer
+        {
+            let (header, body) = DatabaseFixtures.message(DatabaseFixtures.batch(rows))
+            return try writer(database).encode(
+                dataHeader: header, dataBody: body,
+                appMetadata: ByteBuffer(string: #"{"operation": "\#(operation)"}"#))!
+        }
+
+        func record(_ rows: [Row], _ operation: String) throws -> LinkedWriteQueue.Write {
+            let (header, body) = DatabaseFixtures.message(DatabaseFixtures.batch(rows))
+            return try writer(any).pieces(
+                dataHeader: header, dataBody: body,
+                appMetadata: ByteBuffer(string: #"{"operation": "\#(operation)"}"#),
+                streamID: index, seed: 7)!
+        }
+
+        func write(
+            _ rows: [Row], _ operation: String = "upsert", inPieces: Bool = true,
+            losing: Node? = nil
+        ) throws {
+            let written: Int?
+            if inPieces, any.isPartitioned(table: "t") {
+                let record = try record(rows, operation)
+                written = try checkAndApply(record.command, pieces: record.pieces, losing: losing)
+            } else {
+                written = try checkAndApply(inline(rows, operation, for: any))
+            }
+            let entry = RaftEntry(
+                index: model.database.lastApplied + 1, term: 1, kind: .command,
+                payload: try inline(rows, operation, for: model.database))
+            var expected: Int?
+            if case .done(let receipt) = try WriteOutcome(
+                decoding: model.database.apply([entry])[0])
+            {
+                expected = receipt.rowCount
+            }
+            #expect(written == expected)
+        }
+
+        func split() throws {
+            for node in present { node.finishJobs() }
+            let layout = any.shardLayout!
+            try apply(
+                any.commands.setLayoutCommand(
+                    ShardLayout(
+                        shardCount: 2 * layout.shardCount, splitCount: layout.splitCount + 1)))
+        }
+
+        /// Copies a shard while `meanwhile` writes.
+        func fetch(_ shard: Int, to target: Node, meanwhile: () throws -> Void = {}) throws {
+            let (source, local) = (holder(of: shard), target.database.localShards)
+            local.beginFetch(of: shard)
+            try meanwhile()
+            source.finishJobs()
+            let sections = try source.database.localShards.sections(of: shard)
+            var chunks: [ByteBuffer] = []
+            try sections.write { chunks.append($0) }
+            try meanwhile()
+            try target.copy(local.missingFiles(of: shard, in: chunks), from: source)
+            try local.install(chunks, of: shard)
+            local.endFetch(of: shard)
+            withExtendedLifetime(sections) {}
+        }
+
+        /// Every copy of every shard has the right rows, and files with the same name have the same bytes.
+        func check() throws {
+            var all: [Row] = []
+            for shard in 0..<shardCount {
+                let copies = try present.filter { $0.held[shard] }.map { try $0.rows(of: shard) }
+                #expect(Set(copies).count == 1)
+                all += copies.first ?? []
+            }
+            #expect(
+                try all.sorted { $0.id < $1.id }
+                    == LoggedDatabase.rows(model.database).sorted { $0.id < $1.id })
+            for node in present {
+                for (_, file) in node.database.storage.tableFiles {
+                    let bytes = try node.database.readFile(file.name, at: 0, byteCountMax: .max)
+                    #expect(
+                        checksums.updateValue(bytes, forKey: file.name) ?? bytes == bytes,
+                        "\(file.name)")
+                }
+            }
+        }
+    }
+
+    private static func rows(_ ids: some Sequence<Int>, price: Double = 1) -> [Row] {
+        ids.map { Row(id: Int64($0), price: price) }
+    }
+
+    private func writeRandomly(_ cluster: Cluster, _ random: inout SeededGenerator) throws {
+        let operation = ["upsert", "upsert", "insert", "delete"].randomElement(using: &random)!
+        let ids = (0..<Int.random(in: 0...(operation == "insert" ? 3 : 50), using: &random)).map {
+            _ in Int.random(in: 0..<600, using: &random)
+        }
+        try cluster.write(
+            Self.rows(ids, price: Double(random.next() % 1000)), operation,
+            inPieces: random.next() % 4 > 0)
+    }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    func `rows and counts survive moves, splits and restarts`(seed: UInt64) throws {
+        var random = SeededGenerator(seed: seed)
+        let cluster = try Cluster(partitionBy: seed == 4 ? nil : "id")
+        for _ in 0..<12 { try writeRandomly(cluster, &random) }
+        try cluster.distribute()
+        if seed == 4 {
+            for node in cluster.nodes { node.finishJobs() }
+            try cluster.checkAndApply(
+                cluster.any.commands.partitionTableCommand(name: "t", partitionBy: "id"))
+        }
+        for step in 0..<120 {
+            try writeRandomly(cluster, &random)
+            let (node, shard) = (
+                cluster.nodes.randomElement(using: &random)!,
+                Int.random(in: 0..<cluster.shardCount, using: &random)
+            )
+            switch random.next() % 12 {
+            case _ where step % 45 == 44: try cluster.split()
+            case 0..<3: node.database.runFileJobs(merges: .random(using: &random))
+            case 3: try cluster.apply(cluster.any.commands.compactTableCommand(name: "t"))
+            case 4: try node.restart()
+            case 5, 6:
+                guard !node.held[shard] else { break }
+                try cluster.fetch(shard, to: node) {
+                    for _ in 0..<3 { try writeRandomly(cluster, &random) }
+                }
+                #expect(node.held[shard])
+            case 7, 8:
+                guard cluster.nodes.count(where: { $0.held[shard] }) > 2 else { break }
+                node.database.localShards.drop(ShardSet(shard: shard), of: cluster.any.shardLayout!)
+            default: break
+            }
+            if step % 10 == 9 { try cluster.check() }
+        }
+        #expect(cluster.shardCount == 12)
+    }
+
+    @Test func `a copy that misses a piece is stale until it is fetched again`() throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows(0..<200))
+        let node = cluster.nodes[3]
+        try cluster.write(Self.rows(0..<200, price: 2), losing: node)
+        #expect(node.held.isEmpty)
+        #expect(node.database.localShards.inventory.staleIndexes == [2: node.database.lastApplied])
+        #expect(throws: DatabaseError.self) { try node.rows(of: 2) }
+        try cluster.fetch(2, to: node) { try cluster.write(Self.rows(300..<310), losing: node) }
+        #expect(node.held.isEmpty)
+        try cluster.fetch(2, to: node)
+        #expect(node.held == ShardSet(shard: 2))
+        try cluster.check()
+    }
+
+    @Test(arguments: [false, true])
+    func `another node's snapshot keeps this node's copies only if they are current`(
+        isChanged: Bool
+    ) throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows(0..<200))
+        let (source, lagging) = (cluster.nodes[0], cluster.nodes[3])
+        cluster.absent = [lagging.id]
+        if isChanged { try cluster.write(Self.rows(0..<200, price: 2)) }
+        try cluster.apply(cluster.any.commands.unpinCommand(index: 0))
+        #expect(try lagging.database.missingFiles(for: source.snapshot()).isEmpty)
+        try lagging.database.restore(from: source.snapshot(), index: source.database.lastApplied)
+        cluster.absent = []
+        #expect(lagging.held == (isChanged ? [] : ShardSet(shard: 2)))
+        #expect(lagging.database.localShards.inventory.present == ShardSet(shard: 2))
+        try cluster.write(Self.rows(100..<400, price: 3))
+        try cluster.check()
+    }
+
+    @Test func `a write that depends on an earlier one of its round gets no verdict`() throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows([1]))
+        let writes = try [
+            ([2], "upsert"), ([2], "insert"), ([1, 500], "delete"), ([1], "insert"),
+            ([3], "insert"),
+        ].map { ids, operation in
+            let record = try cluster.record(Self.rows(ids), operation)
+            return PlannedWrite(command: record.command, pieces: record.pieces.map(\.payload))
+        }
+        let counts = try cluster.verdicts(on: writes).map { try $0?.rowCount() }
+        #expect(counts == [0, nil, 1, nil, 0])
+    }
+
+    @Test func `an insert without a verdict is refused on every node`() throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        let record = try cluster.record(Self.rows([1]), "insert")
+        guard case .failed(let error) = try cluster.apply(record.command, pieces: record.pieces)
+        else {
+            Issue.record("the insert was applied")
+            return
+        }
+        #expect(error.reason == .tableAltered)
+        try cluster.check()
+    }
+
+    @Test(arguments: [["id"], []])
+    func `a batch from before a split has to be divided again`(key: [String]) throws {
+        let cluster = try Cluster(partitionBy: key.first ?? "*", key: key)
+        try cluster.distribute()
+        let rows = Self.rows(0..<300)
+        let record = try cluster.record(rows, "upsert")
+        try cluster.split()
+        #expect(WriteChecker(cluster.any).isOutdated(record.command))
+        #expect(try cluster.checkAndApply(record.command, pieces: record.pieces) == nil)
+        let divided = try cluster.writer(cluster.any).redivide(record, seed: 7)
+        #expect(!WriteChecker(cluster.any).isOutdated(divided.command))
+        // The refusal has ended that stream.
+        let again = try cluster.writer(cluster.any).redivide(
+            LinkedWriteQueue.Write(
+                command: cluster.record(rows, "upsert").command, pieces: divided.pieces), seed: 7)
+        #expect(try cluster.checkAndApply(again.command, pieces: again.pieces) == 300)
+        let found = try (0..<6).flatMap { try cluster.holder(of: $0).rows(of: $0) }
+        #expect(found.sorted { $0.id < $1.id } == rows)
+    }
+
+    @Test func `a survivor's stale copy becomes the shard, and the other copies go`() throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows(0..<200))
+        let survivor = cluster.nodes[3]
+        let before = try survivor.rows(of: 2)
+        try cluster.write(Self.rows(0..<200, price: 2), losing: survivor)
+        try cluster.apply(
+            cluster.any.commands.adoptShardsCommand(ShardSet(shard: 2), nodeID: survivor.id))
+        #expect(cluster.nodes.map { $0.held[2] } == [false, false, false, true])
+        #expect(try survivor.rows(of: 2) == before)
+    }
+
+    @Test func `a truncation counts the rows of all nodes`() throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows(0..<200))
+        let held = cluster.nodes.map(\.held)
+        #expect(
+            try cluster.checkAndApply(cluster.any.commands.truncateTableCommand(name: "t")) == 200)
+        #expect(cluster.nodes.map(\.held) == held)
+    }
+
+    @Test func `earlier releases refuse a log with the new commands`() throws {
+        let commands = Database().commands
+        let command = commands.setLayoutCommand(ShardLayout(shardCount: 12))
+        #expect(Database.isIncompatible(command) && Database.needsPlacement(command))
+        #expect(try !Database.needsPlacement(commands.unpinCommand(index: 1)))
+    }
+}
