@@ -366,14 +366,10 @@ import Testing
         let record = try cluster.record(rows, "upsert")
         try cluster.split()
         #expect(WriteChecker(cluster.any).isOutdated(record.command))
-        #expect(try cluster.checkAndApply(record.command, pieces: record.pieces) == nil)
         let divided = try cluster.writer(cluster.any).redivide(record, seed: 7)
         #expect(!WriteChecker(cluster.any).isOutdated(divided.command))
-        // The refusal has ended that stream.
-        let again = try cluster.writer(cluster.any).redivide(
-            LinkedWriteQueue.Write(
-                command: cluster.record(rows, "upsert").command, pieces: divided.pieces), seed: 7)
-        #expect(try cluster.checkAndApply(again.command, pieces: again.pieces) == 300)
+        #expect(try cluster.checkAndApply(divided.command, pieces: divided.pieces) == 300)
+        #expect(try cluster.checkAndApply(record.command, pieces: record.pieces) == nil)
         let found = try (0..<6).flatMap { try cluster.holder(of: $0).rows(of: $0) }
         #expect(found.sorted { $0.id < $1.id } == rows)
     }

@@ -177,13 +177,17 @@ struct VerdictCollector: Sendable {
         let deadline = ContinuousClock.now + router.configuration.electionTimeout / 4
         var found = try await shards.recentPayloads(of: links)
         while case let missing = found.indices.filter({ found[$0] == nil }), !missing.isEmpty {
-            found = try await shards.recentPayloads(of: links)
+            let stored = try await raft.pieces(of: missing.map { links[$0] }, byteCountMax: .max)
+            for case (let position, .found(let payload)) in zip(missing, stored) {
+                found[position] = payload
+            }
             guard found.contains(where: { $0 == nil }) else { break }
             guard ContinuousClock.now < deadline else {
                 throw router.directory.unavailable(
                     ShardSet(shards: missing.map { links[$0].shard }))
             }
             try await Task.sleep(for: .milliseconds(1))
+            found = zip(found, try await shards.recentPayloads(of: links)).map { $0 ?? $1 }
         }
         return found.compactMap(\.self)
     }
