@@ -59,12 +59,13 @@ package struct LocalShards: Sendable {
         return inventory
     }
 
-    /// Counts the shards that have been gained so far as secured, once `makeSnapshot` has returned.
-    package func secure(by makeSnapshot: () async throws -> Void) async rethrows {
+    /// To be called before a snapshot begins, which will have the shards that were gained so far. Doesn't block.
+    package func beginSecuring() {
         distribution.update { ($0.securing, $0.unsecured) = ($0.securing.union($0.unsecured), []) }
-        try await makeSnapshot()
-        distribution.update { $0.securing = [] }
     }
+
+    /// To be called once that snapshot is durable. Doesn't block.
+    package func endSecuring() { distribution.update { $0.securing = [] } }
 
     /// Gives up this node's copies. Their files go with the next snapshot, unless a pin or a read has them.
     ///

@@ -95,9 +95,10 @@ final class ShardKeeper: Sendable {
         }
         guard !wasSecuring else { return }
         Task {
+            database.localShards.beginSecuring()
             // If it fails, it is due again.
-            try? await database.localShards.secure {
-                try await shards.custodian.makeRootSnapshot(forgettingMissesOf: regained)
+            if (try? await shards.custodian.makeRootSnapshot(forgettingMissesOf: regained)) != nil {
+                database.localShards.endSecuring()
             }
             state.withLockedValue { $0.isSecuring = false }
         }

@@ -152,8 +152,10 @@ struct VerdictCollector: Sendable {
 
     private func verdicts(on request: Request, shards: ShardSet) async throws -> [Verdict?] {
         let raft = try router.raft()
-        if database.lastApplied < request.index { try await raft.readIndex() }
-        guard database.lastApplied >= request.index else {
+        // After a restore, the leader's index may be that of an entry which is no command.
+        if max(database.lastApplied, raft.appliedIndex) < request.index,
+            try await raft.readIndex() < request.index
+        {
             throw router.directory.unavailable(shards)
         }
         let planned = request.questions.map(\.planned)
