@@ -31,8 +31,12 @@ struct MarbleSim: AsyncParsableCommand {
     var nodes: Int = 5
 
     @Option(
-        help: "A bug to inject: \(PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")).")
-    var plant: PlantedBug?
+        help:
+            """
+            A bug to inject: \(PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")); with \
+            --distributed: \(PlantedPlacementBug.allCases.map(\.rawValue).joined(separator: ", ")).
+            """)
+    var plant: String?
 
     @Flag(
         help:
@@ -58,6 +62,25 @@ struct MarbleSim: AsyncParsableCommand {
     @Flag(help: "Simulate a cluster with partitioned tables; a run needs about 20000 steps.")
     var shards = false
 
+    @Flag(
+        help:
+            "With --shards: place the shards on subsets of a cluster that grows and shrinks; a run needs about 60000 steps."
+    )
+    var distributed = false
+
+    @Option(
+        parsing: .upToNextOption,
+        help: ArgumentHelp(
+            "With --shards: count messages and bytes per node in clusters of these sizes, without faults.",
+            valueName: "nodes"))
+    var traffic: [Int] = []
+
+    @Option(help: "With --traffic: the rows of a batch.")
+    var batchRows: Int?
+
+    @Option(help: "With --traffic: the batches that each node takes per second.")
+    var batchRate: Int?
+
     @Option(help: "The number of concurrent runs.")
     var jobs: Int = 2
 
@@ -77,11 +100,42 @@ struct MarbleSim: AsyncParsableCommand {
         guard !commits || plant == nil && !outcomesOnly && !database && !stale && !verbose else {
             throw ValidationError("--commits accepts only --seed, --seeds, --steps and --duration")
         }
-        guard !shards || plant == nil && !outcomesOnly && !database && !stale && !commits else {
+        try validatePlacementOptions()
+        guard !shards || !outcomesOnly && !database && !stale && !commits else {
             throw ValidationError(
-                "--shards accepts only --seed, --seeds, --steps, --duration and --verbose")
+                "--shards accepts only --seed, --seeds, --steps, --duration, --verbose, --distributed and --traffic"
+            )
         }
         guard jobs >= 1 else { throw ValidationError("--jobs is \(jobs); specify 1 or more") }
+    }
+
+    private func validatePlacementOptions() throws {
+        guard shards || !distributed && traffic.isEmpty else {
+            throw ValidationError("--distributed and --traffic require --shards")
+        }
+        let bugs =
+            distributed
+            ? PlantedPlacementBug.allCases.map(\.rawValue)
+            : shards ? [] : PlantedBug.allCases.map(\.rawValue)
+        if let plant, !bugs.contains(plant) {
+            throw ValidationError("this simulation has no bug named \(plant); see --help")
+        }
+        guard !traffic.isEmpty else {
+            guard batchRows == nil, batchRate == nil else {
+                throw ValidationError("--batch-rows and --batch-rate require --traffic")
+            }
+            return
+        }
+        guard !distributed, !verbose, duration == nil, seeds == 1 else {
+            throw ValidationError("--traffic accepts only --seed, --batch-rows and --batch-rate")
+        }
+        guard traffic.allSatisfy((1...TrafficSimulation.nodeCountMax).contains) else {
+            throw ValidationError("--traffic accepts 1 to \(TrafficSimulation.nodeCountMax) nodes")
+        }
+        guard (1...100_000).contains(batchRows ?? 1), (1...10_000).contains(batchRate ?? 1) else {
+            throw ValidationError(
+                "specify 1 to 100000 for --batch-rows, and 1 to 10000 for --batch-rate")
+        }
     }
 
     func run() async throws {
@@ -89,7 +143,8 @@ struct MarbleSim: AsyncParsableCommand {
         guard !shards else { return try runShards() }
         var batch = SimulationBatch(
             firstSeed: seed, seedCount: seeds, stepCount: steps, nodeCount: nodes,
-            plantedBug: plant, checksOutcomesOnly: outcomesOnly, jobCount: verbose ? 1 : jobs)
+            plantedBug: plant.flatMap(PlantedBug.init(rawValue:)), checksOutcomesOnly: outcomesOnly,
+            jobCount: verbose ? 1 : jobs)
         batch.hasDatabase = database
         batch.readsStale = stale
         let isVerbose = verbose
@@ -115,9 +170,16 @@ struct MarbleSim: AsyncParsableCommand {
     }
 
     private func runShards() throws {
+        guard traffic.isEmpty else {
+            let load = TrafficSimulation.Load(
+                rowCount: batchRows ?? 5000, batchesPerSecond: batchRate ?? 4)
+            return try TrafficRuns(nodeCounts: traffic, load: load, seed: seed).run()
+        }
         let runs = ShardRuns(
             firstSeed: seed, seedCount: seeds, stepCount: steps,
-            deadline: duration.map { .now + .seconds($0) }, isVerbose: verbose)
+            deadline: duration.map { .now + .seconds($0) }, isVerbose: verbose,
+            isDistributed: distributed,
+            plantedBug: plant.flatMap(PlantedPlacementBug.init(rawValue:)))
         guard runs.run() else { throw ExitCode(1) }
     }
 
@@ -168,5 +230,3 @@ struct MarbleSim: AsyncParsableCommand {
             """
     }
 }
-
-extension PlantedBug: ExpressibleByArgument {}

@@ -29,6 +29,8 @@ package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
         case linksResolve = "a link names the piece that was parked"
         case linksAboveFloors = "no entry links at or below a floor"
         case linkedEntriesStay = "linked entries are not discarded"
+        case securedCopiesStay = "a secured copy survives a restart"
+        case shardsSurvive = "every shard keeps a current copy"
     }
 
     package var invariant: Invariant

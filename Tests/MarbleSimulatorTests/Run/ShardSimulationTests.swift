@@ -7,7 +7,7 @@ import Testing
     private static let rarest: Set<ShardSituation> = [.linkOtherTerm, .coveredByOwnSnapshot]
 
     @Test func `the invariants hold in runs that reach the rare situations`() {
-        var unmet = Set(ShardSituation.allCases).subtracting(Self.rarest)
+        var unmet = Set(ShardSituation.ofReplication).subtracting(Self.rarest)
         // A change of the protocol changes every run, so further seeds are tried until all situations have occurred.
         for seed: UInt64 in 1...60 where seed <= 8 || !unmet.isEmpty {
             let report = ShardSimulation(seed: seed).run(stepCount: 15_000)

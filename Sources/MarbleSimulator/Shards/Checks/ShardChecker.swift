@@ -5,11 +5,20 @@ internal import NIOCore
 
 /// Compares what nodes commit, apply, answer and discard with the committed logs and the model of the tables.
 final class ShardChecker {
+    private struct Copies: Hashable {
+        var index: RaftIndex
+        var shards: ShardSet?
+    }
+
+    /// False for a run that only measures. The model copies the tables at every entry.
+    var isEnabled = true
     var log = CommittedLogs()
     var history = BatchHistory()
     private unowned let world: ShardWorld
+    /// Whether any node's database is distributed.
+    private var isDistributed = false
     private var model = TableModel()
-    private var stateHashes: [RaftIndex: UInt64] = [:]
+    private var stateHashes: [Copies: UInt64] = [:]
     /// By node, the last link that was counted as awaited.
     private var awaitedLinks: [RaftNodeID: RaftLink] = [:]
 
@@ -17,6 +26,7 @@ final class ShardChecker {
 
     /// To be called after each flush of a replica.
     func observe(_ replica: GroupReplica) {
+        guard isEnabled else { return }
         let (shard, commitIndex) = (replica.shard, replica.driver.core.commitIndex)
         do throws(InvariantViolation) {
             while case let next = RaftIndex(log.entries(of: shard).count + 1), next <= commitIndex {
@@ -38,7 +48,8 @@ final class ShardChecker {
 
     private func addToModel(_ entry: RaftEntry) throws(InvariantViolation) {
         guard let linked = log.batch(of: entry) else { return model.skipEntry() }
-        switch try model.apply(linked) {
+        let shard = RaftLinks.split(entry.payload)?.trailer.links.first?.shard
+        switch try model.apply(linked, in: shard) {
         case .applied: world.meet(.batchCommitted)
         case .repeated: world.meet(.batchRepeated)
         case .refused: world.meet(.batchRefused)
@@ -55,9 +66,13 @@ final class ShardChecker {
     // MARK: Tables
 
     func checkApplied(_ entries: [RaftEntry], outcomes: [ByteBuffer], on process: ShardProcess) {
-        for (entry, outcome) in zip(entries, outcomes) {
+        for (entry, outcome) in zip(entries, outcomes) where isEnabled {
             guard let linked = log.batch(of: entry) else { continue }
-            guard entry.attachments == linked.pieces,
+            let maySkip = process.tables?.database.isDistributed == true
+            guard entry.attachments.count == linked.pieces.count,
+                zip(entry.attachments, linked.pieces).allSatisfy({
+                    $0 == $1 || maySkip && RaftLink.shard(ofPlaceholder: $0) != nil
+                }),
                 let outcome = try? WriteOutcome(decoding: outcome)
             else {
                 return world.fail(
@@ -70,6 +85,7 @@ final class ShardChecker {
 
     /// A receipt names the one index at which the batch took effect. A refused batch has none.
     func checkAnswer(_ outcome: WriteOutcome, to batch: SimulatedBatch) {
+        guard isEnabled else { return }
         let expected = model.effectIndexes[batch.value]
         switch outcome {
         case .done(let receipt) where receipt.index != expected:
@@ -83,32 +99,75 @@ final class ShardChecker {
     }
 
     func checkState(of process: ShardProcess, at index: RaftIndex) {
-        guard let tables = process.tables else { return }
+        guard isEnabled, let tables = process.tables else { return }
+        let inventory = tables.database.isDistributed ? tables.database.localShards.inventory : nil
+        if let inventory { noteCopies(inventory, of: process) }
         let subject = "node \(process.id) at index \(index)"
         do {
-            guard try tables.contents() == model.contents[Int(index)] else {
-                return world.fail(.wholeBatches, "\(subject) has other rows than the model")
+            var contents = try tables.contents()
+            // After a split, a stream's batches go to another shard.
+            if inventory != nil { contents.appended = contents.appended.mapValues { $0.sorted() } }
+            var expected = model.contents(at: index, heldIn: tables)
+            if inventory != nil { expected.appended = expected.appended.mapValues { $0.sorted() } }
+            guard contents == expected else {
+                let keys = Set(contents.keyed.keys).union(expected.keyed.keys)
+                    .filter { contents.keyed[$0] != expected.keyed[$0] }.sorted()
+                return world.fail(
+                    .wholeBatches,
+                    """
+                    \(subject) has other rows than the model; different keys: \(keys), held shards: \
+                    \(inventory.map { "\($0.held.shards)" } ?? "all")
+                    """)
             }
         } catch {
             return world.fail(.wholeBatches, "\(subject) can't be read: \(error)")
         }
+        guard inventory?.held == inventory?.present else { return }
         let hash = tables.database.stateHash()
         guard !process.machine.disk.isStopped else { return }
-        if stateHashes.updateValue(hash, forKey: index) ?? hash != hash {
+        if stateHashes.updateValue(hash, forKey: Copies(index: index, shards: inventory?.held))
+            ?? hash != hash
+        {
             world.fail(.sameState, "\(subject) has another state hash than an earlier node")
         }
+    }
+
+    // MARK: Copies
+
+    private func noteCopies(_ inventory: LocalShards.Inventory, of process: ShardProcess) {
+        isDistributed = true
+        guard let layout = inventory.layout, inventory.hasTables else { return }
+        let before = process.machine.securedShards?.shards ?? []
+        if inventory.staleIndexes.keys.contains(where: { before[$0] }) { world.meet(.copyStale) }
+        process.machine.securedShards = ShardSelection(
+            inventory.held.subtracting(inventory.unsecured), of: layout.shardCount)
+    }
+
+    /// A node's own snapshot has every shard that the node considered secured.
+    func checkRestart(of process: ShardProcess) {
+        guard let secured = process.machine.securedShards.take(),
+            let held = process.tables?.heldShards,
+            process.root.driver.appliedIndex != process.machine.fetchedSnapshotIndex
+        else { return }
+        let lost = secured.shards.subtracting(
+            held.shards.converted(from: held.shardCount, to: secured.shardCount))
+        guard !lost.isEmpty else { return }
+        world.fail(.securedCopiesStay, "node \(process.id) restarts without \(lost)")
     }
 
     // MARK: Retention
 
     /// A node's own snapshot of a shard gives up only entries that no entry of its root log links to.
     func checkDiscarding(through index: RaftIndex, by replica: GroupReplica) {
+        // A snapshot that is written again discards nothing.
+        guard !isDistributed || index > replica.driver.core.snapshotIndex else { return }
         check(replica, losesThrough: index, needsFrom: replica.process.root.driver.core.firstIndex)
     }
 
     /// A peer's snapshot of a shard replaces only entries that the node's durable root snapshot covers, and its root log doesn't link to.
     func checkInstalling(through index: RaftIndex, by replica: GroupReplica) {
-        guard replica.shard != nil else { return }
+        // A node of a distributed database fetches the rows instead.
+        guard replica.shard != nil, !isDistributed else { return }
         let covered = (try? replica.process.root.snapshots.current())?.index ?? 0
         let firstIndex = replica.process.root.driver.core.firstIndex
         check(replica, losesThrough: index, needsFrom: min(covered + 1, firstIndex))
@@ -117,7 +176,7 @@ final class ShardChecker {
     private func check(
         _ replica: GroupReplica, losesThrough index: RaftIndex, needsFrom rootIndex: RaftIndex
     ) {
-        guard let shard = replica.shard, replica.process.tables != nil else { return }
+        guard isEnabled, let shard = replica.shard, replica.process.tables != nil else { return }
         let (floor, linking) = (
             log.floors[shard] ?? 0, log.lastLinkingIndex(shard: shard, through: index)
         )

@@ -1,4 +1,6 @@
+internal import MarbleDB
 internal import MarbleRaft
+internal import MarbleReplication
 
 /// What the tables must contain at each index of the root's log.
 struct TableModel {
@@ -8,6 +10,8 @@ struct TableModel {
     private(set) var contents = [SimulatedTables.Contents()]
     /// By a batch's value, the index at which it took effect.
     private(set) var effectIndexes: [Int64: RaftIndex] = [:]
+    /// By the value of a batch without keys, the shard that has its rows. Splits don't move them.
+    private var appendedShards: [Int64: Int] = [:]
     private var committedCounts: [UInt64: Int] = [:]
     private var refusedStreams: Set<UInt64> = []
     private var lastSequences: [String: Int] = [:]
@@ -15,7 +19,22 @@ struct TableModel {
     /// Adds an entry that has no batch.
     mutating func skipEntry() { contents.append(contents[contents.count - 1]) }
 
-    mutating func apply(_ linked: LinkedBatch) throws(InvariantViolation) -> Effect {
+    /// The rows at an index in the shards that a node holds.
+    func contents(at index: RaftIndex, heldIn tables: SimulatedTables) -> SimulatedTables.Contents {
+        var contents = contents[Int(index)]
+        guard let held = tables.heldShards?.shards else { return contents }
+        let keys = Set(tables.heldKeys(among: Array(contents.keyed.keys)))
+        contents.keyed = contents.keyed.filter { keys.contains($0.key) }
+        contents.appended = contents.appended.mapValues {
+            $0.filter { held[appendedShards[$0] ?? -1] }
+        }
+        .filter { !$0.value.isEmpty }
+        return contents
+    }
+
+    /// - Parameter shard: of the batch's first piece.
+    mutating func apply(_ linked: LinkedBatch, in shard: Int?) throws(InvariantViolation) -> Effect
+    {
         skipEntry()
         let (batch, index) = (linked.batch, contents.count - 1)
         let expected = committedCounts[linked.stream] ?? 0
@@ -42,6 +61,7 @@ struct TableModel {
             lastSequences[name] = sequence
         }
         effectIndexes[batch.value] = RaftIndex(index)
+        if batch.table == .appended { appendedShards[batch.value] = shard }
         for key in batch.keys {
             switch batch.table {
             case .keyed: contents[index].keyed[key] = batch.operation == .delete ? nil : batch.value

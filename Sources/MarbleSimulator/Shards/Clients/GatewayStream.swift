@@ -20,6 +20,7 @@ final class GatewayStream {
     private var writes: [LinkedBatch] = []
     private var writeCount = 0
     private var isPolling = false
+    private var isRedividing = false
     /// Doubles with each timeout, so that retries don't overload a slow shard.
     private var parkTimeout: VirtualNanoseconds = .milliseconds(250)
     /// When a slow stream next asks for its pieces to be held.
@@ -66,12 +67,14 @@ final class GatewayStream {
     }
 
     private func advance() {
-        guard isOpen, queue.count > 0 else { return }
+        guard isOpen, !isRedividing, queue.count > 0 else { return }
         let root = process.root.driver.core
         if let leader = root.leader {
             // Either order must be safe. Committing first sends links of an earlier term to a new leader.
             if world.random.chance(1, in: 2) { commit(at: leader) }
-            for parcel in queue.takeParcels(rootTerm: root.term) { park(parcel) }
+            let parcels = queue.takeParcels(rootTerm: root.term)
+            if world.traffic != nil { countTraffic(of: parcels) }
+            for parcel in parcels { park(parcel) }
             commit(at: leader)
             if holdDue <= world.now { hold(at: leader) }
         }
@@ -85,8 +88,25 @@ final class GatewayStream {
 
     // MARK: Parking
 
+    private func target(for shard: Int) -> RaftNodeID? {
+        process.placement(of: shard).flatMap { process.agent?.target(for: shard, $0) }
+            ?? process.replica(of: shard)?.driver.core.leader
+    }
+
+    /// The server sends all pieces for one node in one request, with 16 bytes of framing each. Each result has 32 bytes.
+    private func countTraffic(of parcels: [LinkedWriteQueue.Parcel]) {
+        for case (let leader?, let request) in Dictionary(
+            grouping: parcels, by: { target(for: $0.shard) })
+        {
+            let byteCount = request.reduce(0) { $0 + $1.payload.readableBytes + 16 }
+            world.traffic?.count(.shards, from: process.id, to: leader, byteCount: byteCount)
+            world.traffic?.count(
+                .shards, from: leader, to: process.id, byteCount: 32 * request.count)
+        }
+    }
+
     private func park(_ parcel: LinkedWriteQueue.Parcel) {
-        guard let leader = process.replica(of: parcel.shard)?.driver.core.leader else {
+        guard let leader = target(for: parcel.shard) else {
             return queue.parkingFailed(parcel)
         }
         let (start, timeout) = (world.now, parkTimeout)
@@ -107,6 +127,7 @@ final class GatewayStream {
         } completion: { [self] link in
             guard let link else {
                 world.meet(.parkingFailed)
+                process.agent?.noteFailure(for: parcel.shard)
                 if world.now - start >= timeout { parkTimeout = 2 * timeout }
                 return queue.parkingFailed(parcel)
             }
@@ -130,6 +151,9 @@ final class GatewayStream {
         let payloads = queue.takeCommits()
         guard !payloads.isEmpty else { return }
         let batches = Array(writes.prefix(payloads.count))
+        world.traffic?.count(
+            .root, from: process.id, to: leader,
+            byteCount: payloads.reduce(0) { $0 + $1.readableBytes + 16 })
         let isLate =
             !world.isHealed && world.random.chance(world.profile.lateCommitPerMille, in: 1000)
         let delay = isLate ? world.random.next(below: .milliseconds(1500)) : 0
@@ -145,18 +169,29 @@ final class GatewayStream {
                 Self.serveCommit(payloads, of: batches, on: $0, reply: reply)
             }
         } completion: { [self] results in
+            let outcomes = (results ?? []).compactMap { try? $0.get().outcome }
+            world.traffic?.count(
+                .root, from: leader, to: process.id,
+                byteCount: outcomes.reduce(0) { $0 + $1.readableBytes + 32 })
             commitEnded(results)
         }
     }
 
     private static func serveCommit(
-        _ payloads: [ByteBuffer], of batches: [LinkedBatch], on server: ShardProcess,
+        _ records: [ByteBuffer], of batches: [LinkedBatch], on server: ShardProcess,
         reply: @escaping (ProposalResults.Results) -> Void
     ) {
         guard server.tables != nil else {
             return reply([.failure(RaftError(.notLeader, "a witness accepts no writes"))])
         }
         let (world, root) = (server.world, server.root)
+        let payloads: [ByteBuffer]
+        do {
+            payloads =
+                server.agent == nil ? records : try server.admission.admit(records, of: batches)
+        } catch {
+            return reply([.failure(error)])
+        }
         let (first, term) = (root.driver.core.lastIndex + 1, root.driver.core.term)
         var isRefused = false
         ProposalResults.propose(payloads, to: root, haveLinks: true) { results in
@@ -165,7 +200,8 @@ final class GatewayStream {
             world.didStep(server.machine)
         }
         if root.driver.core.lastIndex >= first {
-            world.checker.log.record(batches, from: first, term: term)
+            server.admission.didPropose()
+            world.checker.log.record(Array(batches.prefix(payloads.count)), from: first, term: term)
         } else if isRefused {
             let isSameTerm = RaftLinks.split(payloads[0])?.trailer.rootTerm == term
             world.meet(isSameTerm ? .lateForFloor : .otherTerm)
@@ -196,5 +232,27 @@ final class GatewayStream {
             hasFailed = true
         }
         queue.commitEnded(appliedCount: appliedCount, parksAgain: failure == .superseded)
+        if failure == .superseded, process.pool?.placements != nil { followSplit() }
+    }
+
+    /// The shards may have been split. This node knows once it has applied what the leader has.
+    private func followSplit() {
+        isRedividing = true
+        process.catchUp { [self] _ in
+            isRedividing = false
+            guard isOpen else { return }
+            var position = 0
+            do {
+                try queue.rewrite { write in
+                    let divided = try writer.redivide(write, seed: id)
+                    writes[position].pieces = divided.pieces.map(\.payload)
+                    position += 1
+                    return divided
+                }
+            } catch {
+                return world.fail(.progress, "a batch can't be divided again: \(error)")
+            }
+            advance()
+        }
     }
 }

@@ -117,9 +117,12 @@ final class ShardClient: @unchecked Sendable {
     }
 
     private func finishRead(on node: RaftNodeID, start: UInt64) {
-        guard let contents = try? world.process(of: node)?.tables?.contents() else { return }
+        guard let tables = world.process(of: node)?.tables, let contents = try? tables.contents()
+        else { return }
         world.meet(.readAnswered)
         world.checker.history.addRead(
-            SimulatedBatch.registers.map { contents.keyed[$0[0]] ?? 0 }, start: start)
+            SimulatedBatch.registers.map {
+                tables.heldKeys(among: $0).first.map { contents.keyed[$0] ?? 0 }
+            }, start: start)
     }
 }

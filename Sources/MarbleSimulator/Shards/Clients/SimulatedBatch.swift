@@ -16,14 +16,18 @@ struct SimulatedBatch {
     var keys: [Int64]
     var session: (name: String, sequence: Int)?
 
-    /// The batch as a Flight message.
-    var message: (header: ByteBuffer, body: ByteBuffer, appMetadata: ByteBuffer) {
+    var rows: ArrowRecordBatch {
         var rows = ArrowRecordBatchBuilder(schema: table.schema)
         for key in keys {
             rows.columns[0].append(key)
             rows.columns[1].append(value)
         }
-        let encoded = ArrowIPC.encodeRecordBatch(rows.finish())
+        return rows.finish()
+    }
+
+    /// The batch as a Flight message.
+    var message: (header: ByteBuffer, body: ByteBuffer, appMetadata: ByteBuffer) {
+        let encoded = ArrowIPC.encodeRecordBatch(rows)
         var body = ByteBuffer()
         for segment in encoded.segments { segment.withUnsafeBytes { _ = body.writeBytes($0) } }
         let sessionFields = session.map {

@@ -79,6 +79,11 @@ final class GroupReplica: RaftDriverPorts {
         else { return true }
         // Only entries go through the codec: encoding every heartbeat would dominate the run time.
         let message = batch.entries.isEmpty ? nil : WireMessage(batch, group: group)
+        if world.traffic != nil {
+            let byteCount = (message ?? WireMessage(batch, group: group)).byteCount
+            world.traffic?.count(
+                shard == nil ? .root : .shards, from: sender, to: peer, byteCount: byteCount)
+        }
         for _ in 0..<(world.network.doubles() ? 2 : 1) {
             world.send(from: process, to: peer) { receiver in
                 var batch = batch
@@ -99,7 +104,13 @@ final class GroupReplica: RaftDriverPorts {
         world.didStep(process.machine)
     }
 
+    func membersChanged(_ members: RaftMembers, isSettled: Bool) {
+        if shard == nil { process?.coordinator?.followPlacements() }
+    }
+
     // MARK: State
+
+    var skippedShards: ShardSet? { (stateMachine as? Database)?.skippedShards }
 
     func apply(_ entries: [RaftEntry], through: RaftIndex) {
         isApplying = true

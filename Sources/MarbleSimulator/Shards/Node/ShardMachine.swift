@@ -1,3 +1,4 @@
+internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
@@ -12,6 +13,10 @@ final class ShardMachine {
     private(set) var process: ShardProcess?
     /// It was removed or lost, and never starts again.
     private(set) var isOff = false
+    /// The shards that the node last claimed to have durably.
+    var securedShards: ShardSelection?
+    /// The index of the last root snapshot that it took from a peer, which has none of its shards.
+    var fetchedSnapshotIndex: RaftIndex?
     private unowned let world: ShardWorld
     private var armedOperation: Int?
 

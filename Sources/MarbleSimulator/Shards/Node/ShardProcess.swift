@@ -1,3 +1,4 @@
+internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
@@ -15,6 +16,9 @@ final class ShardProcess {
     let root: GroupReplica
     private(set) var shards: [GroupReplica] = []
     private(set) var coordinator: ShardCoordinator?
+    /// Nil if every shard stays on every node.
+    private(set) var agent: SimulatedAgent?
+    private(set) lazy var admission = WriteAdmission(self)
     private(set) var isRunning = true
     var frozenUntil: VirtualNanoseconds = 0
     private var tickDue = VirtualNanoseconds.max
@@ -26,6 +30,7 @@ final class ShardProcess {
         tables =
             configuration.core.isWitness
             ? nil : SimulatedTables(disk: machine.disk, profile: world.profile)
+        tables?.database.setNodeID(id)
         let stateMachine: any RaftStateMachine = tables?.database ?? WitnessStateMachine()
         let snapshots = try OpenedNode.snapshots(machine.disk, Self.directory)
         log = SharedLog(
@@ -40,6 +45,7 @@ final class ShardProcess {
                 groupID: NodeProcess.groupID),
             now: machine.clock.instant(at: world.now))
         root.process = self
+        agent = world.profile.placement.map { SimulatedAgent(self, settings: $0) }
     }
 
     var now: RaftInstant { machine.clock.instant(at: world.now) }
@@ -52,10 +58,46 @@ final class ShardProcess {
         return shards.indices.contains(shard) ? shards[shard] : nil
     }
 
+    /// The pool in the root's latest membership.
+    var pool: ShardPool? { root.driver.members.shardPool }
+
+    func placement(of shard: Int) -> ShardPlacement? { pool?.placements?.dropFirst(shard).first }
+
+    /// Whether this node leads the root, and has applied all entries of earlier terms.
+    var isEstablishedLeader: Bool {
+        let core = root.driver.core
+        return core.role == .leader && core.term(at: root.driver.appliedIndex) == core.term
+    }
+
     func begin() {
+        world.checker.checkRestart(of: self)
         world.checker.checkState(of: self, at: root.driver.appliedIndex)
         flush(root)
         coordinate()
+        agent?.begin()
+    }
+
+    /// Tells `completion` whether this node has applied everything that was committed before the call.
+    func catchUp(_ completion: @escaping (Bool) -> Void) {
+        // The driver requires a sendable closure, but a simulation has one thread.
+        nonisolated(unsafe) let finish = { [self] (isCurrent: Bool) in
+            world.after(0, in: self) { completion(isCurrent) }
+        }
+        root.input { $0.readIndex(now: $1) { finish((try? $0.get()) != nil) } }
+    }
+
+    /// Makes a root snapshot that begins after this call. It fails if the missed pieces of other shards prevent that.
+    func makeRootSnapshot(
+        forgettingMissesOf regained: ShardSet, _ completion: @escaping (Bool) -> Void
+    ) {
+        coordinator?.forgetMisses(of: regained)
+        let number = root.driver.demandSnapshot()
+        func poll() {
+            if root.driver.hasSnapshot(number, now: now) { return completion(true) }
+            guard coordinator?.duties.missed.isEmpty != false else { return completion(false) }
+            world.after(.milliseconds(20), in: self, poll)
+        }
+        poll()
     }
 
     func end() {
@@ -90,15 +132,18 @@ final class ShardProcess {
     }
 
     private func coordinate() {
-        if coordinator == nil, let pool = root.driver.committedMembers.shardPool { open(pool) }
+        if let pool = root.driver.committedMembers.shardPool, pool.count > shards.count {
+            open(pool)
+        }
         coordinator?.tick(now: now)
         flushAll()
-        world.after(ShardProfile.heartbeatInterval, in: self) { self.coordinate() }
+        world.after(world.profile.heartbeatInterval, in: self) { self.coordinate() }
     }
 
     private func open(_ pool: ShardPool) {
+        let first = shards.count
         do throws(RaftError) {
-            for shard in 0..<pool.count {
+            for shard in first..<pool.count {
                 let opened = try OpenedShard(
                     shard, store: log.store, fileSystem: machine.disk, dataDirectory: Self.directory
                 )
@@ -113,6 +158,8 @@ final class ShardProcess {
         } catch {
             return world.fail(.recovery, "node \(id) can't open its shards: \(error)")
         }
-        coordinator = ShardCoordinator(root: root.driver, shards: shards.map(\.driver), now: now)
+        let added: [RaftDriver] = shards[first...].map(\.driver)
+        coordinator?.add(added, now: now)
+        coordinator = coordinator ?? ShardCoordinator(root: root.driver, shards: added, now: now)
     }
 }

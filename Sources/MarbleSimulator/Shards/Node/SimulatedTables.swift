@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleReplication
+internal import MarbleStore
 internal import NIOCore
 
 /// A node's production database, with a partitioned table that has a key and another that has none.
@@ -49,6 +50,24 @@ struct SimulatedTables {
         try database.writer(table: table.rawValue, schemaMessage: table.schemaMessage)
     }
 
+    /// The shards that are current in both tables; nil unless the database is distributed.
+    var heldShards: ShardSelection? {
+        guard let layout = database.shardLayout else { return nil }
+        return ShardSelection(database.localShards.inventory.held, of: layout.shardCount)
+    }
+
+    /// Those of the keyed table's keys whose shards are held.
+    func heldKeys(among keys: [Int64]) -> [Int64] {
+        guard let layout = database.shardLayout, let held = heldShards?.shards, !keys.isEmpty
+        else { return keys }
+        let shards = Partitioning(
+            keyMask: 1, shardCount: layout.shardCount, splitCount: layout.splitCount
+        )
+        .shards(of: SimulatedBatch(value: 0, keys: keys).rows, keyColumns: [0])
+        return zip(keys, shards).filter { held[Int($1)] }.map(\.0)
+    }
+
+    /// The rows of the held shards.
     func contents() throws -> Contents {
         if let failure = database.failure { throw failure }
         var contents = Contents()
@@ -62,8 +81,10 @@ struct SimulatedTables {
     }
 
     private func scan(_ table: Table, row visit: (Int64, Int64) throws -> Void) throws {
-        guard has(table) else { return }
-        let scan = try database.scan(ScanRequest(table: table.rawValue))
+        var request = ScanRequest(table: table.rawValue)
+        request.shards = heldShards
+        guard has(table), request.shards?.shards.isEmpty != true else { return }
+        let scan = try database.scan(request)
         while let batch = try scan.next() {
             for row in 0..<batch.rowCount {
                 try visit(batch.columns[0].int64(at: row), batch.columns[1].int64(at: row))
@@ -82,7 +103,11 @@ struct SimulatedTables {
     }
 
     func copyFiles(namedBy snapshot: any RaftSnapshotSource, from peer: SimulatedTables?) throws {
-        for file in try database.missingFiles(for: snapshot) {
+        try copy(database.missingFiles(for: snapshot), from: peer)
+    }
+
+    func copy(_ files: [RaftStateFile], from peer: SimulatedTables?) throws {
+        for file in files {
             guard let peer else { throw RaftError(.transport, "the peer has stopped") }
             let offset = try database.receivedByteCount(of: file)
             let rest = try peer.database.readFile(file.name, at: offset, byteCountMax: 1 << 20)

@@ -5,6 +5,8 @@ internal import MarbleReplication
 internal import NIOCore
 
 /// One attempt to install a peer's snapshot. A shard's snapshot waits until the root's snapshot covers the sender's.
+///
+/// In a distributed database, a shard's snapshot waits for a new root snapshot instead, and the root's until the node's copies are dispensable.
 final class SnapshotInstall {
     private static let timeout: VirtualNanoseconds = .milliseconds(300)
     private static let pollInterval: VirtualNanoseconds = .milliseconds(20)
@@ -20,13 +22,33 @@ final class SnapshotInstall {
     }
 
     func begin() {
+        waitUntilDispensable(deadline: world.now + 2 * Self.timeout)
+    }
+
+    private func waitUntilDispensable(deadline: VirtualNanoseconds) {
+        guard replica.shard == nil, process.coordinator?.duties.indispensable.isEmpty == false
+        else { return fetch() }
+        guard world.now < deadline else { return fail() }
+        world.after(Self.pollInterval, in: process) {
+            self.waitUntilDispensable(deadline: deadline)
+        }
+    }
+
+    private func fetch() {
         world.note("\(replica.name) fetches snapshot \(name.index) from node \(peer)")
         ask { [self] sender in
             try? sender.replica(of: replica.shard)?.snapshots
                 .read(name, at: 0, byteCountMax: 1 << 30).bytes
         } then: { [self] file in
-            guard replica.shard != nil, process.tables != nil else { return store(file) }
-            askForRootSnapshot { self.cover($0.index, thenStore: file) }
+            guard let shard = replica.shard, let tables = process.tables else { return store(file) }
+            guard tables.database.isDistributed else {
+                return askForRootSnapshot { self.cover($0.index, thenStore: file) }
+            }
+            guard process.coordinator?.duties.needsRootSnapshot(beforeReplacing: shard) == true
+            else { return store(file) }
+            process.makeRootSnapshot(forgettingMissesOf: ShardSet(shard: shard)) {
+                $0 ? self.store(file) : self.fail()
+            }
         }
     }
 
@@ -75,6 +97,7 @@ final class SnapshotInstall {
             try replica.tables?.copyFiles(
                 namedBy: receiver.checkedSource(), from: world.process(of: peer)?.tables)
             world.checker.checkInstalling(through: name.index, by: replica)
+            if replica.shard == nil { process.machine.fetchedSnapshotIndex = name.index }
             try receiver.adopt()
         } catch {
             return fail()

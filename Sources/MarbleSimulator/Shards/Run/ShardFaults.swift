@@ -19,6 +19,8 @@ final class ShardFaults {
         case transferRootLeadership
         case changeMembers
         case loseMachine
+        /// A node stands still until the planner may consider it dead.
+        case longFreeze
     }
 
     private unowned let world: ShardWorld
@@ -70,9 +72,10 @@ final class ShardFaults {
         switch kind {
         case .crash: machine.crash()
         case .crashRootLeader: rootLeader?.machine.crash()
-        case .freeze:
+        case .freeze, .longFreeze:
             // A second freeze must not end the first one early, which would reorder the waiting events.
-            let end = world.now + world.random.next(below: .milliseconds(1500))
+            let end =
+                world.now + world.random.next(below: .milliseconds(kind == .freeze ? 1500 : 8000))
             machine.process?.frozenUntil = max(machine.process?.frozenUntil ?? 0, end)
         case .crashWithinDiskOperation: machine.armPowerFailure()
         case .powerFailure: for machine in world.machines { machine.crash() }
@@ -102,7 +105,8 @@ final class ShardFaults {
     }
 
     private func randomShard() -> Int {
-        Int(world.random.next(below: UInt64(world.profile.shardCount)))
+        let count = world.processes.map(\.shards.count).reduce(world.profile.shardCount, max)
+        return Int(world.random.next(below: UInt64(count)))
     }
 
     private var rootLeader: ShardProcess? {

@@ -1,3 +1,4 @@
+internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
@@ -12,10 +13,13 @@ final class ShardOperator {
     /// The sets of voters that a group may have. Each keeps a majority that isn't lost.
     private var voterSets: [[RaftNodeID]]
     private var lost: [RaftNodeID] = []
+    /// Nil if every shard stays on every node.
+    private let resizer: ClusterResizer?
 
     init(world: ShardWorld) {
         self.world = world
         voterSets = [world.profile.founders.membership.voters]
+        resizer = world.profile.placement.map { ClusterResizer(world: world, settings: $0) }
     }
 
     func run() {
@@ -27,7 +31,8 @@ final class ShardOperator {
 
     /// Destroys a machine, unless a quorum might depend on it. Most lost machines are then replaced.
     func lose(_ machine: ShardMachine) {
-        guard !machine.isOff, voterSets.allSatisfy({ survives($0, losing: lost + [machine.id]) })
+        guard !machine.isOff, voterSets.allSatisfy({ survives($0, losing: lost + [machine.id]) }),
+            resizer?.survives(losing: lost + [machine.id]) != false
         else { return }
         lost.append(machine.id)
         wantedChangeCount += world.random.pick([0, 4, 4])
@@ -45,12 +50,8 @@ final class ShardOperator {
         guard root.driver.core.role == .leader, root.driver.areMembersSettled,
             let tables = leader.tables
         else { return }
-        var members = root.driver.members
-        guard members.shardPool != nil else {
-            members.shardPool = ShardPool(
-                count: world.profile.shardCount, founders: members.membership)
-            return root.input { _ = $0.changeMembers(to: members, now: $1) }
-        }
+        let members = root.driver.members
+        guard members.shardPool != nil else { return createPool(on: leader) }
         startAndStopMachines(for: members)
         let missing = SimulatedTables.Table.allCases.filter { fillsRootLog || !tables.has($0) }
         if !missing.isEmpty, root.driver.appliedIndex == root.driver.core.lastIndex {
@@ -63,7 +64,38 @@ final class ShardOperator {
         guard leader.coordinator?.haveRootVoters == true else { return }
         // The last change is complete, so the cluster must survive the loss of any minority of its voters.
         if voterSets.last == members.membership.voters { voterSets = [members.membership.voters] }
-        if wantedChangeCount > 0 { change(members, at: root) }
+        if let due = resizer?.dueChange(of: members) {
+            _ = change(members, to: due, at: root)
+        } else if wantedChangeCount > 0, let target = nextChange(of: members),
+            change(members, to: target, at: root)
+        {
+            wantedChangeCount -= 1
+        }
+    }
+
+    /// A cluster with more data nodes than replicas distributes its database first, as `ShardSetup` does.
+    private func createPool(on leader: ShardProcess) {
+        var members = leader.root.driver.members
+        let count = world.profile.shardCount
+        members.shardPool = ShardPool(count: count, founders: members.membership)
+        if let replicaCount = world.profile.placement?.replicaCount,
+            members.dataNodes.count > replicaCount
+        {
+            guard leader.tables?.database.isDistributed == true else {
+                return leader.admission.change(to: ShardLayout(shardCount: count))
+            }
+            let placements = PlacementPlanner.initial(
+                count: count, members: members, replicaCount: replicaCount, zones: [:])
+            members.shardPool = ShardPool(placements, root: members.membership)
+        }
+        leader.root.input { _ = $0.changeMembers(to: members, now: $1) }
+    }
+
+    private func nextChange(of members: RaftMembers) -> RaftMembers? {
+        guard let resizer else { return replacement(in: members) ?? randomChange(of: members) }
+        let hasLost = lost.contains { members[$0] != nil }
+        let target = hasLost ? replacement(in: members) : resizer.randomChange(of: members)
+        return target.flatMap { resizer.drainingFirst($0, from: members) }
     }
 
     private func startAndStopMachines(for members: RaftMembers) {
@@ -91,7 +123,7 @@ final class ShardOperator {
         if let learner = members.membership.learners.first(where: { !lost.contains($0) }) {
             return members.changing(learner, to: .voter)
         }
-        return members.lastNodeID < ShardProfile.machineCountMax ? members.adding("") : nil
+        return members.lastNodeID < world.profile.machineCountMax ? members.adding("") : nil
     }
 
     /// Adds a learner, removes one, or promotes or demotes a member.
@@ -102,25 +134,29 @@ final class ShardOperator {
                 : Array(repeating: members.changing(member.nodeID, to: .voter), count: 3)
                     + Array(repeating: members.removing(member.nodeID), count: 2)
         }
-        if members.lastNodeID < ShardProfile.machineCountMax {
+        if members.lastNodeID < world.profile.machineCountMax {
             targets += repeatElement(members.adding(""), count: 2)
         }
         return world.random.pick(targets)
     }
 
-    private func change(_ members: RaftMembers, at root: GroupReplica) {
-        let target = replacement(in: members) ?? randomChange(of: members)
+    /// Returns whether the change was begun.
+    private func change(_ members: RaftMembers, to target: RaftMembers, at root: GroupReplica)
+        -> Bool
+    {
         let (voters, witnesses) = (target.membership.voters, target.membership.witnesses)
         guard voters.count(where: { !witnesses.contains($0) }) >= 2, survives(voters, losing: lost),
             root.driver.changeMembers(to: target, now: root.process.now) == nil
-        else { return }
-        wantedChangeCount -= 1
+        else { return false }
         if voters != members.membership.voters {
             voterSets.append(voters)
             world.meet(.votersChanged)
         }
         world.note("\(root.name) changes the members to \(target.membership)")
-
+        if let draining = target.shardPool?.draining, !draining.isEmpty {
+            world.note("draining \(draining)")
+        }
         root.process.flush(root)
+        return true
     }
 }

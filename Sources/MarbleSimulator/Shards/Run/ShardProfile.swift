@@ -4,18 +4,20 @@ internal import MarbleReplication
 
 /// The cluster, the workload and the faults of a run with shards, drawn from its seed.
 struct ShardProfile {
-    static let electionTimeout: Duration = .milliseconds(150)
-    static let heartbeatInterval: VirtualNanoseconds = .milliseconds(30)
+    private(set) var electionTimeout: Duration = .milliseconds(150)
+    private(set) var heartbeatInterval: VirtualNanoseconds = .milliseconds(30)
     /// The most machines in a run, including those that join.
-    static let machineCountMax = 7
+    private(set) var machineCountMax = 7
+    /// Nil if every shard stays on every node.
+    private(set) var placement: PlacementProfile?
 
     /// The network, the disks and the limits of replication.
-    let base: FaultProfile
-    let founderCount: Int
-    let shardCount: Int
-    let snapshotDistance: UInt64
+    private(set) var base: FaultProfile
+    private(set) var founderCount: Int
+    private(set) var shardCount: Int
+    private(set) var snapshotDistance: UInt64
     /// Tables are sealed after this many changed rows; nil if they stay in memory.
-    let sealedRowCount: Int?
+    private(set) var sealedRowCount: Int?
     let clientCount: Int
     let thinkTimeMax: VirtualNanoseconds
     /// How often a commit request is delayed past the grace period.
@@ -25,7 +27,7 @@ struct ShardProfile {
     /// How often a node fails immediately after a step of the commit protocol.
     let faultAtStepPerMille: UInt64
     /// The kinds of fault in this run; frequent kinds are repeated.
-    let faults: [ShardFaults.Kind]
+    private(set) var faults: [ShardFaults.Kind]
 
     init(random: inout SplitMix64) {
         base = FaultProfile(random: &random)
@@ -40,24 +42,52 @@ struct ShardProfile {
         faultAtStepPerMille = random.pick([0, 2, 5, 10])
         faults =
             [.healNetwork, .healNetwork]
-            + ShardFaults.Kind.allCases.flatMap {
+            + ShardFaults.Kind.allCases.filter { $0 != .longFreeze }.flatMap {
                 repeatElement($0, count: random.pick([0, 1, 2]))
             }
     }
 
-    /// The last founder is the witness, if there is one.
+    /// A cluster that grows and shrinks. It begins with few shards, so that it has to split them.
+    init(distributed random: inout SplitMix64, plantedBug: PlantedPlacementBug?) {
+        self.init(random: &random)
+        placement = PlacementProfile(random: &random, plantedBug: plantedBug)
+        machineCountMax = 12
+        shardCount = random.pick([2, 3, 4, 6])
+        faults += [.changeMembers, .changeMembers, .longFreeze]
+        // Moves take several seconds, and most of them should finish.
+        base.faultIntervalMax = .milliseconds(random.pick([300, 1000, 2000]))
+    }
+
+    /// A cluster with the server's default settings and a fast network, which has as many shards as growth would leave it with.
+    init(steady nodeCount: Int, random: inout SplitMix64) {
+        self.init(random: &random)
+        (electionTimeout, heartbeatInterval) = (.milliseconds(1500), .milliseconds(300))
+        (founderCount, machineCountMax, placement) = (nodeCount, nodeCount, PlacementProfile())
+        shardCount = [12, 24].first { $0 >= 2 * nodeCount } ?? 48
+        (snapshotDistance, sealedRowCount) = (1 << 40, nil)
+        (base.hasWitness, base.clockSkewPerMilleMax, base.delayMin) = (false, 0, .microseconds(200))
+        (base.diskDelayMax, base.applyDelayMax) = (.milliseconds(2), .milliseconds(1))
+        (base.entriesPerSendMax, base.inFlightMessagesMax) = (4096, 256)
+        (base.sendByteCountMax, base.tailByteCountMax) = (1 << 20, 64 << 20)
+        (base.segmentByteCount, base.commitNoticeDelay) = (1 << 20, .milliseconds(2))
+    }
+
+    /// The last founder is the witness, if there is one. At most five founders vote.
     var founders: RaftMembers {
-        let voters = (1...founderCount).map { RaftNodeID($0) }
+        let nodes = (1...founderCount).map { RaftNodeID($0) }
+        let (voters, learners) = (Array(nodes.prefix(5)), Array(nodes.dropFirst(5)))
         return RaftMembers(
-            RaftMembership(voters: voters, witnesses: base.hasWitness ? voters.suffix(1) : []))
+            RaftMembership(
+                voters: voters, learners: learners,
+                witnesses: base.hasWitness ? voters.suffix(1) : []))
     }
 
     func rootConfiguration(
         of node: RaftNodeID, members: RaftMembers, seed: UInt64
     ) -> RaftDriver.Configuration {
         var core = RaftCoreConfiguration(
-            nodeID: node, voters: members.membership.voters, electionTimeout: Self.electionTimeout,
-            heartbeatInterval: .nanoseconds(Self.heartbeatInterval),
+            nodeID: node, voters: members.membership.voters, electionTimeout: electionTimeout,
+            heartbeatInterval: .nanoseconds(heartbeatInterval),
             inFlightMessagesMax: base.inFlightMessagesMax,
             entriesPerSendMax: base.entriesPerSendMax, commitNoticeDelay: base.commitNoticeDelay,
             seed: seed)

@@ -15,6 +15,14 @@ package final class ShardSimulation {
         package var traceTail: [String]
     }
 
+    /// Which nodes have a shard.
+    package enum Mode: Sendable {
+        /// Every node.
+        case replicated
+        /// Those that the planner chooses, while the cluster grows and shrinks.
+        case distributed(plantedBug: PlantedPlacementBug? = nil)
+    }
+
     /// Twice the longest grace period, and time to catch up.
     private static let phaseTimeMax: VirtualNanoseconds = .seconds(60)
 
@@ -24,8 +32,11 @@ package final class ShardSimulation {
     private let clients: [ShardClient]
 
     /// - Parameter onTraceLine: receives elections, faults and snapshots as they happen.
-    package init(seed: UInt64, onTraceLine: ((String) -> Void)? = nil) {
-        let world = ShardWorld(seed: seed, onTraceLine: onTraceLine)
+    package init(seed: UInt64, mode: Mode = .replicated, onTraceLine: ((String) -> Void)? = nil) {
+        let world = ShardWorld(seed: seed, onTraceLine: onTraceLine) { random in
+            guard case .distributed(let bug) = mode else { return ShardProfile(random: &random) }
+            return ShardProfile(distributed: &random, plantedBug: bug)
+        }
         self.world = world
         administrator = ShardOperator(world: world)
         faults = ShardFaults(world: world, administrator: administrator)
@@ -34,17 +45,15 @@ package final class ShardSimulation {
 
     /// Runs this many events with faults, then heals the cluster and checks that it recovers. To be called once.
     package func run(stepCount: Int) -> Report {
-        let founders = world.profile.founders
-        world.note("\(world.profile.shardCount) shards on \(founders.membership)")
-        world.machines = founders.members.map {
-            ShardMachine(id: $0.nodeID, members: founders, world: world)
-        }
-        for machine in world.machines { machine.start() }
+        if let placement = world.profile.placement { world.note("\(placement)") }
+        world.startFounders()
         for client in clients { client.run() }
         administrator.run()
         faults.begin()
         while world.step < stepCount, world.violation == nil { world.runNextEvent() }
-        if world.violation == nil { checkRecovery() }
+        if world.violation == nil {
+            world.profile.placement == nil ? checkRecovery() : checkDistributedRecovery()
+        }
         world.checker.checkHistory()
         if world.checker.log.hasReleasedAbandonedPiece { world.meet(.pieceAbandoned) }
         defer { world.end() }
@@ -78,6 +87,36 @@ package final class ShardSimulation {
         wait(until: "all nodes have applied the whole log") {
             let count = checker.log.entries(of: nil).count
             return world.processes.allSatisfy { $0.root.driver.appliedIndex == count }
+        }
+    }
+
+    private func checkDistributedRecovery() {
+        faults.heal()
+        let goals = PlacementGoals(world: world)
+        let committedCount = world.checker.log.entries(of: nil).count
+        wait(until: "all nodes have caught up, and every shard has a holder", else: .shardsSurvive)
+        {
+            world.processes.allSatisfy { $0.root.driver.appliedIndex >= committedCount }
+                && goals.unheldShards.isEmpty
+        }
+        let start = world.now
+        wait(until: "every client has written") {
+            clients.allSatisfy { $0.lastAcknowledgedStart > start }
+        }
+        for client in clients { client.isActive = false }
+        wait(until: "every batch is answered") { clients.allSatisfy(\.isIdle) }
+        wait(until: "the cluster is balanced") {
+            goals.isBalanced && (world.profile.placement?.zoneCount != 0 || goals.areCountsEven)
+        }
+        administrator.fillsRootLog = true
+        wait(until: "every node has trimmed the root's log") {
+            world.dataProcesses.allSatisfy { $0.root.driver.core.firstIndex > committedCount }
+        }
+        administrator.fillsRootLog = false
+        wait(until: "all nodes have applied the whole log") {
+            let count = world.checker.log.entries(of: nil).count
+            return world.processes.allSatisfy { $0.root.driver.appliedIndex == count }
+                && goals.isBalanced
         }
     }
 
@@ -121,14 +160,22 @@ package final class ShardSimulation {
             && (counts.max() ?? 0) - (counts.min() ?? 0) <= 1
     }
 
-    private func wait(until goal: String, _ isReached: () -> Bool) {
+    private func wait(
+        until goal: String, else invariant: InvariantViolation.Invariant = .progress,
+        _ isReached: () -> Bool
+    ) {
         let deadline = world.now + Self.phaseTimeMax
         while world.violation == nil, !isReached() {
             guard world.now < deadline else {
-                for replica in world.processes.flatMap(\.replicas) { world.note(replica.summary) }
-                return world.fail(.progress, "timed out waiting until \(goal)")
+                for replica in world.processes.flatMap(\.replicas) where !replica.driver.isDormant {
+                    world.note(replica.summary)
+                }
+                if world.profile.placement != nil {
+                    PlacementGoals(world: world).summary.forEach(world.note)
+                }
+                return world.fail(invariant, "timed out waiting until \(goal)")
             }
-            let pause = world.now + ShardProfile.heartbeatInterval
+            let pause = world.now + world.profile.heartbeatInterval
             while world.now < pause, world.violation == nil { world.runNextEvent() }
         }
         if world.violation == nil { world.note(goal) }

@@ -22,4 +22,20 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     case votersChanged = "voters changed"
     case memberRemoved = "member removed"
     case machineLost = "machine lost permanently"
+    case replicaMoved = "replica moved"
+    case replicaRepaired = "dead replica replaced"
+    case moveCanceled = "move canceled"
+    case shardsSplit = "shards split"
+    case batchOutdated = "commit refused by a split"
+    case verdictLogged = "verdict logged"
+    case copyFetched = "copy fetched"
+    case fetchRepeated = "fetched copy not usable"
+    case copyStale = "stale copy"
+    case copyDropped = "copy dropped"
+    case logEmptied = "former replica's log emptied"
+
+    /// Those that occur only where shards are placed on subsets of the nodes.
+    package static let ofPlacement = Array(allCases.drop { $0 != .replicaMoved })
+    /// Those of runs in which every shard is on every node.
+    package static let ofReplication = Array(allCases.prefix { $0 != .replicaMoved })
 }

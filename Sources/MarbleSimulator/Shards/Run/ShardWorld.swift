@@ -24,6 +24,8 @@ final class ShardWorld {
     /// In the order of their IDs.
     var machines: [ShardMachine] = []
     var isHealed = false
+    /// Nil unless the traffic is being measured.
+    var traffic: TrafficMeter?
     /// Called after each step of the commit protocol, with the machine that took it.
     var didStep: (ShardMachine) -> Void = { _ in }
     private(set) lazy var checker = ShardChecker(world: self)
@@ -36,12 +38,24 @@ final class ShardWorld {
     private var queue = EventQueue<Event>()
     private var current: ShardProcess?
 
-    init(seed: UInt64, onTraceLine: ((String) -> Void)?) {
+    init(
+        seed: UInt64, onTraceLine: ((String) -> Void)?,
+        profile draw: (inout SplitMix64) -> ShardProfile
+    ) {
         random = SplitMix64(seed: seed)
-        profile = ShardProfile(random: &random)
+        profile = draw(&random)
         network = VirtualNetwork(
-            nodeCount: ShardProfile.machineCountMax, profile: profile.base, random: random.split())
+            nodeCount: profile.machineCountMax, profile: profile.base, random: random.split())
         trace = Trace(onLine: onTraceLine)
+    }
+
+    func startFounders() {
+        let founders = profile.founders
+        note("\(profile.shardCount) shards on \(founders.membership)")
+        machines = founders.members.map {
+            ShardMachine(id: $0.nodeID, members: founders, world: self)
+        }
+        for machine in machines { machine.start() }
     }
 
     var processes: [ShardProcess] { machines.compactMap(\.process) }
