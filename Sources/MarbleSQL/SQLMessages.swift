@@ -10,6 +10,8 @@ package import NIOCore
 /// A statement for the SQL process: the ticket of a `do_get`, and the body of the action `describe`.
 package struct SQLRequest: Codable, Sendable {
     package static let describeAction = "describe"
+    /// Answered with a `SQLRowwiseScan` if the query only filters and projects one table, and otherwise with no result.
+    package static let rowwiseScanAction = "rowwise_scan"
 
     package var sql: String
     /// For a statement that finds the rows of a write.
@@ -17,8 +19,10 @@ package struct SQLRequest: Codable, Sendable {
     /// An Arrow stream with the parameters' values: one run of the statement for each row; nil for a statement without
     /// parameters.
     package var parameters: Data?
-    /// The transaction whose changes it sees; nil for a statement of its own.
+    /// In a client's ticket, the transaction whose changes it sees. For the SQL process, the token by which it opens the tables.
     package var transaction: String?
+    /// In a client's ticket for one endpoint of a divided query, the table ticket that selects the endpoint's shards.
+    package var endpoint: String?
 
     package init(
         sql: String, change: SQLRowChange? = nil, parameters: ArrowRecordBatch? = nil,
@@ -104,6 +108,14 @@ package struct SQLDescription: Codable, Sendable {
     package var parameterSchema: Data
 }
 
+/// The only scan of a query that can run on each shard separately.
+package struct SQLRowwiseScan: Codable, Sendable {
+    /// As the query spells it.
+    package var table: String
+    /// What all rows meet that the query needs, in the syntax of `where`.
+    package var condition: String?
+}
+
 /// The tables of a statement: the body of the node's action `open`.
 package struct SQLStateRequest: Codable, Sendable {
     package static let openAction = "open"
@@ -111,7 +123,7 @@ package struct SQLStateRequest: Codable, Sendable {
 
     /// As the statement writes them; nil for all.
     package var tables: [String]?
-    /// The transaction that the statement belongs to.
+    /// The token of the statement's request.
     package var transaction: String?
 }
 
@@ -121,8 +133,9 @@ package struct SQLState: Codable, Sendable {
         package var name: String
         /// An encapsulated Arrow schema.
         package var schema: Data
+        /// Only an estimate if `isCountedByScan`.
         package var rowCount: Int
-        /// Whether a statement that only counts rows must scan them, so that the node records the read.
+        /// Whether a statement that only counts rows must scan them, because the node records the read or doesn't know the count.
         package var isCountedByScan: Bool
 
         package init(name: String, schema: Data, rowCount: Int, isCountedByScan: Bool) {

@@ -18,6 +18,25 @@ package protocol SQLHost: Sendable {
     /// Waits until the replica has every write that was acknowledged before the call.
     func linearize() async throws(FlightError)
 
+    /// Captures tables at one log index, including their shards on other nodes.
+    ///
+    /// - Parameter names: as for `Database.state(of:)`.
+    func state(of names: [String]?) async throws -> DatabaseState
+
+    /// Pins a snapshot, and divides a scan of a distributed table by shard. Nil if the scan can't be divided.
+    func shardEndpoints(
+        _ request: ScanRequest, _ context: FlightCallContext
+    ) async throws -> [ShardEndpoint]?
+
+    /// The columns of the table that an endpoint reads, once this node has the endpoint's pinned snapshot.
+    func schema(ofEndpoint request: ScanRequest) async throws -> ArrowSchema
+
+    /// Calls `body` with the rows that a request selects, from whichever nodes hold its shards.
+    func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
+
+    /// Reports that an endpoint has been read, so that its pin is released after the last one. Doesn't wait.
+    func reportRead(ofEndpoint request: ScanRequest, _ context: FlightCallContext)
+
     /// Runs `body` with a client of the SQL process.
     func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result
 
@@ -47,12 +66,19 @@ package protocol SQLHost: Sendable {
     ) async throws -> Int64
 }
 
+/// A scan of some shards in a pinned snapshot, where to read it, and when the pin expires.
+package typealias ShardEndpoint = (
+    request: ScanRequest, locations: [FlightLocation], expiration: FlightTimestamp?
+)
+
 /// A change of one table as a whole.
 package enum CatalogChange: Sendable {
     case create(table: String, schema: ArrowSchema, primaryKey: [String])
     case drop(table: String)
     case truncate(table: String)
     case rename(table: String, to: String)
+    /// `by` is a value of the option `marble.partition_by`.
+    case partition(table: String, by: String)
     /// `renamed` has the former names of columns by their new names; `defaults` has one row with the values of new columns.
     case alter(
         table: String, schema: ArrowSchema, renamed: [String: String], defaults: ArrowRecordBatch?)
@@ -68,6 +94,8 @@ extension CatalogChange {
                 primaryKey: primaryKey)
         case .rename(let table, let name):
             _ = try database.commands.renameTableCommand(name: table, to: name)
+        case .partition(let table, let key):
+            _ = try database.commands.partitionTableCommand(name: table, partitionBy: key)
         case .alter(let table, let schema, let renamed, let defaults):
             _ = try database.commands.redefineTableCommand(
                 name: table, schemaMessage: ByteBuffer(encapsulating: schema), renamed: renamed,

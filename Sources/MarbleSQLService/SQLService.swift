@@ -90,7 +90,7 @@ package struct SQLService: Sendable {
     private func scope(in name: String) async throws -> StatementScope {
         let transaction = try transactions.find(name)
         if !transaction.hasSnapshot { try await host.linearize() }
-        return try StatementScope(database, in: transaction)
+        return try await StatementScope(host, in: transaction)
     }
 
     // MARK: Changes
@@ -132,7 +132,7 @@ package struct SQLService: Sendable {
         try transaction?.checkWritable()
         do {
             switch change {
-            case .create, .drop, .alter, .rename:
+            case .create, .drop, .alter, .rename, .partition:
                 let run = TableChangeRun(
                     sql: self, parameters: ticket.parameters, transaction: transaction,
                     context: context)
@@ -159,7 +159,7 @@ package struct SQLService: Sendable {
             let (result, rowCount) = try await Autocommit(host: host, context: context).run {
                 scope in
                 let result = try await attempt(scope)
-                return (result, try scope.commit())
+                return (result, try await scope.commit())
             }
             return SQLChangeResult(rowCount: result.rowCount ?? rowCount, rows: result.rows)
         }
@@ -180,7 +180,7 @@ package struct SQLService: Sendable {
         var batches: [ArrowRecordBatch] = []
         var byteCount = 0
         let request = try SQLRequest(sql: text, change: change, parameters: parameters)
-        try await read(request, in: scope) { data in
+        try await read(request, from: StatementSource(scope)) { data in
             guard let batch = try decoder.decode(data), batch.rowCount > 0 else { return }
             byteCount += batch.byteCount
             guard byteCount <= byteCountMax else {
@@ -215,6 +215,11 @@ package struct SQLService: Sendable {
     private func send(
         _ ticket: SQLTicket, to writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
+        if let endpoint = ticket.endpoint {
+            let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
+            try await read(request, from: .endpoint(endpoint)) { try await writer.write($0) }
+            return host.reportRead(ofEndpoint: endpoint, context)
+        }
         let statement = try await statement(ticket.sql)
         guard statement.change == .query else {
             return try await writer.write(result: perform(statement.change, ticket, context))
@@ -225,33 +230,64 @@ package struct SQLService: Sendable {
     /// A table as a query sees it; nil if there is none, which DuckDB then reports.
     private func captured(
         _ name: String, in scope: StatementScope?
-    ) throws -> (table: DatabaseState.TableOutline, state: DatabaseState)? {
-        let state = try scope?.snapshot(of: [name]) ?? database.state(of: [name]).byOwnNames
+    ) async throws -> (table: DatabaseState.TableOutline, state: DatabaseState)? {
+        let state =
+            if let scope { try await scope.snapshot(of: [name]) } else {
+                try await host.state(of: [name]).byOwnNames
+            }
         return (try? state.outline(of: name)).map { ($0, state) }
     }
 
-    /// The scan that finds the row which a query asks for by its key; nil for any other query.
+    /// The result of a query for one row by its key; nil for any other query.
     private func pointRead(
         _ statement: ParsedStatement, _ parameters: ArrowRecordBatch?, in scope: StatementScope?
-    ) throws -> TableScan? {
-        guard let query = statement.pointQuery,
-            let (table, state) = try captured(query.table, in: scope),
+    ) async throws -> (schema: ArrowSchema, batches: [ArrowRecordBatch])? {
+        guard let query = statement.pointQuery else { return nil }
+        if scope == nil, database.isDistributed, let table = try? table(query.table),
+            database.isPartitioned(table: table.name)
+        {
+            return try await distributedPointRead(query, parameters, of: table)
+        }
+        guard let (table, state) = try await captured(query.table, in: scope),
             let request = query.request(for: table, parameters)
         else { return nil }
         scope?.recordScan(of: table, condition: request.condition, parameters: request.parameters)
-        return try database.scan(request, of: state)
+        let scan = try database.scan(request, of: state)
+        var batches: [ArrowRecordBatch] = []
+        while let batch = try scan.next() { batches.append(batch) }
+        if batches.isEmpty {
+            try await SnapshotRows(state, of: database).scanRemote(request) { batches.append($0) }
+        }
+        return (scan.schema, batches)
+    }
+
+    /// The same from only the key's shard, whereas a snapshot involves all shards. Nil also if the table is altered meanwhile.
+    private func distributedPointRead(
+        _ query: SQLPointQuery, _ parameters: ArrowRecordBatch?,
+        of table: DatabaseState.TableOutline
+    ) async throws -> (schema: ArrowSchema, batches: [ArrowRecordBatch])? {
+        guard let request = query.request(for: table, parameters) else { return nil }
+        var isAltered: Bool { (try? self.table(table.name))?.id != table.id }
+        do {
+            let schema = try database.schema(of: request)
+            var batches: [ArrowRecordBatch] = []
+            try await host.scan(request) { batches.append($0) }
+            return isAltered ? nil : (schema, batches)
+        } catch  where isAltered {
+            return nil
+        }
     }
 
     /// How many rows a table has, which needn't be counted; nil for any other query.
     private func count(
         _ statement: ParsedStatement, _ parameters: ArrowRecordBatch?, in scope: StatementScope?
-    ) throws -> ArrowRecordBatch? {
+    ) async throws -> ArrowRecordBatch? {
         guard parameters == nil, let count = statement.countedTable,
-            let (table, _) = try captured(count.table, in: scope)
+            let (table, state) = try await captured(count.table, in: scope)
         else { return nil }
         scope?.recordScan(of: table, condition: nil)
-        let schema = ArrowSchema([ArrowField(count.column, .int64)])
-        return try Self.row(schema, .int(Int64(table.rowCount)))
+        let rowCount = try await SnapshotRows(state, of: database).rowCount(of: table.name)
+        return try Self.row(ArrowSchema([ArrowField(count.column, .int64)]), .int(Int64(rowCount)))
     }
 
     /// The action `sql`: `{"sql", "params", "transaction", "limit"}` → `{"columns": [{"name", "type"}], "rows": [{column: value}]}`,
@@ -262,6 +298,9 @@ package struct SQLService: Sendable {
         var reader = try JSONObjectReader(text: body, subject: "the body of sql")
         let rowCountMax = try reader.count("limit").map { Int($0) }
         let ticket = try SQLTicket(reader)
+        guard ticket.endpointCountMax == nil else {
+            throw FlightError(.invalidArgument, "\"endpoints\" is only valid for get_flight_info")
+        }
         return try await resources.running.track(ticket.sql, context) {
             try await answer(ticket, rowCountMax: rowCountMax, context: context)
         }
@@ -358,21 +397,23 @@ package struct SQLService: Sendable {
         } else {
             try await host.linearize()
         }
-        if let scan = try pointRead(statement, ticket.parameters, in: scope) {
-            try await take(FlightData(schema: scan.schema.withoutGuarantees), true)
-            while let batch = try scan.next() { try await take(FlightData(batch: batch), true) }
+        if let (schema, batches) = try await pointRead(statement, ticket.parameters, in: scope) {
+            try await take(FlightData(schema: schema.withoutGuarantees), true)
+            for batch in batches { try await take(FlightData(batch: batch), true) }
             return
         }
-        if let count = try count(statement, ticket.parameters, in: scope) {
+        if let count = try await count(statement, ticket.parameters, in: scope) {
             try await take(FlightData(schema: count.schema), true)
             return try await take(FlightData(batch: count), true)
         }
         let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
         guard let table = statement.describedTable.flatMap({ try? table($0) }) else {
-            return try await read(request, in: scope) { try await take($0, false) }
+            return try await read(request, from: StatementSource(scope)) {
+                try await take($0, false)
+            }
         }
         var decoder = FlightBatchDecoder(validation: .structure)
-        try await read(request, in: scope) { data in
+        try await read(request, from: StatementSource(scope)) { data in
             guard let batch = try decoder.decode(data), batch.rowCount > 0 else {
                 return try await take(data, false)
             }
@@ -381,12 +422,11 @@ package struct SQLService: Sendable {
     }
 
     /// Has the SQL process run a statement, and takes the messages of its result.
-    ///
-    /// - Parameter scope: nil to read the tables as they are now, without recording the reads.
     func read(
-        _ request: SQLRequest, in scope: StatementScope?, _ take: (FlightData) async throws -> Void
+        _ request: SQLRequest, from source: StatementSource,
+        _ take: (FlightData) async throws -> Void
     ) async throws {
-        try await callEngine(request, in: scope) { client, request in
+        try await callEngine(request, from: source) { client, request in
             for try await data in try await client.doGet(FlightTicket(request)) {
                 try await take(data)
             }
@@ -394,14 +434,14 @@ package struct SQLService: Sendable {
     }
 
     private func callEngine<Result>(
-        _ request: SQLRequest, in scope: StatementScope?,
+        _ request: SQLRequest, from source: StatementSource,
         _ body: (FlightClient, _ request: ByteBuffer) async throws -> Result
     ) async throws -> Result {
-        var request = request
-        request.transaction = scope?.token
-        let bytes = try ByteBuffer(json: request)
-        return try await resources.tables.exposing(scope) {
-            try await host.callEngine { try await body($0, bytes) }
+        try await resources.tables.exposing(source, of: host) { token in
+            var request = request
+            request.transaction = token
+            let bytes = try ByteBuffer(json: request)
+            return try await host.callEngine { try await body($0, bytes) }
         }
     }
 
@@ -421,7 +461,7 @@ package struct SQLService: Sendable {
         }
         try await host.linearize()
         if let transaction, transaction.hasOlderCatalog {
-            return try await describe(ticket, in: StatementScope(database, in: transaction))
+            return try await describe(ticket, in: StatementScope(host, in: transaction))
         }
         let version = database.catalogVersion
         if let known = known(version) { return known }
@@ -454,7 +494,20 @@ package struct SQLService: Sendable {
     private func describe(_ request: SQLRequest, in scope: StatementScope?) async throws
         -> Description
     {
-        let results = try await callEngine(request, in: scope) { client, body in
+        // With the values of parameters, DuckDB may have to start the statement to learn its types.
+        let mayScan = scope != nil || request.parameters != nil
+        return try await describe(request, from: mayScan ? StatementSource(scope) : .definitions)
+    }
+
+    /// The only scan of a query that only filters and projects one table; nil for any other statement.
+    func rowwiseScan(of request: SQLRequest) async throws -> SQLRowwiseScan? {
+        try await callEngine(request, from: .definitions) { client, body in
+            try await client.doAction(FlightAction(type: SQLRequest.rowwiseScanAction, body: body))
+        }.first?.body.decoded(SQLRowwiseScan.self)
+    }
+
+    func describe(_ request: SQLRequest, from source: StatementSource) async throws -> Description {
+        let results = try await callEngine(request, from: source) { client, body in
             try await client.doAction(FlightAction(type: SQLRequest.describeAction, body: body))
         }
         let description = try (results.first?.body ?? ByteBuffer()).decoded(SQLDescription.self)
@@ -514,7 +567,7 @@ package struct SQLService: Sendable {
     private func commit(_ transaction: SQLTransaction, _ context: FlightCallContext) async throws
         -> Int64
     {
-        guard let commit = try transaction.takeCommit() else { return 0 }
+        guard let commit = try await transaction.takeCommit() else { return 0 }
         try context.require(.writer, for: "writing rows")
         return try await host.commit(commit, reservation: nil, context)
     }

@@ -10,17 +10,17 @@ internal import NIOCore
 /// What a node's SQL process reads: tables, kept as they are at the moment when a statement begins.
 package final class SQLTables: FlightService {
     /// The tables of one statement.
-    private struct Opened {
-        var tables: DatabaseState
-        /// Records the scans; nil for a query outside a transaction.
-        var scope: StatementScope?
+    private enum Opened {
+        /// The scope records the scans; it is nil for a query outside a transaction.
+        case snapshot(DatabaseState, StatementScope?)
+        case endpoint(ScanRequest, any SQLHost)
     }
 
     private struct State {
         var states: [UInt64: Opened] = [:]
         var lastID: UInt64 = 0
-        /// The scopes of the statements that are in the SQL process, by their tokens.
-        var scopes: [String: StatementScope] = [:]
+        /// The sources of the statements that are in the SQL process, by their tokens.
+        var sources: [String: (source: StatementSource, host: any SQLHost)] = [:]
     }
 
     private let database: Database
@@ -28,14 +28,15 @@ package final class SQLTables: FlightService {
 
     init(_ database: Database) { self.database = database }
 
-    /// Lets the SQL process read through a scope while `body` runs.
+    /// Lets the SQL process read from a source while `body` runs, by the token that `body` receives.
     func exposing<Result>(
-        _ scope: StatementScope?, _ body: () async throws -> Result
+        _ source: StatementSource, of host: any SQLHost,
+        _ body: (_ token: String) async throws -> Result
     ) async rethrows -> Result {
-        guard let scope else { return try await body() }
-        state.withLockedValue { $0.scopes[scope.token] = scope }
-        defer { state.withLockedValue { $0.scopes[scope.token] = nil } }
-        return try await body()
+        let token = "\(UInt64.random(in: .min ... .max))"
+        state.withLockedValue { $0.sources[token] = (source, host) }
+        defer { state.withLockedValue { $0.sources[token] = nil } }
+        return try await body(token)
     }
 
     /// Lets go of all states: the process that asked for them has ended.
@@ -53,7 +54,11 @@ package final class SQLTables: FlightService {
     ) async throws {
         switch action.type {
         case SQLStateRequest.openAction:
-            let reply = try open(try action.body.decoded(SQLStateRequest.self))
+            let request = try action.body.decoded(SQLStateRequest.self)
+            let reply: SQLState
+            do { reply = try await open(request) } catch let error as DatabaseError {
+                throw error.status
+            }
             try await writer.write(FlightResult(body: try ByteBuffer(json: reply)))
         case SQLStateRequest.closeAction:
             let id = try action.body.decoded(UInt64.self)
@@ -63,35 +68,53 @@ package final class SQLTables: FlightService {
         }
     }
 
-    private func open(_ request: SQLStateRequest) throws -> SQLState {
-        let scope = request.transaction.flatMap { token in
-            state.withLockedValue { $0.scopes[token] }
+    private func open(_ request: SQLStateRequest) async throws -> SQLState {
+        guard let token = request.transaction,
+            let (source, host) = state.withLockedValue({ $0.sources[token] })
+        else { throw Self.ended }
+        let snapshot: DatabaseState
+        var scope: StatementScope?
+        switch source {
+        case .current: snapshot = try await host.state(of: request.tables)
+        case .definitions: snapshot = try database.state(of: request.tables)
+        case .scope(let own):
+            scope = own
+            snapshot = try await own.snapshot(of: request.tables).only(request.tables)
+        case .endpoint(let scan):
+            let table = SQLState.Table(
+                name: request.tables?.first { $0.lowercased() == scan.table.lowercased() }
+                    ?? scan.table,
+                schema: Data(
+                    ArrowIPC.encodeEncapsulatedSchema(try await host.schema(ofEndpoint: scan))),
+                rowCount: 0, isCountedByScan: true)
+            return SQLState(
+                id: try add(.endpoint(scan, host), for: token), index: scan.pinnedIndex ?? 0,
+                tables: [table])
         }
-        guard scope != nil || request.transaction == nil else {
-            throw FlightError(.cancelled, "the statement has ended")
-        }
-        let opened: DatabaseState
-        do {
-            opened =
-                try scope?.snapshot(of: request.tables).only(request.tables)
-                ?? database.state(of: request.tables)
-        } catch let error as DatabaseError {
-            throw error.status
-        }
-        let id = state.withLockedValue { state in
-            state.lastID += 1
-            state.states[state.lastID] = Opened(tables: opened, scope: scope)
-            return state.lastID
+        let rows = SnapshotRows(snapshot, of: database)
+        let tables = try snapshot.outlines.map { table in
+            let (rowCount, isExact) = try rows.knownRowCount(of: table.askedName)
+            return SQLState.Table(
+                name: table.askedName,
+                schema: Data(ArrowIPC.encodeEncapsulatedSchema(table.schema)), rowCount: rowCount,
+                isCountedByScan: !isExact || scope?.recordsReads == true)
         }
         return SQLState(
-            id: id, index: opened.index,
-            tables: opened.outlines.map { table in
-                SQLState.Table(
-                    name: table.askedName,
-                    schema: Data(ArrowIPC.encodeEncapsulatedSchema(table.schema)),
-                    rowCount: table.rowCount, isCountedByScan: scope?.recordsReads ?? false)
-            })
+            id: try add(.snapshot(snapshot, scope), for: token), index: snapshot.index,
+            tables: tables)
     }
+
+    /// Keeps tables open, unless the statement has ended while they were captured: nothing would close them then.
+    private func add(_ opened: Opened, for token: String) throws -> UInt64 {
+        try state.withLockedValue { state in
+            guard state.sources[token] != nil else { throw Self.ended }
+            state.lastID += 1
+            state.states[state.lastID] = opened
+            return state.lastID
+        }
+    }
+
+    private static let ended = FlightError(.cancelled, "the statement has ended")
 
     package func doGet(
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
@@ -101,41 +124,64 @@ package final class SQLTables: FlightService {
             throw FlightError(.notFound, "the state \(request.state) isn't open")
         }
         do {
-            // A condition that doesn't fit the table's columns counts as none, both here and in the scan.
-            opened.scope?.recordScan(
-                of: try opened.tables.outline(of: request.table), condition: request.condition)
-            let scan = try scan(request, of: opened.tables)
-            try await writer.write(FlightData(schema: scan.schema))
-            while let (batch, place) = try scan.nextStored() {
-                guard let place, let directory = database.tableDirectory else {
-                    try await writer.write(FlightData(batch: batch))
-                    continue
+            switch opened {
+            case .snapshot(let snapshot, let scope):
+                // A condition that doesn't fit the table's columns counts as none, both here and in the scan.
+                scope?.recordScan(
+                    of: try snapshot.outline(of: request.table), condition: request.condition)
+                try await write(request, of: snapshot, to: writer)
+            case .endpoint(let endpoint, let host):
+                let (scan, schema) = try Self.begin(request, in: endpoint, database.schema(of:))
+                try await writer.write(FlightData(schema: schema))
+                try await host.scan(scan) {
+                    try await writer.write(FlightData(batch: $0))
                 }
-                // The state keeps the file where it is.
-                let rows = SQLStoredRows(
-                    path: "\(directory)/\(place.file)", batch: place.batch, row: place.row,
-                    rowCount: batch.rowCount)
-                try await writer.write(FlightData(appMetadata: try ByteBuffer(json: rows)))
             }
         } catch let error as DatabaseError {
             throw error.status
         }
     }
 
-    private func scan(
-        _ request: SQLScanRequest, of opened: DatabaseState
-    ) throws(DatabaseError) -> TableScan {
-        var scan = ScanRequest(table: request.table)
+    /// Sends this node's rows, and then those of the remote shards.
+    private func write(
+        _ request: SQLScanRequest, of snapshot: DatabaseState, to writer: FlightWriter<FlightData>
+    ) async throws {
+        let (request, scan) = try Self.begin(request, in: ScanRequest(table: request.table)) {
+            (request) throws(DatabaseError) in try database.scan(request, of: snapshot)
+        }
+        try await writer.write(FlightData(schema: scan.schema))
+        while let (batch, place) = try scan.nextStored() {
+            guard let place, let directory = database.tableDirectory else {
+                try await writer.write(FlightData(batch: batch))
+                continue
+            }
+            // The state keeps the file where it is.
+            let rows = SQLStoredRows(
+                path: "\(directory)/\(place.file)", batch: place.batch, row: place.row,
+                rowCount: batch.rowCount)
+            try await writer.write(FlightData(appMetadata: try ByteBuffer(json: rows)))
+        }
+        try await SnapshotRows(snapshot, of: database).scanRemote(request) {
+            try await writer.write(FlightData(batch: $0))
+        }
+    }
+
+    /// Narrows a scan to DuckDB's columns and condition, and calls `body` with it; again without the condition if that is refused.
+    private static func begin<Result>(
+        _ request: SQLScanRequest, in whole: ScanRequest,
+        _ body: (ScanRequest) throws(DatabaseError) -> Result
+    ) throws(DatabaseError) -> (ScanRequest, Result) {
+        var scan = whole
         scan.columns = request.columns
         scan.isUnordered = true
         scan.condition = request.condition
         scan.isConditionLoose = true
         do throws(DatabaseError) {
-            return try database.scan(scan, of: opened)
+            return (scan, try body(scan))
         } catch  where scan.condition != nil && error.code == .invalidArgument {
             // It only says which rows may be left out, and DuckDB may mean something else by it than a ticket does.
             scan.condition = nil
-            return try database.scan(scan, of: opened)
+            return (scan, try body(scan))
         }
     }
 }

@@ -346,8 +346,8 @@ def test_rows_are_found_after_the_type_of_the_partition_column_has_changed(node,
 @pytest.mark.parametrize(
     ("action", "words"),
     [
-        ("set partitioned by (id)", "SET PARTITIONED BY isn't supported.*Create a new table"),
-        ("set (partition_by = 'id')", r"SET \(partition_by\) isn't supported.*Create a new table"),
+        ("set partitioned by (id)", "already partitioned by.*new table"),
+        ("set (partition_by = 'id')", "already partitioned by.*new table"),
         ("reset partitioned by", "RESET PARTITIONED BY isn't supported"),
         ('rename column region to "a,b"', "partition"),
         ('rename column region to "*"', "partition"),
@@ -357,6 +357,33 @@ def test_the_partition_key_cannot_be_changed(node, sales, action, words):
     with pytest.raises(REFUSED, match=words):
         sql(node, f"alter table {sales} {action}")
     assert keys(node, sales) == (["region", "id"], ["region"])
+
+
+def test_an_ordinary_table_is_partitioned_and_keeps_its_rows(node, table):
+    sql(node, f"create table {table} {COLUMNS}")
+    sql(node, f"insert into {table} select range // 3, range % 3, 100 from range(60)")
+    before = shard_rows(node)
+    sql(node, f"alter table {table} set partitioned by (Region)")
+    assert keys(node, table) == (["region", "id"], ["region"])
+    assert shards_grown(node, before) > 1
+    assert tuples(read(node, table)) == SALES
+    assert_found_by_key(node, table, "region")
+    sql(node, f"alter table if exists {table}_missing set partitioned by (id)")
+
+
+@pytest.mark.parametrize(
+    ("body", "words"),
+    [
+        ({"partition_by": "budget"}, "not in the primary key"),
+        ({"partition_by": "*"}, "without a primary key"),
+        ({"partition_by": ["region"]}, "must be a string"),
+        ({"partition_by": "region", "rename_to": "other"}, "can't be combined"),
+    ],
+)
+def test_an_invalid_partition_key_leaves_the_table_ordinary(node, regions, body, words):
+    with pytest.raises(REFUSED, match=words):
+        act(node, "alter_table", {"table": regions, **body})
+    assert keys(node, regions) == (["region"], None)
 
 
 # Bulk ingestion

@@ -86,14 +86,28 @@ import Testing
         ("create table t (a int) with (partition_by = '*,a')", "combine *"),
         ("create table t partitioned by (a) as select 1 as a", "without a primary key"),
         ("create table t as select 1 as a partitioned by (*)", "before AS"),
-        ("alter table t set partitioned by (a)", "SET PARTITIONED BY isn't supported; a table's"),
+        ("alter table t set partitioned by a", "in parentheses"),
+        ("alter table t set partitioned by (year(a))", "expression year(a)"),
+        ("alter table t set partitioned by (a), add b int", "separate statements"),
+        ("alter table t set (partition_by = 'a', partition_by = 'b')", "more than once"),
         ("alter table t reset partitioned by", "RESET PARTITIONED BY isn't supported; a table's"),
-        ("alter table t set (x = 1, partition_by = 'a')", "SET (partition_by) isn't supported"),
+        ("alter table t set (x = 1, partition_by = 'a')", "option x"),
         ("alter table t reset (partition_by)", "RESET (partition_by) isn't supported"),
     ])
     func `a malformed or unsupported clause is refused`(sql: String, words: String) {
         let error = #expect(throws: FlightError.self) { try creation(sql) }
         #expect(error?.message.contains(words) == true, "\(error?.message ?? "")")
+    }
+
+    @Test(arguments: [
+        ("set partitioned by (a, B);", SQLPartitionKey.columns(["a", "B"])),
+        ("SET PARTITIONED BY (*)", .keyless),
+        ("set (partition_by = 'a, b')", .columns(["a", "b"])),
+    ])
+    func `an existing table gets a partition key`(action: String, key: SQLPartitionKey) throws {
+        #expect(
+            try SQLChange("alter table if exists t \(action)", keys: { _ in nil })
+                == .partition(table: "t", by: key, ifExists: true))
     }
 
     private func metadata(_ key: SQLPartitionKey, primaryKey: [String]) throws -> ArrowMetadata {

@@ -39,6 +39,16 @@ package struct DatabaseTransaction: Sendable {
         var deletedKeys: [ArrowRecordBatch] = []
     }
 
+    /// A write in the form that the table stores, with the remote rows that decide its outcome.
+    package struct PreparedWrite: Sendable {
+        fileprivate var table: String
+        fileprivate var operation: RowOperation
+        fileprivate var rows: ArrowRecordBatch
+        fileprivate var keys: ArrowRecordBatch
+        /// For an insert or a delete: the rows in remote shards that have one of the keys.
+        fileprivate var remoteRows: ArrowRecordBatch?
+    }
+
     private let database: Database
     /// The tables as they were when the transaction began.
     private let snapshot: DatabaseState
@@ -48,35 +58,57 @@ package struct DatabaseTransaction: Sendable {
     /// that its isolation level validates.
     package var reads: ReadSet
     private var changes: [String: Changes] = [:]
+    /// The remote shards as the transaction sees them.
+    private var remote: MaskedShards? { didSet { state.remote = remote } }
     /// The size of the rows that it has changed.
     package private(set) var byteCount = 0
 
-    /// Begins with the tables as they are now.
+    /// Begins with a snapshot.
     ///
-    /// - Parameter tables: the only tables that it uses, as SQL names them; nil for all.
-    package init(_ database: Database, tables: [String]? = nil) throws(DatabaseError) {
+    /// - Parameter snapshot: the only tables that the transaction uses, by their own names.
+    package init(_ database: Database, snapshot: DatabaseState) {
         self.database = database
-        let captured = try database.state(of: tables)
-        snapshot = tables == nil ? captured : captured.byOwnNames
+        self.snapshot = snapshot
         state = snapshot
         reads = ReadSet(index: snapshot.index)
+        remote = snapshot.remote.map(MaskedShards.init)
+    }
+
+    /// Begins with all tables as they are now, in a database that isn't distributed.
+    package init(_ database: Database) throws(DatabaseError) {
+        self.init(database, snapshot: try database.state(of: nil))
     }
 
     /// Whether there is nothing to write.
     package var isEmpty: Bool { changes.isEmpty }
 
+    /// Converts a write of at least one row, and looks up its keys in the remote shards if its outcome depends on them. The result
+    /// is valid until the transaction's next write.
+    package func prepare(_ write: TableWrite) async throws -> PreparedWrite {
+        var prepared = try converted(write)
+        let table = try captured(write.table).table
+        if write.operation != .upsert, table.isKeyed, let remote = state.remote(of: table) {
+            prepared.remoteRows = try await remote.rows(withKeys: prepared.keys, of: table.name)
+        }
+        return prepared
+    }
+
+    /// Prepares and makes a change, in a transaction without remote shards.
+    package mutating func write(_ write: TableWrite) throws(DatabaseError) -> Int {
+        precondition(remote == nil, "a write to remote shards must be prepared")
+        _ = try captured(write.table)
+        return write.rows.rowCount == 0 ? 0 : try apply(converted(write))
+    }
+
     /// Makes a change that only the transaction sees. If it throws, it has changed nothing.
     ///
     /// - Returns: how many rows were written, or, by a delete, how many there were.
     /// - Throws: a conflict if this node has already applied another write of one of the rows.
-    package mutating func write(_ write: TableWrite) throws(DatabaseError) -> Int {
-        guard let captured = state.tables[write.table] else {
-            throw Catalog.noTable(JSONValue.quoted(write.table))
-        }
+    package mutating func apply(_ write: PreparedWrite) throws(DatabaseError) -> Int {
+        let captured = try captured(write.table)
         let (table, outline) = (captured.table, try state.outline(of: write.table))
         var capture = captured.capture
-        guard write.rows.rowCount > 0 else { return 0 }
-        let (batch, layout) = try Self.convert(write, for: table, database.configuration)
+        let (batch, keys) = (write.rows, write.keys)
         let changedByteCount = byteCount + batch.byteCount
         guard changedByteCount <= Self.byteCountMax else {
             throw DatabaseError(
@@ -91,7 +123,6 @@ package struct DatabaseTransaction: Sendable {
         // An insert stays one, so that a concurrent insert of its key is reported as a duplicate. After a delete, the table may
         // still have the key until the commit.
         let staysInsert = write.operation == .insert && changes.deletedKeys.isEmpty
-        let keys = batch.select(table.keyPositions(in: layout))
         var written = ReadSet(index: snapshot.index)
         written.add(definitionOf: outline)
         if table.isKeyed, !staysInsert { written.add(keys: keys, of: outline) }
@@ -100,13 +131,28 @@ package struct DatabaseTransaction: Sendable {
         do throws(StoreError) {
             switch write.operation {
             case .upsert: try capture.upsert(batch, keyColumns: table.keyPositions)
-            case .insert: try capture.insert(batch, keyColumns: table.keyPositions)
+            case .insert:
+                // With these rows, the insert fails just as it does for a local duplicate.
+                if let rows = write.remoteRows, rows.rowCount > 0 {
+                    try capture.upsert(rows, keyColumns: table.keyPositions)
+                }
+                try capture.insert(batch, keyColumns: table.keyPositions)
             case .delete:
                 rowCount = try capture.delete(keys, keyColumns: Array(keys.columns.indices))
+                if let rows = write.remoteRows, rows.rowCount > 0 {
+                    // A repeated key finds its row twice.
+                    var distinct = TableCapture.empty
+                    try distinct.upsert(rows, keyColumns: table.keyPositions)
+                    rowCount += distinct.rowCount
+                }
                 changes.deletedKeys.append(keys)
             }
         } catch {
             throw DatabaseError(error, table: table.name)
+        }
+        if table.isKeyed, var masked = remote {
+            try masked.hide(keys, of: table)
+            remote = masked
         }
         if write.operation != .delete {
             changes.chunks.append((capture.chunkCount - 1, staysInsert ? .insert : .upsert))
@@ -118,9 +164,9 @@ package struct DatabaseTransaction: Sendable {
         return rowCount
     }
 
-    /// Removes all rows of a table without a primary key, and returns how many there were. Any concurrent write to the table
-    /// is then a conflict, because the commit would remove its rows too.
-    package mutating func empty(_ name: String) throws(DatabaseError) -> Int {
+    /// Removes all rows of a table without a primary key. Any concurrent write to the table is then a conflict, because the
+    /// commit would remove its rows too.
+    package mutating func empty(_ name: String) throws(DatabaseError) {
         try database.features.require(.tableReplacement, for: "emptying a table in a transaction")
         let outline = try state.outline(of: name)
         precondition(outline.primaryKey.isEmpty, "rows with a key are deleted by key")
@@ -130,32 +176,49 @@ package struct DatabaseTransaction: Sendable {
         reads.formUnion(written)
         changes[outline.name] = Changes(isEmptied: true)
         state.tables[outline.name]?.capture = .empty
-        return outline.rowCount
+        remote?.hideAll(of: outline.name)
+    }
+
+    /// What the leader has to validate and apply, for a transaction without remote shards.
+    package func commit() throws(DatabaseError) -> Commit {
+        precondition(remote == nil, "the reads of remote shards must be completed")
+        return try commit(reads: reads.completed(from: snapshot))
     }
 
     /// What the leader has to validate and apply.
-    package func commit() throws(DatabaseError) -> Commit {
-        var commit = Commit(reads: try completedReads(), writes: try writes())
+    ///
+    /// - Parameter reads: the result of `completedReads()`.
+    package func commit(reads: ReadSet) throws(DatabaseError) -> Commit {
+        var commit = Commit(reads: reads, writes: try writes())
         commit.emptiedTables = changes.filter(\.value.isEmptied).keys.sorted()
         return commit
     }
 
     /// `reads`, in the form that the leader validates.
-    package func completedReads() throws(DatabaseError) -> ReadSet {
-        try reads.completed(from: snapshot)
+    package func completedReads() async throws -> ReadSet {
+        try await reads.completed(from: snapshot).completed(fromRemoteShardsOf: snapshot)
+    }
+
+    private func captured(_ name: String) throws(DatabaseError) -> DatabaseState.Captured {
+        guard let captured = state.tables[name] else {
+            throw Catalog.noTable(JSONValue.quoted(name))
+        }
+        return captured
     }
 
     /// The rows as the table has them.
-    private static func convert(
-        _ write: TableWrite, for table: Table, _ configuration: DatabaseConfiguration
-    ) throws(DatabaseError) -> (ArrowRecordBatch, BatchLayout) {
+    private func converted(_ write: TableWrite) throws(DatabaseError) -> PreparedWrite {
+        let table = try captured(write.table).table
         let writer = try TableWriter(
-            table: table, schema: write.rows.schema, configuration: configuration,
+            table: table, schema: write.rows.schema, configuration: database.configuration,
             tableIDs: { _ in [] })
         guard let payload = try writer.encode(write),
             case .write(let command) = try CommandDecoder.decode(payload)
         else { throw DatabaseError(.internalError, "a batch could not be encoded as a write") }
-        return (try table.batch(command), command.layout)
+        let rows = try table.batch(command)
+        return PreparedWrite(
+            table: write.table, operation: write.operation, rows: rows,
+            keys: rows.select(table.keyPositions(in: command.layout)))
     }
 
     /// What all changes together come to.

@@ -146,4 +146,33 @@ package struct ReadSet: Sendable {
         }
         return completed
     }
+
+    /// The same for the rows in the snapshot's remote shards.
+    func completed(fromRemoteShardsOf snapshot: DatabaseState) async throws -> ReadSet {
+        struct Widened: Error {}
+        var completed = self
+        for (name, reads) in tables where !reads.conditions.isEmpty {
+            guard let table = snapshot.tables[name]?.table, table.isKeyed,
+                let remote = snapshot.remote(of: table)
+            else { continue }
+            var reads = reads
+            do {
+                for condition in reads.conditions where condition.bound(to: table.keySchema) == nil
+                {
+                    var request = ScanRequest(table: table.name)
+                    request.columns = table.primaryKey
+                    request.isUnordered = true
+                    (request.condition, request.parameters) = (condition.text, condition.parameters)
+                    try await remote.scan(request) { keys in
+                        reads.add(keys: keys)
+                        if reads.isWhole { throw Widened() }
+                    }
+                }
+            } catch  where reads.isWhole {
+                // No more keys are needed.
+            }
+            completed.tables[name] = reads
+        }
+        return completed
+    }
 }

@@ -73,13 +73,16 @@ final class NodeTable: SQLTableSource {
         self.client = client
     }
 
+    /// The condition that its scans apply.
+    var scanCondition: String? { condition.withLockedValue { $0 } }
+
     /// Has scans that begin from now on leave out what doesn't meet a condition.
     func narrow(to condition: String?) { self.condition.withLockedValue { $0 = condition } }
 
     func read(_ columns: [Int]) -> any SQLBatchSource {
         let request = SQLScanRequest(
             state: stateID, table: name, columns: columns.map { schema.fields[$0].name },
-            condition: condition.withLockedValue { $0 })
+            condition: scanCondition)
         let batches = NodeBatches(client, readsFiles: true) { () throws(FlightError) in
             FlightTicket(try ByteBuffer(json: request))
         }

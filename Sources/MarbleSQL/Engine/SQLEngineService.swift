@@ -13,6 +13,7 @@ package final class SQLEngineService: FlightService {
     private let node: NodeTables
     private let threads: StatementThreads
     private let parser: SQLParser
+    private let rowwiseQueries: RowwiseQueries
 
     /// - Parameters:
     ///   - database: has no threads of its own.
@@ -28,6 +29,7 @@ package final class SQLEngineService: FlightService {
         self.node = NodeTables(client: node)
         threads = StatementThreads(countMax: statementCountMax)
         parser = SQLParser(database: database, threads: threads)
+        rowwiseQueries = RowwiseQueries(database: database, threads: threads)
     }
 
     /// The address space that the thread of a statement reserves.
@@ -36,12 +38,22 @@ package final class SQLEngineService: FlightService {
     package func doAction(
         _ action: FlightAction, writer: FlightWriter<FlightResult>, context: FlightCallContext
     ) async throws {
-        guard action.type == SQLRequest.describeAction else {
-            throw FlightError(.unimplemented, "unknown action \(action.type)")
+        switch action.type {
+        case SQLRequest.describeAction:
+            let description = try await describe(action.body.decoded(SQLRequest.self))
+            try await writer.write(FlightResult(body: try ByteBuffer(json: description)))
+        case SQLRequest.rowwiseScanAction:
+            guard let scan = try await rowwiseScan(action.body.decoded(SQLRequest.self)) else {
+                return
+            }
+            try await writer.write(FlightResult(body: try ByteBuffer(json: scan)))
+        default: throw FlightError(.unimplemented, "unknown action \(action.type)")
         }
-        let request = try action.body.decoded(SQLRequest.self)
+    }
+
+    private func describe(_ request: SQLRequest) async throws -> SQLDescription {
         let parameters = try request.parameterRows()
-        let description = try await withQuery(request, parameters) { query, _ in
+        return try await withQuery(request, parameters) { query, _ in
             try await self.step(query) {
                 SQLDescription(
                     schema: Data(
@@ -50,7 +62,26 @@ package final class SQLEngineService: FlightService {
                         ArrowIPC.encodeEncapsulatedSchema(try query.parameterSchema())))
             }
         }
-        try await writer.write(FlightResult(body: try ByteBuffer(json: description)))
+    }
+
+    private func rowwiseScan(_ request: SQLRequest) async throws -> SQLRowwiseScan? {
+        guard let tree = try await parser.tree(ofQuery: request.sql),
+            let name = try await rowwiseQueries.table(of: tree)
+        else { return nil }
+        let syntax = SQLSyntax([tree], parameters: Self.constants(try request.parameterRows()))
+        guard !syntax.readsAnyTable else { return nil }
+        let state = try await node.open(
+            SQLStateRequest(tables: [name], transaction: request.transaction))
+        await node.close(state)
+        guard let table = state.tables.first else { return nil }
+        let source = try node.source(table, of: state, comparisons: syntax.conditions[name] ?? [])
+        return SQLRowwiseScan(table: name, condition: source.scanCondition)
+    }
+
+    /// The values that conditions may use. Conditions are found for one run only.
+    private static func constants(_ parameters: ArrowRecordBatch?) -> [SQLConstant?] {
+        guard let parameters, parameters.rowCount == 1 else { return [] }
+        return parameters.columns.map { SQLConstant($0) }
     }
 
     package func doGet(
@@ -101,12 +132,8 @@ package final class SQLEngineService: FlightService {
         _ request: SQLRequest, _ parameters: ArrowRecordBatch?,
         _ body: (SQLQuery, SQLState) async throws -> Result
     ) async throws -> Result {
-        // Conditions are found for one run only.
-        let constants = parameters.map { batch in
-            batch.rowCount == 1 ? batch.columns.map { SQLConstant($0) } : []
-        }
         let change = request.change
-        let (sql, syntax) = try await parser.check(request, parameters: constants ?? [])
+        let (sql, syntax) = try await parser.check(request, parameters: Self.constants(parameters))
         let names = syntax.tables + (change?.tables ?? [])
         let state = try await node.open(
             SQLStateRequest(

@@ -45,6 +45,12 @@ final class SQLParser: Sendable {
         return (request.sql, SQLSyntax(main, others: others, parameters: parameters))
     }
 
+    /// The checked tree of a query; nil for any other statement, such as `EXPLAIN`.
+    func tree(ofQuery sql: String) async throws -> SQLSyntaxTree? {
+        guard try SQLAllowList.Reading(sql).query?.exact == sql.exact else { return nil }
+        return try await trees(of: sql)?.first
+    }
+
     private func requiredTrees(of query: String) async throws -> [SQLSyntaxTree] {
         guard let trees = try await trees(of: query) else { throw SQLAllowList.unsupported(query) }
         return trees

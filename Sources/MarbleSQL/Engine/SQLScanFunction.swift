@@ -71,7 +71,7 @@ enum SQLScanFunction {
         } catch {
             return duckdb.bind_set_error(info, "table \"\(source.name)\": \(error.message)")
         }
-        duckdb.bind_set_cardinality(info, idx_t(source.rowCount), true)
+        duckdb.bind_set_cardinality(info, idx_t(source.rowCount), !source.isCountedByScan)
         duckdb.bind_set_bind_data(
             info, Unmanaged.passRetained(Binding(source, database)).toOpaque()
         ) { if let data = $0 { Unmanaged<Binding>.fromOpaque(data).release() } }

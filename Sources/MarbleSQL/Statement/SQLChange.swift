@@ -16,6 +16,8 @@ package enum SQLChange: Sendable, Equatable {
     case drop(table: String, ifExists: Bool)
     case alter(SQLAlteration)
     case rename(table: String, to: String, ifExists: Bool)
+    /// An ordinary table becomes partitioned.
+    case partition(table: String, by: SQLPartitionKey, ifExists: Bool)
     /// ``SQLTransactionMode`` has its options.
     case begin
     case commit
@@ -26,7 +28,7 @@ package enum SQLChange: Sendable, Equatable {
         switch self {
         case .query, .begin, .commit, .rollback: nil
         case .alter(let alteration): alteration.table
-        case .rename(let table, _, _): table
+        case .rename(let table, _, _), .partition(let table, _, _): table
         case .insert(let insert): insert.table
         case .update(let rows), .delete(let rows): rows.table
         case .truncate(let table, _), .drop(let table, _): table

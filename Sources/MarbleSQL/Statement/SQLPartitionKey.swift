@@ -1,7 +1,7 @@
 package import MarbleArrow
 package import MarbleFlight
 
-/// The partition key that a `CREATE TABLE` specifies.
+/// The partition key that a `CREATE TABLE` or `ALTER TABLE` specifies.
 package enum SQLPartitionKey: Sendable, Equatable {
     /// `*`, for a table without a primary key.
     case keyless
@@ -16,7 +16,7 @@ package enum SQLPartitionKey: Sendable, Equatable {
         to schema: ArrowSchema, primaryKey: [String]
     ) throws(FlightError) -> ArrowSchema {
         var metadata = schema.metadata
-        metadata["marble.partition_by"] = try metadataValue(schema, primaryKey)
+        metadata["marble.partition_by"] = try value(for: schema, primaryKey: primaryKey)
         // A client that copies the table with its schema needs both keys.
         if !primaryKey.isEmpty, primaryKey.allSatisfy(Self.isListable) {
             metadata["marble.primary_key"] = primaryKey.joined(separator: ",")
@@ -24,8 +24,11 @@ package enum SQLPartitionKey: Sendable, Equatable {
         return ArrowSchema(schema.fields, metadata: metadata)
     }
 
-    private func metadataValue(
-        _ schema: ArrowSchema, _ primaryKey: [String]
+    /// The value of the option `marble.partition_by`.
+    ///
+    /// - Throws: `invalidArgument` if the table can't have this partition key.
+    package func value(
+        for schema: ArrowSchema, primaryKey: [String]
     ) throws(FlightError) -> String {
         let remedy =
             primaryKey.isEmpty

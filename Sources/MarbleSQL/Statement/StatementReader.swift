@@ -358,7 +358,9 @@ struct StatementReader {
         guard action < end else {
             throw .syntax("expected an action after the table name in ALTER TABLE")
         }
-        try TableClauses(tokens: tokens).checkAlteration(at: action)
+        if let key = try TableClauses(tokens: tokens).partitionKey(setAt: action) {
+            return .partition(table: table, by: key, ifExists: ifExists)
+        }
         let word = tokens.tokens[action].kind
         position += 1
         _ = skip("COLUMN")
@@ -379,7 +381,7 @@ struct StatementReader {
         else {
             throw .unsupported(
                 "ALTER TABLE … \(tokens.text(action..<end))",
-                "ALTER TABLE can add, drop and rename columns, change their types, and rename the table"
+                "ALTER TABLE can add, drop and rename columns, change their types, and rename the table or partition it"
             )
         }
         let clauses = ColumnClauses(tokens: tokens)

@@ -24,9 +24,7 @@ struct TableClauses {
                 break
             }
         }
-        guard keys.count <= 1 else {
-            throw .syntax("the partition key is specified more than once; keep one of them")
-        }
+        guard keys.count <= 1 else { throw Self.repeatedKey }
         return keys.first
     }
 
@@ -41,24 +39,38 @@ struct TableClauses {
         )
     }
 
-    /// Refuses an action of `ALTER TABLE` that sets or resets the partition key.
-    func checkAlteration(at action: Int) throws(FlightError) {
-        guard tokens.isWord(action, "SET", "RESET") else { return }
+    /// The partition key that an action of `ALTER TABLE` sets; nil for an action that isn't about the partition key.
+    func partitionKey(setAt action: Int) throws(FlightError) -> SQLPartitionKey? {
+        guard tokens.isWord(action, "SET", "RESET") else { return nil }
         var position = action + 1
-        let clause: String
-        if isPartitionClause(position) {
-            clause = "PARTITIONED BY"
-        } else if let items = try? takeList(at: &position, after: "SET"),
-            items.contains(where: { isPartitionOption($0.lowerBound) })
-        {
-            clause = "(\(Self.partitionOption))"
-        } else {
-            return
+        var options: [Range<Int>] = []
+        if !isPartitionClause(position) {
+            options = (try? takeList(at: &position, after: "SET")) ?? []
+            guard options.contains(where: { isPartitionOption($0.lowerBound) }) else { return nil }
         }
-        throw .unsupported(
-            "ALTER TABLE … \(tokens.text(action..<action + 1).uppercased()) \(clause)",
-            "a table's partitioning is fixed when it is created. Create a new table with the partitioning that you need, copy the rows into it, and rename it"
-        )
+        let clause = options.isEmpty ? "PARTITIONED BY" : "(\(Self.partitionOption))"
+        guard tokens.isWord(action, "SET") else {
+            throw .unsupported(
+                "ALTER TABLE … RESET \(clause)",
+                "a table's partitioning can't be removed. Create an ordinary table, copy the rows into it, and rename it"
+            )
+        }
+        var keys = try options.map { (item) throws(FlightError) in try option(item) }
+        if options.isEmpty {
+            position += 2
+            keys = [try partitionKey(takeList(at: &position, after: clause))]
+        }
+        guard keys.count == 1 else { throw Self.repeatedKey }
+        guard position == tokens.tokens.count else {
+            throw .syntax(
+                "expected the end of the statement after SET \(clause); run other actions as separate statements"
+            )
+        }
+        return keys.first
+    }
+
+    private static var repeatedKey: FlightError {
+        .syntax("the partition key is specified more than once; keep one of them")
     }
 
     private func isPartitionClause(_ position: Int) -> Bool {

@@ -36,21 +36,22 @@ struct RowChangeRun: Sendable {
         let search = try SQLRowSearch(insert, of: table)
         let operation: RowOperation = insert.isReplacing || search.isDependent ? .upsert : .insert
         if !search.isDependent, let rows = insert.rows(for: table, parameters) {
-            return try write(rows, operation, to: table)
+            return try await write(rows, operation, to: table)
         }
         if search.isDependent, hasSeveralRuns { return try await performEach() }
         let found = try await sql.findRows(search.text, search.change, parameters, in: scope)
         // Each run must see the rows of the runs before it.
         if hasSeveralRuns, scope.hasScanned(table) { return try await performEach() }
         let (rows, returned) = Self.split(found, at: table, returns: insert.returning != nil)
-        let stored = try storedForm(of: rows, in: table, keepsStoredValues: search.isDependent)
-        return try write(stored, operation, to: table, returning: returned)
+        let stored = try await storedForm(
+            of: rows, in: table, keepsStoredValues: search.isDependent)
+        return try await write(stored, operation, to: table, returning: returned)
     }
 
     private func perform(_ rows: SQLRows, _ operation: RowOperation) async throws -> SQLChangeResult
     {
         let table = try scope.table(rows.table)
-        if let point = statement.pointChange, let result = try perform(point, table) {
+        if let point = statement.pointChange, let result = try await perform(point, table) {
             return result
         }
         if hasSeveralRuns { return try await performEach() }
@@ -59,8 +60,9 @@ struct RowChangeRun: Sendable {
             sql.host.statementByteCountMax, sql.host.statementRowCountMax
         )
         let rowCountMax = min(byteCountMax / table.byteCountMin(of: rows.columns), keyCountMax)
-        let search = SQLRowSearch(
-            rows, of: table, rowCountMax: table.rowCount > rowCountMax ? rowCountMax : nil)
+        let mayExceed =
+            table.rowCount > rowCountMax || sql.host.database.isDistributed(table: table.name)
+        let search = SQLRowSearch(rows, of: table, rowCountMax: mayExceed ? rowCountMax : nil)
         let found = try await sql.findRows(search.text, search.change, parameters, in: scope)
         guard found.rowCount <= rowCountMax else {
             throw SQLService.statementTooLarge(
@@ -72,25 +74,26 @@ struct RowChangeRun: Sendable {
             written = written.select(table.primaryKey.compactMap { table.schema.index(of: $0) })
         }
         if written.rowCount > 0, table.losesKeyNanoseconds(in: written.schema) {
-            try table.checkKeysAreMicroseconds(scope.keys(of: table))
+            try await scope.scanKeys(of: table, table.checkKeysAreMicroseconds)
         }
-        let stored = try storedForm(of: written, in: table, keepsStoredValues: operation == .upsert)
-        return try write(stored, operation, to: table, returning: returned)
+        let stored = try await storedForm(
+            of: written, in: table, keepsStoredValues: operation == .upsert)
+        return try await write(stored, operation, to: table, returning: returned)
     }
 
     /// Changes rows by their keys, without DuckDB; nil if it has to find them.
     private func perform(
         _ point: SQLPointChange, _ table: DatabaseState.TableOutline
-    ) throws -> SQLChangeResult? {
+    ) async throws -> SQLChangeResult? {
         guard let keys = point.keys(of: table, parameters) else { return nil }
-        guard point.assignments != nil else { return try write(keys, .delete, to: table) }
+        guard point.assignments != nil else { return try await write(keys, .delete, to: table) }
         // Two runs may have the same key, and the second must then see the first.
         guard !(point.readsRow && hasSeveralRuns) else { return nil }
-        let (rows, found) = try scope.rows(withKeys: keys, of: table)
+        let (rows, found) = try await scope.rows(withKeys: keys, of: table)
         guard let updated = point.updated(rows, found: found, of: table, parameters) else {
             return nil
         }
-        return try write(updated, .upsert, to: table)
+        return try await write(updated, .upsert, to: table)
     }
 
     /// Runs the statement once for each row of parameters. Each run sees the writes of those before it.
@@ -118,7 +121,7 @@ struct RowChangeRun: Sendable {
                 rowCount: try await sql.host.apply(.truncate(table: table.name), context))
         }
         guard !table.primaryKey.isEmpty else {
-            return SQLChangeResult(rowCount: Int64(try scope.empty(table)))
+            return SQLChangeResult(rowCount: Int64(try await scope.empty(table)))
         }
         let keys = table.primaryKey.map(\.sqlName).joined(separator: ", ")
         let query = "SELECT \(keys) FROM \(table.name.sqlName)"
@@ -141,9 +144,10 @@ struct RowChangeRun: Sendable {
     private func write(
         _ rows: ArrowRecordBatch, _ operation: RowOperation, to table: DatabaseState.TableOutline,
         returning returned: ArrowRecordBatch? = nil
-    ) throws -> SQLChangeResult {
+    ) async throws -> SQLChangeResult {
         SQLChangeResult(
-            rowCount: try scope.write(rows, operation, to: table).map { Int64($0) }, rows: returned)
+            rowCount: try await scope.write(rows, operation, to: table).map { Int64($0) },
+            rows: returned)
     }
 
     /// DuckDB's rows, with the values that it can't represent as the table has them.
@@ -151,14 +155,15 @@ struct RowChangeRun: Sendable {
     /// - Parameter keepsStoredValues: whether the rows were made of the table's rows with the same keys.
     private func storedForm(
         of rows: ArrowRecordBatch, in table: DatabaseState.TableOutline, keepsStoredValues: Bool
-    ) throws -> ArrowRecordBatch {
+    ) async throws -> ArrowRecordBatch {
         guard rows.rowCount > 0 else { return rows }
-        func find(_ keys: ArrowRecordBatch) throws -> (rows: ArrowRecordBatch, found: [Int]) {
-            try scope.rows(withKeys: keys, of: table)
+        func find(_ keys: ArrowRecordBatch) async throws -> (rows: ArrowRecordBatch, found: [Int]) {
+            try await scope.rows(withKeys: keys, of: table)
         }
         let canKeep = keepsStoredValues && !table.primaryKey.isEmpty
-        let rows = try table.withValuesOfTexts(table.withDurations(rows), canKeep ? find : nil)
-        return canKeep && table.hasNanoseconds ? try table.withNanoseconds(rows, find) : rows
+        let rows = try await table.withValuesOfTexts(
+            table.withDurations(rows), canKeep ? find : nil)
+        return canKeep && table.hasNanoseconds ? try await table.withNanoseconds(rows, find) : rows
     }
 }
 

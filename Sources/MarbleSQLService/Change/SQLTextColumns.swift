@@ -9,8 +9,8 @@ extension DatabaseState.TableOutline {
     ///   that is the stored value's stands for that value. Nil if the rows aren't made of stored ones.
     func withValuesOfTexts(
         _ rows: ArrowRecordBatch,
-        _ find: ((ArrowRecordBatch) throws -> (rows: ArrowRecordBatch, found: [Int]))?
-    ) throws -> ArrowRecordBatch {
+        _ find: ((ArrowRecordBatch) async throws -> (rows: ArrowRecordBatch, found: [Int]))?
+    ) async throws -> ArrowRecordBatch {
         let texts = rows.schema.fields.enumerated().compactMap { position, field -> (Int, Int)? in
             guard field.type == .utf8, let own = schema.index(of: field.name),
                 ArrowConversion(from: .utf8, to: schema.fields[own].type) == nil,
@@ -48,7 +48,7 @@ extension DatabaseState.TableOutline {
         for (position, own) in texts where keyPositions.contains(own) {
             try convert(position, own, stored: nil)
         }
-        let stored = try find?(
+        let stored = try await find?(
             keys(of: ArrowRecordBatch(schema: ArrowSchema(fields), columns: columns)))
         for (position, own) in texts where !keyPositions.contains(own) {
             try convert(position, own, stored: stored)

@@ -58,19 +58,17 @@ extension DatabaseState.TableOutline {
     }
 
     /// Throws if a key has nanoseconds, because DuckDB's rows would then name another key.
-    func checkKeysAreMicroseconds(_ keys: TableScan) throws {
-        while let batch = try keys.next() {
-            for (field, column) in zip(batch.schema.fields, batch.columns)
-            where field.type.hasNanoseconds {
-                for row in 0..<column.length {
-                    guard case .int(let value) = column.value(at: row), value % 1000 != 0 else {
-                        continue
-                    }
-                    throw FlightError(
-                        .unimplemented,
-                        "the key column \"\(field.name)\" has values with nanoseconds, which SQL rounds to microseconds; update or delete these rows with do_put"
-                    )
+    func checkKeysAreMicroseconds(_ batch: ArrowRecordBatch) throws {
+        for (field, column) in zip(batch.schema.fields, batch.columns)
+        where field.type.hasNanoseconds {
+            for row in 0..<column.length {
+                guard case .int(let value) = column.value(at: row), value % 1000 != 0 else {
+                    continue
                 }
+                throw FlightError(
+                    .unimplemented,
+                    "the key column \"\(field.name)\" has values with nanoseconds, which SQL rounds to microseconds; update or delete these rows with do_put"
+                )
             }
         }
     }
@@ -80,10 +78,10 @@ extension DatabaseState.TableOutline {
     /// - Parameter find: gives the stored rows with some keys, and the positions of those among the keys that there are.
     func withNanoseconds(
         _ rows: ArrowRecordBatch,
-        _ find: (ArrowRecordBatch) throws -> (rows: ArrowRecordBatch, found: [Int])
-    ) throws -> ArrowRecordBatch {
+        _ find: (ArrowRecordBatch) async throws -> (rows: ArrowRecordBatch, found: [Int])
+    ) async throws -> ArrowRecordBatch {
         var byteCountMax = Int.max
-        let (stored, found) = try find(keys(of: rows))
+        let (stored, found) = try await find(keys(of: rows))
         guard !found.isEmpty else { return rows }
         var (fields, columns) = (rows.schema.fields, rows.columns)
         for (position, field) in fields.enumerated() {

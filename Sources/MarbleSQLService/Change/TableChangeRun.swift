@@ -32,6 +32,8 @@ struct TableChangeRun: Sendable {
                 }
                 try await apply(.rename(table: table.name, to: other))
             }
+        case .partition(let name, let key, let ifExists):
+            try await ifThere(ifExists) { try await partition(sql.table(name), by: key) }
         case .alter(let alteration):
             try await ifThere(alteration.ifExists) { try await perform(alteration) }
         default: throw FlightError(.internal, "the statement changes no table")
@@ -132,7 +134,7 @@ struct TableChangeRun: Sendable {
                 var decoder = FlightBatchDecoder(validation: .structure)
                 let request = try SQLRequest(
                     sql: creation.text, change: search, parameters: parameters)
-                try await sql.read(request, in: scope) { data in
+                try await sql.read(request, from: .scope(scope)) { data in
                     if decoder.schema == nil {
                         _ = try decoder.decode(data)
                         guard let found = decoder.schema else { return }
@@ -149,6 +151,19 @@ struct TableChangeRun: Sendable {
     }
 
     // MARK: ALTER TABLE
+
+    private func partition(_ table: DatabaseState.TableOutline, by key: SQLPartitionKey)
+        async throws
+    {
+        let value = try key.value(for: table.schema, primaryKey: table.primaryKey)
+        // The partition key's columns count in the order of the primary key.
+        let columns = table.primaryKey.filter(value.split(separator: ",").map(String.init).contains)
+        let current = try withStatus { () throws(DatabaseError) in
+            try host.database.table(named: table.name).partitionBy
+        }
+        guard current != columns else { return }
+        try await apply(.partition(table: table.name, by: value))
+    }
 
     /// DuckDB alters a table with the same columns and one row of nulls: what has changed, the table's columns follow.
     private func perform(_ alteration: SQLAlteration) async throws {

@@ -24,7 +24,7 @@ struct TablePublication: Sendable {
                 let rowCount = try await fill(staged, scope)
                 try Task.checkCancellation()
                 // Other tables may change: the new table is a copy of their snapshot, and no write to them is lost.
-                let reads = try scope.reads()?.only(name) ?? ReadSet(index: 0)
+                let reads = try await scope.reads()?.only(name) ?? ReadSet(index: 0)
                 let publication = Commit.Publication(
                     stagingTable: staged, name: name, isReplacing: isReplacing)
                 return (rowCount, Commit(reads: reads, publication: publication))

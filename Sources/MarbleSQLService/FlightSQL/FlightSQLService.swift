@@ -65,6 +65,12 @@ package struct FlightSQLService: Sendable {
                 info.totalRecords = Int64(rows.rowCount)
                 return info
             }
+            if runsChanges,
+                let divided = try await QueryEndpoints(sql: sql)
+                    .info(statement, ticket, descriptor, context)
+            {
+                return divided
+            }
             // The ticket has all of the statement, so that any node can read it.
             let request = try SQLRequest(
                 sql: ticket.sql, parameters: ticket.parameters, transaction: ticket.transaction)
@@ -75,13 +81,21 @@ package struct FlightSQLService: Sendable {
     }
 
     /// A statement as JSON: its ticket is the same.
-    package func info(_ ticket: SQLTicket, _ descriptor: FlightDescriptor) async throws
-        -> FlightInfo
-    {
+    ///
+    /// - Parameter context: nil if only the schema is wanted, so that no snapshot is pinned.
+    package func info(
+        _ ticket: SQLTicket, _ descriptor: FlightDescriptor, _ context: FlightCallContext?
+    ) async throws -> FlightInfo {
         guard case .command(let json) = descriptor else {
             throw FlightError(.internal, "a statement comes as a command")
         }
         let statement = try await sql.statement(ticket.sql)
+        if let context,
+            let divided = try await QueryEndpoints(sql: sql)
+                .info(statement, ticket, descriptor, context)
+        {
+            return divided
+        }
         let change = statement.change
         let schema =
             change == .query || change.returning != nil
@@ -121,10 +135,11 @@ package struct FlightSQLService: Sendable {
             guard request.change == nil else {
                 throw FlightError(.invalidArgument, "the ticket wasn't returned by get_flight_info")
             }
-            try await sql.run(
-                SQLTicket(
-                    sql: request.sql, parameters: request.parameterRows(),
-                    transaction: request.transaction), to: writer, context: context)
+            var ticket = SQLTicket(
+                sql: request.sql, parameters: try request.parameterRows(),
+                transaction: request.transaction)
+            ticket.endpoint = try request.endpointScan()
+            try await sql.run(ticket, to: writer, context: context)
         default:
             let caller = Caller(context)
             guard let ticket = try query(command, caller) else {

@@ -106,7 +106,7 @@ struct IngestRun: Sendable {
         return try await sql.write(in: transaction.name, context) { scope in
             let table = try scope.table(ingest.table)
             var rowCount = 0
-            for rows in batches { rowCount += try scope.write(rows, .upsert, to: table) ?? 0 }
+            for rows in batches { rowCount += try await scope.write(rows, .upsert, to: table) ?? 0 }
             return SQLChangeResult(rowCount: Int64(rowCount))
         }.rowCount ?? 0
     }

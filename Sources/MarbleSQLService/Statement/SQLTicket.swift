@@ -1,15 +1,20 @@
 internal import MarbleArrow
+internal import MarbleDB
 internal import MarbleFlight
 package import MarbleJSON
 internal import NIOCore
 
-/// A statement in a ticket or a command: `{"sql": "…", "params": […], "transaction": "…"}`.
+/// A statement in a ticket or a command: `{"sql": "…", "params": […], "transaction": "…", "endpoints": n}`.
 package struct SQLTicket: Sendable {
     var sql: String
     /// One row with the parameters' values; nil without parameters.
     var parameters: ArrowRecordBatch?
     /// The transaction that it belongs to; nil for a statement of its own.
     var transaction: String?
+    /// The maximum number of endpoints in the flight; for `get_flight_info` only.
+    var endpointCountMax: Int?
+    /// The shards that it reads, if it is one endpoint of a divided query.
+    var endpoint: ScanRequest?
 
     init(sql: String, parameters: ArrowRecordBatch? = nil, transaction: String? = nil) {
         self.sql = sql
@@ -22,6 +27,9 @@ package struct SQLTicket: Sendable {
         let sql = try reader.string("sql")
         let values = reader.value("params")
         transaction = try reader.string("transaction")
+        endpointCountMax = try reader.count("endpoints").map {
+            try Self.endpointCount($0, subject: "\"endpoints\"")
+        }
         try reader.finish()
         guard let sql else { throw reader.missing("sql") }
         self.sql = sql
@@ -31,6 +39,15 @@ package struct SQLTicket: Sendable {
                 .invalidArgument, "\"params\" must be an array, not \(values.kind)")
         }
         parameters = try Self.row(values)
+    }
+
+    /// Checks the number of endpoints that a client accepts; `count` is nil if it isn't an integer.
+    static func endpointCount(_ count: Int64?, subject: String) throws(FlightError) -> Int {
+        let limit = ScanRequest.endpointCountLimit
+        guard let count, (1...Int64(limit)).contains(count) else {
+            throw FlightError(.invalidArgument, "\(subject) must be an integer from 1 to \(limit)")
+        }
+        return Int(count)
     }
 
     private static func row(_ values: [JSONValue]) throws -> ArrowRecordBatch? {

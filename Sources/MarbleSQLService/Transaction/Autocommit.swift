@@ -26,7 +26,7 @@ struct Autocommit: Sendable {
         while true {
             try await host.linearize()
             let start = ContinuousClock.now
-            let scope = StatementScope(host.database)
+            let scope = StatementScope(host)
             var reads: ReadSet?
             do {
                 let (result, commit) = try await attempt(scope)
@@ -43,7 +43,8 @@ struct Autocommit: Sendable {
             }
             try Task.checkCancellation()
             if let ended = reservation.take() { host.release(ended) }
-            if let reads = try reads ?? scope.reads() {
+            if reads == nil { reads = try await scope.reads() }
+            if let reads {
                 let duration = (.seconds(1) + (ContinuousClock.now - start) * 4) * failureCount
                 reservation = try await host.reserve(
                     failureCount == 1 ? reads : reads.widened,

@@ -68,16 +68,21 @@ final class SQLTransaction: Sendable {
     }
 
     /// A copy for a statement. Takes the snapshot if there is none yet.
-    func copy() throws -> Copy {
-        try state.withLockedValue { state in
-            guard !state.isClosed else { throw SQLTransactions.notOpen }
-            if let transaction = state.transaction {
-                return Copy(transaction: transaction, version: state.version)
+    func copy(from host: any SQLHost) async throws -> Copy {
+        while true {
+            let (transaction, version) = try state.withLockedValue { state in
+                guard !state.isClosed else { throw SQLTransactions.notOpen }
+                return (state.transaction, state.version)
             }
-            state.catalogVersion = database.catalogVersion
-            let transaction = try DatabaseTransaction(database)
-            state.transaction = transaction
-            return Copy(transaction: transaction, version: state.version)
+            if let transaction { return Copy(transaction: transaction, version: version) }
+            let catalogVersion = database.catalogVersion
+            let snapshot = try await host.state(of: nil)
+            state.withLockedValue { state in
+                // A concurrent statement may have taken a snapshot meanwhile, or even committed it.
+                guard state.transaction == nil, state.version == version else { return }
+                state.catalogVersion = catalogVersion
+                state.transaction = DatabaseTransaction(database, snapshot: snapshot)
+            }
         }
     }
 
@@ -102,14 +107,14 @@ final class SQLTransaction: Sendable {
     }
 
     /// Takes what the transaction has changed; nil if that is nothing. It then continues as if it had just begun.
-    func takeCommit() throws -> Commit? {
+    func takeCommit() async throws -> Commit? {
         let (taken, reads) = state.withLockedValue { state in
             state.version += 1
             return (state.transaction.take(), state.reads.take())
         }
         guard var transaction = taken, !transaction.isEmpty else { return nil }
         if let reads { transaction.reads.formUnion(reads) }
-        let commit = try transaction.commit()
+        let commit = try await transaction.commit(reads: transaction.completedReads())
         return commit.isEmpty ? nil : commit
     }
 }

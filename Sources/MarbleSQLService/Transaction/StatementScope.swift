@@ -20,24 +20,22 @@ final class StatementScope: Sendable {
         var write: (rows: TableWrite, table: DatabaseState.TableOutline)?
     }
 
-    /// The name by which the SQL process refers to the scope.
-    var token: String { "\(number)" }
-    private let number = UInt64.random(in: .min ... .max)
-    private let database: Database
+    private let host: any SQLHost
+    private var database: Database { host.database }
     private let parent: (transaction: SQLTransaction, copy: SQLTransaction.Copy)?
     private let state: NIOLockedValueBox<State>
 
     /// The scope of a statement outside a transaction.
-    init(_ database: Database) {
-        self.database = database
+    init(_ host: any SQLHost) {
+        self.host = host
         parent = nil
         state = NIOLockedValueBox(State(buffersWrites: false))
     }
 
     /// The scope of a statement in a transaction.
-    init(_ database: Database, in transaction: SQLTransaction) throws {
-        let copy = try transaction.copy()
-        self.database = database
+    init(_ host: any SQLHost, in transaction: SQLTransaction) async throws {
+        let copy = try await transaction.copy(from: host)
+        self.host = host
         parent = (transaction, copy)
         state = NIOLockedValueBox(State(transaction: copy.transaction, buffersWrites: true))
     }
@@ -75,10 +73,13 @@ final class StatementScope: Sendable {
     /// The tables as the statement sees them. Outside a transaction, the first call takes the snapshot, of these tables only.
     ///
     /// - Parameter tables: nil for all.
-    func snapshot(of tables: [String]?) throws -> DatabaseState {
-        try state.withLockedValue { state in
+    func snapshot(of tables: [String]?) async throws -> DatabaseState {
+        if let known = state.withLockedValue({ $0.transaction?.state }) { return known }
+        let captured = try await host.state(of: tables)
+        return try state.withLockedValue { state in
             if let transaction = state.transaction { return transaction.state }
-            let transaction = try DatabaseTransaction(database, tables: tables)
+            let transaction = DatabaseTransaction(
+                database, snapshot: tables == nil ? captured : captured.byOwnNames)
             state.transaction = transaction
             for table in transaction.state.outlines
             where state.plannedIDs[table.name, default: table.id] != table.id {
@@ -91,18 +92,24 @@ final class StatementScope: Sendable {
     /// The rows with some keys, and the positions of those among the keys that exist.
     func rows(
         withKeys keys: ArrowRecordBatch, of table: DatabaseState.TableOutline
-    ) throws -> (rows: ArrowRecordBatch, found: [Int]) {
-        let snapshot = try snapshot(of: [table.name])
+    ) async throws -> (rows: ArrowRecordBatch, found: [Int]) {
+        let rows = try await rows(of: table)
         record { $0.add(keys: keys, of: table) }
-        return try database.rows(withKeys: keys, of: table.name, in: snapshot)
+        return try await rows.rows(withKeys: keys, of: table.name)
     }
 
     /// Scans the key columns of the snapshot. It isn't recorded as a read.
-    func keys(of table: DatabaseState.TableOutline) throws -> TableScan {
+    func scanKeys(
+        of table: DatabaseState.TableOutline, _ body: (ArrowRecordBatch) throws -> Void
+    ) async throws {
         var request = ScanRequest(table: table.name)
         request.columns = table.primaryKey
         request.isUnordered = true
-        return try database.scan(request, of: snapshot(of: [table.name]))
+        try await rows(of: table).scan(request, body)
+    }
+
+    private func rows(of table: DatabaseState.TableOutline) async throws -> SnapshotRows {
+        SnapshotRows(try await snapshot(of: [table.name]), of: database)
     }
 
     /// Records a scan of the snapshot, before it begins.
@@ -127,8 +134,8 @@ final class StatementScope: Sendable {
     }
 
     /// What a statement outside a transaction has read so far; nil before its first read.
-    func reads() throws -> ReadSet? {
-        try state.withLockedValue { $0.transaction }?.completedReads()
+    func reads() async throws -> ReadSet? {
+        try await state.withLockedValue { $0.transaction }?.completedReads()
     }
 
     // MARK: Writing
@@ -141,16 +148,18 @@ final class StatementScope: Sendable {
     /// - Returns: how many rows were changed; nil if only the commit determines that.
     func write(
         _ rows: ArrowRecordBatch, _ operation: RowOperation, to table: DatabaseState.TableOutline
-    ) throws -> Int? {
+    ) async throws -> Int? {
         guard rows.rowCount > 0 else { return 0 }
         let write = TableWrite(table: table.name, operation: operation, rows: rows)
         guard state.withLockedValue({ $0.buffersWrites }) else {
             state.withLockedValue { $0.write = (write, table) }
             return nil
         }
-        _ = try snapshot(of: [table.name])
+        _ = try await snapshot(of: [table.name])
+        guard let prepared = try await state.withLockedValue({ $0.transaction })?.prepare(write)
+        else { return nil }
         do {
-            return try state.withLockedValue { try $0.transaction?.write(write) }
+            return try state.withLockedValue { try $0.transaction?.apply(prepared) }
         } catch let error as DatabaseError where error.reason == .duplicateKey {
             // The client has learned that one of these keys exists.
             if let keys = try? table.keys(of: rows) { record { $0.add(keys: keys, of: table) } }
@@ -159,8 +168,10 @@ final class StatementScope: Sendable {
     }
 
     /// Removes all rows of a table without a primary key, in a transaction, and returns how many there were.
-    func empty(_ table: DatabaseState.TableOutline) throws -> Int {
-        try state.withLockedValue { try $0.transaction?.empty(table.name) } ?? 0
+    func empty(_ table: DatabaseState.TableOutline) async throws -> Int {
+        let rowCount = try await rows(of: table).rowCount(of: table.name)
+        try state.withLockedValue { try $0.transaction?.empty(table.name) }
+        return rowCount
     }
 
     /// Hands the statement's writes to its transaction. False if the statement must run again.
@@ -174,15 +185,15 @@ final class StatementScope: Sendable {
     }
 
     /// What a statement outside a transaction has to commit; nil if it changed nothing.
-    func commit() throws -> Commit? {
+    func commit() async throws -> Commit? {
         let state = state.withLockedValue { $0 }
         if let (write, table) = state.write {
-            var reads = try reads() ?? ReadSet(index: database.lastApplied)
+            var reads = try await reads() ?? ReadSet(index: database.lastApplied)
             reads.add(definitionOf: table)
             return Commit(reads: reads, writes: [write])
         }
         guard let transaction = state.transaction, !transaction.isEmpty else { return nil }
-        let commit = try transaction.commit()
+        let commit = try await transaction.commit(reads: transaction.completedReads())
         return commit.isEmpty ? nil : commit
     }
 

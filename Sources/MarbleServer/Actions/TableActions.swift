@@ -102,16 +102,25 @@ struct TableActions: Sendable {
         }
     }
 
-    /// `alter_table`: `{"table", "rename_to"}`, or `{"table", "schema", "renamed", "defaults"}` → `{"table", "index"}`.
+    /// `alter_table`: `{"table", "rename_to"}`, `{"table", "partition_by"}` or `{"table", "schema", "renamed", "defaults"}` → `{"table", "index"}`.
     func alterTable(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         var reader = reader
         let name = try reader.string("table")
         let other = try reader.string("rename_to")
+        let partitionKey = try reader.string("partition_by")
         let schemaText = try reader.string("schema")
         let renamed = reader.value("renamed")
         let defaults = try Self.rows(try reader.string("defaults"), "\"defaults\"")
         try reader.finish()
         guard let name else { throw reader.missing("table") }
+        if let partitionKey {
+            guard other == nil, schemaText == nil, renamed == nil, defaults == nil else {
+                throw FlightError(
+                    .invalidArgument,
+                    "\"partition_by\" can't be combined with other changes; use a separate call")
+            }
+            return Self.answer(table: name, index: try await partition(name, by: partitionKey))
+        }
         if let other {
             guard schemaText == nil, renamed == nil, defaults == nil else {
                 throw FlightError(
@@ -137,6 +146,17 @@ struct TableActions: Sendable {
         let command = try database.commands.redefineTableCommand(
             name: name, schemaMessage: message, renamed: formerNames, defaults: defaults)
         return Self.answer(table: name, index: try await writes.commit(command).index)
+    }
+
+    /// Partitions an ordinary table, and returns the log index of that change.
+    private func partition(_ name: String, by key: String) async throws -> UInt64 {
+        try await barrier.linearize()
+        try await writes.shardSetup.prepareForNewTable()
+        let receipt = try await writes.commit(
+            try database.commands.partitionTableCommand(name: name, partitionBy: key))
+        // The table is partitioned either way. If this fails, its next stream tries again, and reports why.
+        try? await writes.shardSetup.ensureShards()
+        return receipt.index
     }
 
     /// `write_tables`: `{"writes": [{"table", "operation", "rows"}], "unchanged_since", "unchanged_tables"}` → `{"index", "rows"}`.

@@ -3,6 +3,7 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOCore
 
@@ -106,7 +107,10 @@ struct FlightPins: Sendable {
     private func pinnedIndex(of endpoint: FlightEndpoint) throws -> UInt64? {
         let ticket = try FlightRequest(
             json: endpoint.ticket.bytes, subject: "the endpoint's ticket")
-        guard case .scan(let request) = ticket else { return nil }
-        return request.pinnedIndex
+        return switch ticket {
+        case .scan(let request): request.pinnedIndex
+        case .flightSQL(let command): command.endpointScan?.pinnedIndex
+        default: nil
+        }
     }
 }

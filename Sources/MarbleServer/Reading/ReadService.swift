@@ -102,7 +102,8 @@ final class ReadService: Sendable {
         }
         switch request {
         case .system(let request): return try info(request, descriptor)
-        case .sql(let ticket): return try await flightSQL.info(ticket, descriptor)
+        case .sql(let ticket):
+            return try await flightSQL.info(ticket, descriptor, isForSchema ? nil : context)
         case .flightSQL(let command):
             return try await flightSQL.info(command, descriptor, runsChanges: !isForSchema, context)
         case .changes(let request):

@@ -12,6 +12,7 @@ internal import NIOCore
 final class NodeSQLHost: SQLHost {
     let database: Database
     private let router: CommitRouter
+    private let planner: FlightPlanner
     private let settings: LiveSettings
     private let sqlProcess: SQLProcess
     private let callLog: CallLog
@@ -19,6 +20,10 @@ final class NodeSQLHost: SQLHost {
     init(router: CommitRouter, settings: LiveSettings, sqlProcess: SQLProcess, callLog: CallLog) {
         database = router.writes.database
         self.router = router
+        planner = FlightPlanner(
+            database: database, router: router.writes.router,
+            pins: FlightPins(
+                database: database, barrier: router.writes.barrier, admin: router.admin))
         self.settings = settings
         self.sqlProcess = sqlProcess
         self.callLog = callLog
@@ -35,6 +40,32 @@ final class NodeSQLHost: SQLHost {
     var statementRowCountMax: Int { database.memoryLimit / 128 }
 
     func linearize() async throws(FlightError) { try await router.writes.barrier.linearize() }
+
+    func state(of names: [String]?) async throws -> DatabaseState {
+        try await planner.cluster.state(of: names)
+    }
+
+    func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
+    {
+        try await planner.cluster.scan(request, body)
+    }
+
+    func shardEndpoints(
+        _ request: ScanRequest, _ context: FlightCallContext
+    ) async throws -> [ShardEndpoint]? {
+        try await planner.shardEndpoints(request, context)
+    }
+
+    func schema(ofEndpoint request: ScanRequest) async throws -> ArrowSchema {
+        if let index = request.pinnedIndex {
+            try await router.writes.barrier.waitUntilApplied(index)
+        }
+        return try database.schema(of: request)
+    }
+
+    func reportRead(ofEndpoint request: ScanRequest, _ context: FlightCallContext) {
+        planner.pins.reportRead(request, context)
+    }
 
     func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
         try await RunningStatements.interruptibly { try await sqlProcess.call(body) }
@@ -115,6 +146,8 @@ final class NodeSQLHost: SQLHost {
         case .truncate(let table): return (.truncateTable, body(table))
         case .rename(let table, let name):
             return (.alterTable, body(table) { $0.member("rename_to", name) })
+        case .partition(let table, let key):
+            return (.alterTable, body(table) { $0.member("partition_by", key) })
         case .create(let table, let schema, let primaryKey):
             let request = body(table) { writer in
                 writer.member("schema", base64(schema))

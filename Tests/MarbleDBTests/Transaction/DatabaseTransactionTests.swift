@@ -79,7 +79,9 @@ import Testing
         try log.write([Row(id: 1), Row(id: 2)])
         var transaction = try DatabaseTransaction(log.database)
         _ = try transaction.write(write([Row(id: 3)]))
-        #expect(try transaction.empty("t") == 3)
+        #expect(try transaction.state.outline(of: "t").rowCount == 3)
+        try transaction.empty("t")
+        #expect(try transaction.state.outline(of: "t").rowCount == 0)
         _ = try transaction.write(write([Row(id: 4)]))
         #expect(try Set(contents().keys) == [1, 2])
         guard

@@ -1,0 +1,103 @@
+package import MarbleArrow
+import MarbleJSON
+import MarbleStore
+
+/// Reads the tables of a snapshot wherever their shards are: on this node, and through `DatabaseState.remote` on others.
+///
+/// Tables are specified by the names that the snapshot has for them.
+package struct SnapshotRows: Sendable {
+    private let database: Database
+    private let state: DatabaseState
+
+    package init(_ state: DatabaseState, of database: Database) {
+        self.database = database
+        self.state = state
+    }
+
+    /// The number of rows in a table, if it is known without a scan. Otherwise `count` is only a lower bound.
+    package func knownRowCount(of name: String) throws(DatabaseError) -> (count: Int, isExact: Bool)
+    {
+        let (table, capture) = try captured(name)
+        guard let remote = state.remote(of: table) else { return (capture.rowCount, true) }
+        let remoteCount = remote.rowCount(of: table.name)
+        return (capture.rowCount + (remoteCount ?? 0), remoteCount != nil)
+    }
+
+    /// The number of rows in a table.
+    package func rowCount(of name: String) async throws -> Int {
+        var (count, isExact) = try knownRowCount(of: name)
+        guard !isExact else { return count }
+        let table = try captured(name).table
+        var request = ScanRequest(table: name)
+        request.columns =
+            table.isKeyed ? table.primaryKey : table.schema.fields.prefix(1).map(\.name)
+        try await scanRemote(request) { count += $0.rowCount }
+        return count
+    }
+
+    /// Calls `body` with the rows of all shards that a request selects, in any order. The request must have no limit or offset.
+    package func scan(
+        _ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void
+    ) async throws {
+        let scan = try database.scan(request, of: state)
+        while let batch = try scan.next() { try await body(batch) }
+        try await scanRemote(request, body)
+    }
+
+    /// The same for only the shards that are on other nodes.
+    package func scanRemote(
+        _ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void
+    ) async throws {
+        let table = try captured(request.table).table
+        guard let remote = state.remote(of: table) else { return }
+        var request = request
+        request.table = table.name
+        request.isUnordered = true
+        try await remote.scan(request, body)
+    }
+
+    /// The rows with some keys, in the order of the keys, and the positions of those among the keys that exist.
+    ///
+    /// - Parameter keys: the primary key's columns, in key order and of the same types.
+    package func rows(
+        withKeys keys: ArrowRecordBatch, of name: String
+    ) async throws -> (rows: ArrowRecordBatch, found: [Int]) {
+        let table = try captured(name).table
+        let local = try database.rows(withKeys: keys, of: name, in: state)
+        guard local.found.count < keys.rowCount, let remote = state.remote(of: table) else {
+            return local
+        }
+        let remoteRows = try await remote.rows(withKeys: keys, of: table.name)
+        guard remoteRows.rowCount > 0 else { return local }
+        do throws(StoreError) {
+            var all = TableCapture.empty
+            for rows in [local.rows, remoteRows] where rows.rowCount > 0 {
+                try all.upsert(rows, keyColumns: table.keyPositions)
+            }
+            return try all.rows(withKeys: keys, schema: table.schema)
+        } catch {
+            throw DatabaseError(error, table: table.name)
+        }
+    }
+
+    private func captured(_ name: String) throws(DatabaseError) -> DatabaseState.Captured {
+        guard let captured = state.tables[name] else {
+            throw Catalog.noTable(JSONValue.quoted(name))
+        }
+        return captured
+    }
+}
+
+extension DatabaseState {
+    /// The remote shards, if a table has any.
+    func remote(of table: Table) -> (any RemoteShards)? {
+        remote?.hasShards(of: table.name) == true ? remote : nil
+    }
+}
+
+extension Database {
+    /// Whether a table's rows may be on other nodes, so that this node's row count is only a lower bound.
+    package func isDistributed(table name: String) -> Bool {
+        isDistributed && isPartitioned(table: name)
+    }
+}
