@@ -8,12 +8,12 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig import placement
-from rig.client import act, connected, create_table, keyed, read, read_system, write
+from rig.client import act, connected, create_table, read, read_system, write
 from rig.processes import Process, binary, wait_until
 from rig.shards import partitioned
 
 COLUMNS = pa.schema([("id", pa.int64()), ("text", pa.utf8())])
-KEYED = partitioned(keyed(COLUMNS, "id"))
+KEYED = partitioned(COLUMNS, "id")
 
 
 def marble(*arguments):
@@ -61,7 +61,7 @@ def compact(cluster, table):
 def back_up(directory, node):
     """Returns the manifest of a new, verified backup."""
     name = marble("backup", directory, "--endpoint", node.endpoint).split()[1]
-    assert "can be restored" in marble("verify", directory)
+    assert "are intact" in marble("verify", directory)
     return json.loads((directory / name / "manifest.json").read_text())
 
 
@@ -108,7 +108,7 @@ def read_log(node, first, last):
 
 def test_a_backup_through_any_node_is_complete_and_incremental(distributed_cluster, make_cluster, tmp_path):
     nodes, directory, model = distributed_cluster.nodes, tmp_path / "backups", {}
-    create_table(nodes[0], "keyed", KEYED)
+    create_table(nodes[0], "keyed", KEYED, ["id"])
     create_table(nodes[0], "unkeyed", partitioned(COLUMNS))
     put(nodes[0], "ordinary", model, range(100), "ordinary")
     put(nodes[1], "keyed", model, range(5000), "in files")
@@ -138,7 +138,7 @@ def test_a_backup_through_any_node_is_complete_and_incremental(distributed_clust
 
 def test_every_node_returns_the_same_inlined_log(distributed_cluster, table):
     nodes, model = distributed_cluster.nodes, {}
-    create_table(nodes[0], table, KEYED)
+    create_table(nodes[0], table, KEYED, ["id"])
     first = put(nodes[0], table, model, range(3000), "x" * 1000)
     for key in range(0, 800, 20):
         put(nodes[key % 3], table, model, [key], "single")
@@ -168,7 +168,7 @@ def test_a_ticket_that_names_no_table_file_is_refused(distributed_cluster):
 
 def test_a_backup_of_three_nodes_is_restored_into_five(make_cluster, tmp_path):
     old, directory, model = make_cluster(), tmp_path / "backups", {}
-    create_table(old.nodes[0], "rows", KEYED)
+    create_table(old.nodes[0], "rows", KEYED, ["id"])
     put(old.nodes[0], "rows", model, range(5000), "in files")
     compact(old, "rows")
     put(old.nodes[0], "rows", model, range(4000, 6000), "in memory")
@@ -187,7 +187,7 @@ def test_a_backup_of_three_nodes_is_restored_into_five(make_cluster, tmp_path):
 def test_the_archive_continues_across_moves_a_split_and_a_failure(make_cluster, tmp_path):
     cluster = make_cluster(flags=[*placement.FLAGS, "--snapshot-distance", "50"])
     first, directory, model = cluster.nodes[0], tmp_path / "backups", {}
-    create_table(first, "rows", KEYED)
+    create_table(first, "rows", KEYED, ["id"])
     put(first, "rows", model, range(5000), "in files")
     compact(cluster, "rows")
     before = back_up(directory, first)
@@ -235,7 +235,7 @@ def test_a_backup_continues_when_nodes_that_supply_it_fail(make_cluster, tmp_pat
     cluster = make_cluster(flags=placement.FLAGS)
     placement.distribute(cluster, 5)
     first, directory, model = cluster.nodes[0], tmp_path / "backups", {}
-    create_table(first, "rows", KEYED)
+    create_table(first, "rows", KEYED, ["id"])
     put(first, "rows", model, range(6000), "x" * 1000)
     compact(cluster, "rows")
     command = [binary("marble"), "backup", directory, "--endpoint", first.endpoint, "--rate", "1"]
@@ -248,5 +248,5 @@ def test_a_backup_continues_when_nodes_that_supply_it_fail(make_cluster, tmp_pat
     finally:
         backup.kill()
     cluster.stop()
-    assert "can be restored" in marble("verify", directory)
+    assert "are intact" in marble("verify", directory)
     assert_rows(restore(make_cluster, directory, "restored").nodes, model)

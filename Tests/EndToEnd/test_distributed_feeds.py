@@ -8,12 +8,12 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig import placement
-from rig.client import act, connected, create_table, drop_table, keyed, write
+from rig.client import act, connected, create_table, drop_table, write
 from rig.processes import wait_until
 from rig.shards import partitioned
 
 COLUMNS = pa.schema([("id", pa.int64()), ("text", pa.utf8())])
-KEYED = partitioned(keyed(COLUMNS, "id"))
+KEYED = partitioned(COLUMNS, "id")
 TIMEOUT = flight.FlightCallOptions(timeout=120)
 
 
@@ -97,7 +97,7 @@ class Subscriber:
 
 def test_every_node_returns_the_same_complete_feed(distributed_cluster, table):
     nodes = distributed_cluster.nodes
-    create_table(nodes[0], table, KEYED)
+    create_table(nodes[0], table, KEYED, ["id"])
     expected = put(nodes[0], table, range(3000), "first")
     expected += put(nodes[3], table, range(3000, 4000), "inserted", "insert")
     expected += put(nodes[4], table, range(0, 4000, 3), "", "delete")
@@ -126,7 +126,7 @@ def test_a_table_without_a_key_has_its_changes_across_truncations(distributed_cl
 
 def test_a_transaction_and_former_columns_are_in_the_feed(distributed_cluster, table):
     nodes = distributed_cluster.nodes
-    create_table(nodes[0], table, KEYED)
+    create_table(nodes[0], table, KEYED, ["id"])
     expected = put(nodes[0], table, range(500), "first")
     act(nodes[3], "sql", {"sql": f"UPDATE {table} SET text = 'updated ' || id WHERE id % 2 = 0"})
     index = read_changes(nodes[3], table)["_index"][-1].as_py()
@@ -142,7 +142,7 @@ def test_a_transaction_and_former_columns_are_in_the_feed(distributed_cluster, t
 
 def test_a_subscription_ends_when_its_table_is_dropped(distributed_cluster, table):
     nodes = distributed_cluster.nodes
-    create_table(nodes[0], table, KEYED)
+    create_table(nodes[0], table, KEYED, ["id"])
     with Subscriber(nodes[4], table) as subscriber:
         subscriber.expect(put(nodes[0], table, range(500), "first"))
         drop_table(nodes[0], table)
@@ -154,7 +154,7 @@ def test_a_subscriber_keeps_up_with_batches_that_exceed_the_limits(make_cluster)
     cluster = make_cluster(flags=[*placement.FLAGS, "--changes-memory-bytes", str(1 << 20)])
     placement.distribute(cluster, 4)
     nodes = cluster.nodes
-    create_table(nodes[0], "large", KEYED)
+    create_table(nodes[0], "large", KEYED, ["id"])
     with Subscriber(nodes[3], "large") as subscriber:
         for number in range(4):
             subscriber.expect(put(nodes[number], "large", range(6000), str(number) * 1000))
@@ -165,7 +165,7 @@ def test_a_subscriber_keeps_up_with_batches_that_exceed_the_limits(make_cluster)
 def test_a_feed_continues_across_moves_a_split_and_a_failure(make_cluster):
     cluster = make_cluster(flags=placement.FLAGS)
     first = cluster.nodes[0]
-    create_table(first, "rows", KEYED)
+    create_table(first, "rows", KEYED, ["id"])
     expected = []
 
     def write_more():
@@ -200,7 +200,7 @@ def test_a_feed_fails_instead_of_omitting_a_shard(make_cluster):
     cluster = make_cluster(flags=[*placement.FLAGS, "--shard-replicas", "1", "--snapshot-distance", "20"])
     placement.distribute(cluster, 4)
     first, holder = cluster.nodes[0], cluster.nodes[3]
-    create_table(first, "rows", KEYED)
+    create_table(first, "rows", KEYED, ["id"])
     expected = put(first, "rows", range(1000), "first")
     assert_same_feed(cluster.nodes, "rows", expected)
 
