@@ -46,7 +46,7 @@ function shardProblems({ shards, nodes, reports }) {
         const affected = shards.filter((shard) => shard.state === state);
         if (affected.length === 0) return [];
         const replicas = `The replicas are on ${named("node", affected.flatMap((shard) => shard.replicas))}.`;
-        const remedy = reports?.problems.find((each) => each.shards.includes(affected[0].shard))?.remedy;
+        const remedy = !reports?.isOld && reports?.problems.find((each) => each.shards.includes(affected[0].shard))?.remedy;
         return problem(
             `${capitalized(named("shard", numbersOf(affected)))} ${verb(affected, "has", "have")} ${lack}.`,
             `${effect} ${missingReplicas(affected, nodes) || replicas} ${remedy ? `${capitalized(remedy)}.` : ""}`.trim());
