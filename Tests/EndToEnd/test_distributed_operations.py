@@ -60,6 +60,11 @@ def shard_health(node):
     return act(node, "health")["components"]["shards"]
 
 
+def change_setting(cluster, setting, value):
+    for node in running(cluster):
+        act(node, "change_setting", {"setting": setting, "value": value})
+
+
 def listed(noun, numbers):
     return f"{noun}{'' if len(numbers) == 1 else 's'} {', '.join(map(str, numbers))}"
 
@@ -103,7 +108,7 @@ def healthy(distributed_cluster):
 
 def test_every_node_describes_the_whole_cluster(healthy):
     expected = wait_settled(healthy)
-    shard_map = ShardMap.of(healthy.nodes[0], "orders")
+    shard_map = ShardMap(expected["shard_count"])
     counts = [sum(shard_map.shard(key) == shard for key in IDS) for shard in range(expected["shard_count"])]
     columns = ("shard", "leader", "replicas", "learners", "holders", "rows", "healthy", "reason")
     for node in healthy.nodes:
@@ -200,10 +205,10 @@ def test_shards_without_a_quorum_are_named_and_recovered(make_cluster):
     cluster = make_cluster(flags=placement.FLAGS)
     before = distribute(cluster, 5)
     first, _, _, *lost = cluster.nodes
-    # The two nodes have 14 or 15 replicas of 12 shards, so they share some.
+    # The two nodes have 18 replicas of 15 shards, so they share some.
     broken = [each["shard"] for each in before["shards"] if {4, 5} <= set(each["replicas"])]
     intact = [each["shard"] for each in before["shards"] if each["shard"] not in broken]
-    shard_map = ShardMap.of(first, "orders")
+    shard_map = ShardMap(before["shard_count"])
     expected = list(IDS)
     for node in lost:
         node.kill()
@@ -244,7 +249,7 @@ def test_shards_without_any_copy_are_reported_as_lost(make_cluster):
     before = distribute(cluster, 2)
     first, second = cluster.nodes
     missing = [each["shard"] for each in before["shards"] if each["replicas"] == [2]]
-    shard_map = ShardMap.of(first, "orders")
+    shard_map = ShardMap(before["shard_count"])
     second.kill()
     assert wait_for_problem(first, "no_holder", [2])["shards"] == missing
     with pytest.raises(flight.FlightUnavailableError, match=r"shards? \d.*node 2"):
@@ -268,32 +273,31 @@ def test_a_dead_node_is_repaired_within_its_zone_once_balancing_resumes(make_clu
     fourth, fifth = placement.join(cluster, 2, flags=["--zone", "a"])
     before = distribute(cluster, 5)
     assert all(each["replicas"].count(2) == each["replicas"].count(3) == 1 for each in before["shards"])
-    assert [each["replicas"] for each in before["nodes"]] == [4, 12, 12, 4, 4]
+    assert [each["replicas"] for each in before["nodes"]] == [5, 15, 15, 5, 5]
     assert findings(first, "zones") == {}
 
     marble("balance", "pause", *at(fourth))
-    for node in cluster.nodes:
-        act(node, "change_setting", {"setting": "repair_after_ms", "value": 3000})
+    change_setting(cluster, "repair_after_ms", 3000)
     fifth.kill()
     wait_for_state(first, fifth, "dead")
     affected = [each["shard"] for each in before["shards"] if 5 in each["replicas"]]
     assert f"{listed('shard', affected)} are under-replicated: node 5" in shard_health(first)["reason"]
-    assert gauge(first, "shards_under_replicated") == gauge(first, "shard_moves", state="planned") == 4
+    assert gauge(first, "shards_under_replicated") == gauge(first, "shard_moves", state="planned") == 5
     held = marble("balance", "--wait", *at(first), code=2)
     assert "marble balance resume" in held.stderr
     assert sorted(map(int, re.findall(r"^(\d+) +5 +[14] +repair +planned", held.stdout, re.M))) == affected
     assert finding(first, "balance", "paused")["severity"] == "warning"
-    assert "4 shard replicas" in finding(first, "node 5", "considered dead")["text"]
+    assert "5 shard replicas" in finding(first, "node 5", "considered dead")["text"]
 
     marble("balance", "resume", *at(first))
     after = json.loads(marble("balance", "--wait", "--timeout", 120, "--json", *at(first)).stdout)
-    assert [each["replicas"] for each in after["nodes"]] == [6, 12, 12, 6, 0]
+    assert [each["replicas"] for each in after["nodes"]] in ([7, 15, 15, 8, 0], [8, 15, 15, 7, 0])
     marble("members", "remove", 5, *at(first))
     assert stored_ids(fourth) == IDS
 
 
 def test_removal_shows_its_progress_and_outlasts_a_change_of_the_leader(make_cluster):
-    cluster = make_cluster(start=False, flags=[*placement.FLAGS, "--zone", "a"]).start()
+    cluster = make_cluster(flags=[*placement.FLAGS, "--zone", "a"])
     distribute(cluster, 4)
     leaving = cluster.nodes[3]
     assert 'in zone "a"' in finding(leaving, "zones", "one zone")["text"]
@@ -301,15 +305,18 @@ def test_removal_shows_its_progress_and_outlasts_a_change_of_the_leader(make_clu
     assert "2 on node 4" in finding(leaving, "settings", "shard_replicas differs")["text"]
 
     marble("balance", "pause", *at(leaving))
+    assert "balancing is paused" in marble("members", "remove", 4, *at(leaving), code=1).stderr
+    marble("balance", "resume", *at(leaving))
+
+    change_setting(cluster, "move_bytes_per_second", 100)
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(command_line("members", "remove", 4, *at(leaving)), **pipes) as removal:
         try:
             wait_for_state(leaving, leaving, "draining")
-            assert "9 shard replicas left" in finding(leaving, "node 4", "drained")["text"]
-            progress = removal.stderr.readline()
-            assert progress.startswith("draining node 4: 9 replicas left") and "paused" in progress
+            assert finding(leaving, "node 4", "being drained")["severity"] == "warning"
+            assert re.match(r"draining node 4: \d replicas? left; \d moves? running", removal.stderr.readline())
             act(leaving, "transfer_leadership")
-            marble("balance", "resume", *at(cluster.leader()))
+            change_setting(cluster, "move_bytes_per_second", 0)
             output, errors = removal.communicate(timeout=120)
         finally:
             removal.kill()
@@ -355,7 +362,7 @@ def test_a_directory_is_recovered_alone_with_consent_to_lose_the_other_shards(ma
     cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
     before = distribute(cluster, 2)
     first, second = cluster.nodes
-    shard_map = ShardMap.of(first, "orders")
+    shard_map = ShardMap(before["shard_count"])
     first.kill()
     second.terminate()
     marble("recover", second.data_directory, "--yes", "--discard-missing-shards")

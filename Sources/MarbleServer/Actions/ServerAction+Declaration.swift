@@ -201,7 +201,7 @@ extension ServerAction {
             Declaration(
                 purpose: "Stops the cluster from starting shard moves and splits.",
                 details:
-                    "Running moves complete. Repairs and drains wait too, until `resume_balance`",
+                    "Running moves complete. Until `resume_balance`, lost replicas are not rebuilt, and nodes with shards cannot be removed",
                 result: #"`{"paused": true}`"#)
         case .resumeBalance:
             Declaration(

@@ -90,7 +90,7 @@ struct BalanceCommand: AsyncParsableCommand {
         @OptionGroup var target: MembersCommand.Target
         func run() async throws {
             try await target.run("pause_balance", { _ in }) { _ in
-                "balancing is paused: running moves complete, but repairs, drains and splits wait for marble balance resume"
+                "balancing is paused: running moves complete, but lost replicas are not rebuilt until you run marble balance resume"
             }
         }
     }

@@ -78,7 +78,6 @@ struct NodeDrain: Sendable {
         }
         var line =
             "draining node \(nodeID): \(node.replicaCount) replica\(node.replicaCount == 1 ? "" : "s") left; \(BalanceReport.progress(of: moves))"
-        if report.isPaused { line += "; balancing is paused: run marble balance resume" }
         if let outage { line += "; \(outage.text); \(outage.remedy)" }
         return line
     }
