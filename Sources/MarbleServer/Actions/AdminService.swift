@@ -13,6 +13,7 @@ final class AdminService: Sendable {
     private let pins: PinActions
     private let members: MemberActions
     private let balance: BalanceActions
+    private let shardMap: ShardMapAction
     private let settings: SettingsActions
     private let diagnostics: DiagnosticActions
 
@@ -27,6 +28,8 @@ final class AdminService: Sendable {
         pins = PinActions(database: writes.database, writes: writes)
         members = MemberActions(router: router)
         balance = BalanceActions(router: router, observations: diagnostics.observations)
+        shardMap = ShardMapAction(
+            database: writes.database, barrier: writes.barrier, router: router)
         settings = SettingsActions(router: router, live: diagnostics.settings)
         self.diagnostics = diagnostics
     }
@@ -119,6 +122,7 @@ final class AdminService: Sendable {
             case .pauseBalance: try await balance.setPaused(true, reader)
             case .resumeBalance: try await balance.setPaused(false, reader)
             case .recoverShards: try await balance.recoverShards(reader)
+            case .shardMap: try await shardMap.shardMap(reader)
             case .pin: try await pins.pin(reader, purpose: .client)
             case .unpin: try await pins.unpin(reader, purpose: .client)
             case .pinBackup: try await pins.pin(reader, purpose: .backup)

@@ -217,6 +217,16 @@ extension ServerAction {
                 result:
                     #"`{"lost", "recovered", "shards": [{"shard", "remaining", "survivor", "copy", "stale_index", "rows"}]}`. `copy` is `current`, `stale` or `none`. `survivor` is null if the shard keeps a majority of its replicas"#
             )
+        case .shardMap:
+            Declaration(
+                purpose:
+                    "Reports the nodes of each shard, so that a client can call them directly.",
+                body: #"{"table"}"#,
+                details:
+                    "If `table` is omitted, the result has no `table`, `schema`, `primary_key` and `partition_by`. Any node answers any call, so an outdated map costs only a hop",
+                result:
+                    #"`{"node_id", "distributed", "table", "schema", "primary_key", "partition_by", "shard_count", "split_count", "nodes": [{"node_id", "client_endpoint", "incarnation", "draining"}], "shards": [{"shard", "nodes": [node ID]}]}`"#
+            )
         case .members:
             Declaration(
                 purpose: "Lists the cluster's members and its quorum size.",

@@ -25,6 +25,7 @@ enum ServerAction: String, CaseIterable {
     case pauseBalance = "pause_balance"
     case resumeBalance = "resume_balance"
     case recoverShards = "recover_shards"
+    case shardMap = "shard_map"
     case pin
     case unpin
     case compact
@@ -49,7 +50,7 @@ enum ServerAction: String, CaseIterable {
         switch self {
         case .tables, .status, .health, .metrics, .settings, .members, .pin, .unpin, .session:
             .reader
-        case .retainLog, .balance: .reader
+        case .retainLog, .balance, .shardMap: .reader
         case .pauseBalance, .resumeBalance, .recoverShards: .admin
         case .pinBackup, .unpinBackup, .recordBackup: .admin
         case .createTable, .writeTables: .writer
@@ -68,7 +69,7 @@ enum ServerAction: String, CaseIterable {
         case .createTable: "retry the action; ALREADY_EXISTS then means that the table exists"
         case .dropTable: "retry the action; NOT_FOUND then means that the table was dropped"
         case .pinBackup, .unpinBackup, .recordBackup, .retainLog: "retry the action"
-        case .balance, .pauseBalance, .resumeBalance, .recoverShards: "retry the action"
+        case .balance, .pauseBalance, .resumeBalance, .recoverShards, .shardMap: "retry the action"
         case .alterTable: "check the table's columns"
         case .writeTables: "check whether the rows were written"
         case .transferLeadership: "check the current leader with marble status"
@@ -81,7 +82,7 @@ enum ServerAction: String, CaseIterable {
     }
 
     /// Whether a node without tables has others do it, though it needn't be the leader.
-    var needsTables: Bool { self == .tables || self == .session }
+    var needsTables: Bool { self == .tables || self == .session || self == .shardMap }
 
     /// Whether it waits until a node's shards have moved, which can take hours.
     var drainsNode: Bool { self == .removeMember || self == .replaceMember }
@@ -95,7 +96,7 @@ enum ServerAction: String, CaseIterable {
             .promoteMember, .removeMember, .replaceMember:
             true
         case .pinBackup, .unpinBackup, .pauseBalance, .resumeBalance, .recoverShards: true
-        case .recordBackup, .retainLog, .balance: false
+        case .recordBackup, .retainLog, .balance, .shardMap: false
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
             .reloadSettings, .session, .cancelStatement:
             false

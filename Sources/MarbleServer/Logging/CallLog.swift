@@ -89,7 +89,7 @@ extension ServerAction {
             .compact, .cancelStatement:
             true
         case .tables, .writeTables, .status, .health, .metrics, .settings, .members, .pin, .unpin,
-            .session, .pinBackup, .unpinBackup, .recordBackup, .retainLog, .balance:
+            .session, .pinBackup, .unpinBackup, .recordBackup, .retainLog, .balance, .shardMap:
             false
         }
     }
