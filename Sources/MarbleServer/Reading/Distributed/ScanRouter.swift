@@ -37,10 +37,12 @@ struct ScanRouter {
         guard unavailable.isEmpty, nodes.count == 1, let node = nodes.keys.first else {
             return false
         }
+        // A read through a cut costs several calls, which would add to the load of nodes that are merely busy.
+        let timeout = max(reads.router.configuration.electionTimeout, ShardPeers.hedgeDelay)
         // Whatever went wrong, the read through a cut finds another holder or reports the cause.
         guard
             let reader = try? await reads.peers.read(
-                .forwarded(request), at: node, within: ShardPeers.hedgeDelay)
+                .forwarded(request), at: node, within: timeout)
         else {
             avoided.insert(node)
             return false
