@@ -90,7 +90,7 @@ struct BeforeImages: Sendable {
     func state(
         at index: RaftIndex, lastApplied: RaftIndex, catalog: Catalog
     ) throws(DatabaseError) -> DatabaseState? {
-        guard lastIndex == lastApplied, (firstIndex...lastApplied).contains(index) else {
+        guard lastIndex == lastApplied, index >= firstIndex else {
             return nil
         }
         // A table's first image after the index has its rows at the index.

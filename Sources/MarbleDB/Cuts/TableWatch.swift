@@ -22,9 +22,10 @@ package final class TableWatch: Sendable {
 
     deinit { database.watches.remove(id) }
 
-    /// The watched tables as of an index that this node has applied.
+    /// The watched tables as of an index that this node has applied. It may exceed `lastApplied`, which only commands and
+    /// snapshots advance.
     ///
-    /// - Returns: nil if the index is outside the watch, or if the watch has ended because a snapshot was restored or too many
+    /// - Returns: nil if the index precedes the watch, or if the watch has ended because a snapshot was restored or too many
     ///   entries were applied.
     /// - Throws: like `Database.state(of:)`.
     package func state(at index: RaftIndex) async throws(DatabaseError) -> DatabaseState? {

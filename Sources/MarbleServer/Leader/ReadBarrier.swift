@@ -66,7 +66,8 @@ final class ReadBarrier: Sendable {
 
     /// Waits, without polling, until this node has applied an entry that is known to be committed.
     func reach(committed index: UInt64, in database: Database) async throws(FlightError) {
-        if database.lastApplied < index { try await linearize() }
+        guard try max(database.lastApplied, router.raft().appliedIndex) < index else { return }
+        try await linearize()
     }
 
     /// A leader that has just been elected may not have applied its predecessors' entries yet: waits

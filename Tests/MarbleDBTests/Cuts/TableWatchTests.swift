@@ -50,13 +50,16 @@ import Testing
         }
     }
 
-    @Test func `a watch has no state before its start or after the last entry`() async throws {
+    @Test func `a watch has no state before its start, and the current one at a later no-op`()
+        async throws
+    {
         try log.create()
         try log.write([Row(id: 1)])
         let watch = try await database.watch(["t"])
         #expect(watch.first.index == 2)
         #expect(try await watch.state(at: 1) == nil)
-        #expect(try await watch.state(at: 3) == nil)
+        let state = try #require(await watch.state(at: 3))
+        #expect(try contents(state) == ["t": [Row(id: 1)]])
     }
 
     @Test func `restoring a snapshot ends a watch`() async throws {
