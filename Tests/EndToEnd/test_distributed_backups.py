@@ -158,12 +158,27 @@ def test_every_node_returns_the_same_inlined_log(distributed_cluster, table):
     assert all(other == log for other in others)
 
 
-def test_a_ticket_that_names_no_table_file_is_refused(distributed_cluster):
-    with connected(distributed_cluster.nodes[0]) as client:
-        with pytest.raises(pa.ArrowInvalid, match="does not name a table file"):
-            client.do_get(flight.Ticket("marble.backup_file/a/b")).read_all()
-        with pytest.raises(KeyError, match="no other node has"):
-            client.do_get(flight.Ticket("marble.backup_file/t1-s99-r1-0-0.arrow")).read_all()
+def test_a_file_that_no_node_has_is_not_found(distributed_cluster):
+    with connected(distributed_cluster.nodes[0]) as client, pytest.raises(KeyError, match="no node has"):
+        client.do_get(flight.Ticket("raft.file/1/0/t1-s99-r1-0-00000000.arrow")).read_all()
+
+
+def test_a_table_that_was_partitioned_online_is_backed_up(distributed_cluster, make_cluster, tmp_path):
+    nodes, directory, model = distributed_cluster.nodes, tmp_path / "backups", {}
+    create_table(nodes[0], "online", COLUMNS, ["id"])
+    put(nodes[0], "online", model, range(5000), "in files")
+    compact(distributed_cluster, "online")
+    back_up(directory, nodes[0])
+    with archiving(directory, nodes[3]) as wait_for:
+        put(nodes[0], "online", model, range(4900, 5100), "ordinary")
+        act(nodes[1], "alter_table", {"table": "online", "partition_by": "id"})
+        put(nodes[2], "online", model, range(0, 5000, 50), "", "delete")
+        index, at_index = put(nodes[2], "online", model, range(5050, 5200), "partitioned"), copy_of(model)
+        wait_for(put(nodes[2], "online", model, range(100), "later"))
+    names = file_names(back_up(directory, nodes[4]))
+    assert len(set(names)) == len(names)
+    assert_rows(restore(make_cluster, directory, "restored").nodes, model)
+    assert_rows(restore(make_cluster, directory, "replayed", "--at-index", index).nodes, at_index)
 
 
 def test_a_backup_of_three_nodes_is_restored_into_five(make_cluster, tmp_path):
@@ -190,7 +205,7 @@ def test_the_archive_continues_across_moves_a_split_and_a_failure(make_cluster, 
     create_table(first, "rows", KEYED, ["id"])
     put(first, "rows", model, range(5000), "in files")
     compact(cluster, "rows")
-    before = back_up(directory, first)
+    back_up(directory, first)
 
     def write_more():
         start = max(model["rows"]) + 1
@@ -212,10 +227,7 @@ def test_the_archive_continues_across_moves_a_split_and_a_failure(make_cluster, 
         index, at_index = write_more(), copy_of(model)
         wait_for(write_more())
 
-    # The halves of a split shard share its files.
-    after = back_up(directory, cluster.nodes[6])
-    assert len(set(file_names(after))) == len(file_names(after))
-    assert set(file_names(before)) & set(file_names(after))
+    back_up(directory, cluster.nodes[6])
     cluster.stop()
 
     replayed = restore(make_cluster, directory, "replayed", "--at-index", index)

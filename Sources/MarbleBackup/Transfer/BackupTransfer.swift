@@ -9,7 +9,6 @@ import NIOCore
 /// reuses the files that are already copied.
 ///
 /// The snapshot file comes first. The table files that it references are then fetched as a lagging member fetches them.
-/// The node relays the files of shards that are on other nodes.
 struct BackupTransfer {
     let directory: BackupDirectory
     /// In the order in which they are tried.
@@ -49,15 +48,12 @@ struct BackupTransfer {
             do {
                 return try await source.call(endpoint) { client in
                     try await checkCluster(of: client)
-                    let (writer, hasRemoteFiles) = try await begin(
-                        at: client, after: earlier, &pin, thread, &pace)
+                    let writer = try await begin(at: client, after: earlier, &pin, thread, &pace)
                     earlier = writer
                     defer { newByteCount += writer.newByteCount }
                     let files = try await thread.run { try writer.finishSnapshot() }
                     pace.expect(files)
-                    try await fetch(
-                        files, to: writer, from: client, hasRemoteFiles: hasRemoteFiles, thread,
-                        &pace)
+                    try await fetch(files, to: writer, from: client, thread, &pace)
                     let manifest = try await thread.run { try writer.finish() }
                     return (writer.name, manifest, newByteCount + writer.newByteCount)
                 }
@@ -95,7 +91,7 @@ struct BackupTransfer {
     private func begin(
         at client: FlightClient, after earlier: BackupWriter?, _ pin: inout BackupPin?,
         _ thread: BlockingThread, _ pace: inout TransferPace
-    ) async throws -> (writer: BackupWriter, hasRemoteFiles: Bool) {
+    ) async throws -> BackupWriter {
         let pinned: BackupPin
         if let pin {
             pinned = pin
@@ -110,7 +106,6 @@ struct BackupTransfer {
         let ticket = FlightTicket(JSONWriter.object { $0.member("backup", pinned.index) })
         let directory = directory
         var writer: BackupWriter?
-        var hasRemoteFiles = false
         do {
             for try await part in try await client.doGet(ticket) {
                 if let writer {
@@ -119,7 +114,6 @@ struct BackupTransfer {
                     try await pace.received(body.readableBytes)
                 } else {
                     let summary = try Summary(part.appMetadata)
-                    hasRemoteFiles = summary.hasRemoteFiles
                     writer = try await thread.run {
                         try BackupWriter(
                             in: directory, index: summary.index, term: summary.term,
@@ -139,7 +133,7 @@ struct BackupTransfer {
             throw error
         }
         guard let writer else { throw BackupSource.misunderstood }
-        return (writer, hasRemoteFiles)
+        return writer
     }
 
     private static func outdated(_ error: FlightError) -> FlightError {
@@ -154,8 +148,6 @@ struct BackupTransfer {
         let index: UInt64
         let term: UInt64
         let tables: [(name: String, rowCount: Int)]
-        /// Whether the snapshot references table files that only other nodes have.
-        let hasRemoteFiles: Bool
 
         init(_ json: ByteBuffer) throws {
             let value = try JSONValue(parsing: json, subject: "the node's response")
@@ -163,7 +155,6 @@ struct BackupTransfer {
                 let tables = value["tables"]?.arrayValue
             else { throw BackupSource.misunderstood }
             (self.index, self.term) = (index, term)
-            hasRemoteFiles = value["remote_files"]?.booleanValue ?? false
             self.tables = try tables.map { table in
                 guard let name = table["table"]?.stringValue, let rowCount = table["rows"]?.index
                 else { throw BackupSource.misunderstood }
@@ -177,21 +168,13 @@ struct BackupTransfer {
     /// Receives the next file while the previous one is checked and written.
     private func fetch(
         _ files: [RaftStateFile], to writer: BackupWriter, from client: FlightClient,
-        hasRemoteFiles: Bool, _ thread: BlockingThread, _ pace: inout TransferPace
+        _ thread: BlockingThread, _ pace: inout TransferPace
     ) async throws {
         var last: Task<Void, any Error>?
         do {
             for file in files {
                 let received = ReceivedTableFile(file)
-                let parts: FlightReader<FlightData>
-                do {
-                    parts = try await client.doGet(.stateFile(file, at: 0))
-                } catch {
-                    guard error.code == .notFound, hasRemoteFiles else { throw error }
-                    parts = try await client.doGet(
-                        FlightTicket(ByteBuffer(string: "marble.backup_file/\(file.name)")))
-                }
-                for try await part in parts {
+                for try await part in try await client.doGet(.stateFile(file, at: 0)) {
                     try received.append(part.dataBody)
                     try await pace.received(part.dataBody.readableBytes)
                 }

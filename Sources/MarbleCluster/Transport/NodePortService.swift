@@ -1,6 +1,15 @@
 package import MarbleFlight
 internal import NIOCore
 
+/// A clients' service that can send the state files of other nodes.
+package protocol StateFileRelay: Sendable {
+    /// Sends a file that this node doesn't have; returns false if it doesn't relay files for this call.
+    func relayFile(
+        _ name: String, from offset: UInt64, to writer: FlightWriter<FlightData>,
+        _ context: FlightCallContext
+    ) async throws -> Bool
+}
+
 /// A node's port: what peers call is Raft's, all other calls are the clients' service's.
 package struct NodePortService: FlightService {
     private let peers: PeerService
@@ -47,8 +56,24 @@ package struct NodePortService: FlightService {
     package func doGet(
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
+        if try await relayFile(ticket, to: writer, context) { return }
         guard try await !peers.doGet(ticket, writer: writer, context: context) else { return }
         try await service(.doGet).doGet(ticket, writer: writer, context: context)
+    }
+
+    /// A backup reads all files through one node, whereas a peer selects the node itself.
+    private func relayFile(
+        _ ticket: FlightTicket, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
+    ) async throws -> Bool {
+        guard let file = StateFileTicket(ticket), !peers.isCalled(context.metadata),
+            !peers.transport.isStarting, let receiver = peers.transport.receiver,
+            let relay = clients as? any StateFileRelay
+        else { return false }
+        try context.require(.admin, for: "reading a table's files")
+        // Reading past the end only opens the file.
+        guard (try? await receiver.readStateFile(file.name, group: file.group, at: .max)) == nil
+        else { return false }
+        return try await relay.relayFile(file.name, from: file.offset, to: writer, context)
     }
 
     package func listActions(context: FlightCallContext) async throws -> [FlightActionType] {

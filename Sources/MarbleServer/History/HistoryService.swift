@@ -7,7 +7,6 @@ internal import NIOCore
 enum HistoryTicket: String, CaseIterable {
     case changes = "marble.changes"
     case sections = "marble.backup_sections"
-    case file = "marble.backup_file"
     case pieces = "marble.pieces"
 
     static let malformed = FlightError(
@@ -55,13 +54,12 @@ struct HistoryService: Sendable {
         _ ticket: FlightTicket, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
     ) async throws -> Bool {
         guard let (kind, request) = HistoryTicket.parse(ticket) else { return false }
-        try context.require(kind == .file ? .admin : .peer, for: "the ticket \(kind.rawValue)")
+        try context.require(.peer, for: "the ticket \(kind.rawValue)")
         switch kind {
         case .changes: try await RemoteChanges.answer(request, database, barrier, to: writer)
         case .sections:
             try await BackupStream(database: database, router: router, barrier: barrier)
                 .write(RemoteSections.Request(request), to: writer)
-        case .file: try await RemoteFiles(router: router).relay(String(buffer: request), to: writer)
         case .pieces: try await InlinedLog.answer(request, router.raft(), to: writer)
         }
         return true

@@ -1,27 +1,29 @@
 internal import MarbleCluster
+internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
 internal import NIOCore
 
 /// Relays the table files of other nodes to `marble backup`, which may be able to reach only this node.
-struct RemoteFiles {
+private struct RemoteFiles {
     let router: LeaderRouter
 
     /// Sends a file from the first node that has it. Files with the same name have the same bytes, so the next node continues
     /// where one fails.
-    func relay(_ name: String, to writer: FlightWriter<FlightData>) async throws {
-        guard !name.isEmpty, name.utf8.count <= 255, !name.contains("/") else {
-            throw FlightError(.invalidArgument, "the ticket does not name a table file")
-        }
+    func relay(
+        _ name: String, from start: UInt64, to writer: FlightWriter<FlightData>
+    ) async throws {
+        var options = HistoryTicket.options
+        options.metadata.add(Forwarding.header, String(router.nodeID))
         let file = RaftStateFile(name: name, byteCount: 0)
         let directory = router.directory
-        var offset: UInt64 = 0
+        var offset = start
         var unreachable: [RaftNodeID] = []
         for node in directory.candidates(for: likelyShard(of: name)) {
             var isWriting = false
             do {
                 let parts = try await directory.client(of: node).doGet(
-                    .stateFile(file, at: offset), options: HistoryTicket.options)
+                    .stateFile(file, at: offset), options: options)
                 for try await part in parts {
                     isWriting = true
                     try await writer.write(part)
@@ -39,7 +41,7 @@ struct RemoteFiles {
         // `notFound` makes the backup request the snapshot again, which then names the files of reachable nodes.
         throw FlightError(
             .notFound,
-            "no other node has an intact copy of the table file \(JSONValue.quoted(name))"
+            "no node has an intact copy of the table file \(JSONValue.quoted(name))"
                 + (failed.isEmpty ? "" : " (not reached: \(failed))"))
     }
 
@@ -48,5 +50,19 @@ struct RemoteFiles {
     private func likelyShard(of name: String) -> Int {
         let shard = name.prefixMatch(of: /t\d+-s(\d+)-/).flatMap { Int($0.1) } ?? 0
         return shard < router.directory.pool?.count ?? 0 ? shard : 0
+    }
+}
+
+extension DatabaseFlightService: StateFileRelay {
+    func relayFile(
+        _ name: String, from offset: UInt64, to writer: FlightWriter<FlightData>,
+        _ context: FlightCallContext
+    ) async throws -> Bool {
+        // The header marks the call of a node that is relaying the file itself.
+        guard services.writes.database.isDistributed,
+            context.metadata.first(Forwarding.header) == nil
+        else { return false }
+        try await RemoteFiles(router: services.router).relay(name, from: offset, to: writer)
+        return true
     }
 }

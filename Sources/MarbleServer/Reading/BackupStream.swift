@@ -13,7 +13,7 @@ struct BackupStream: Sendable {
     let barrier: ReadBarrier
 
     /// Sends a pinned state: first what it is of, as JSON in the metadata, then the bytes of a snapshot's file in the bodies.
-    /// The files that this names are read as a peer reads them, or through `RemoteFiles`.
+    /// The files that this names are read as a peer reads them. This node relays those that it lacks (`StateFileRelay`).
     func write(stateAt index: UInt64, to writer: FlightWriter<FlightData>) async throws {
         try await barrier.waitUntilApplied(index)
         let snapshot = try database.pinnedSnapshot(at: index)
@@ -21,7 +21,6 @@ struct BackupStream: Sendable {
         let summary = JSONWriter.object { writer in
             writer.member("index", snapshot.index)
             writer.member("term", snapshot.term)
-            if !snapshot.missingShards.isEmpty { writer.member("remote_files", true) }
             writer.key("tables")
             writer.array(snapshot.tables) { writer, table in
                 writer.object { writer in
