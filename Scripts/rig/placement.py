@@ -106,7 +106,7 @@ def wait_settled(cluster: Cluster, seconds: float = 120) -> dict[str, Any]:
                 replicas = [[each["replicas"] for each in view["shards"]] for view in (first, *views)]
                 if all(is_settled(view, node_ids) for view in views) and all(each == replicas[0] for each in replicas):
                     return first
-        except CALL_ERRORS as error:
+        except (flight.FlightUnavailableError, flight.FlightTimedOutError) as error:
             seen = error
         if time.monotonic() > deadline:
             raise TimeoutError(f"the shards are not balanced after {seconds} s: {seen}")
