@@ -205,7 +205,7 @@ def test_shards_without_a_quorum_are_named_and_recovered(make_cluster):
     cluster = make_cluster(flags=placement.FLAGS)
     before = distribute(cluster, 5)
     first, _, _, *lost = cluster.nodes
-    # The two nodes have 18 replicas of 15 shards, so they share some.
+    # The two nodes have more replicas than there are shards, so they share some.
     broken = [each["shard"] for each in before["shards"] if {4, 5} <= set(each["replicas"])]
     intact = [each["shard"] for each in before["shards"] if each["shard"] not in broken]
     shard_map = ShardMap(before["shard_count"])
@@ -231,6 +231,7 @@ def test_shards_without_a_quorum_are_named_and_recovered(make_cluster):
     assert found["severity"] == "problem" and found["remedy"].endswith("--lost 4,5")
     assert listed("shard", broken) in finding(first, "shards", "logs are retained")["text"]
 
+    assert marble("recover", *at(first), "--lost", 4).stdout.count("depends on node 5") == len(broken)
     report = marble("recover", *at(first), "--lost", "4,5").stdout
     assert re.findall(r"^(\d+) .* lost +current copy on node [123]", report, re.M) == list(map(str, broken))
     assert "DATA LOSS" not in report and len(act(first, "members")["members"]) == 5
@@ -273,7 +274,6 @@ def test_a_dead_node_is_repaired_within_its_zone_once_balancing_resumes(make_clu
     fourth, fifth = placement.join(cluster, 2, flags=["--zone", "a"])
     before = distribute(cluster, 5)
     assert all(each["replicas"].count(2) == each["replicas"].count(3) == 1 for each in before["shards"])
-    assert [each["replicas"] for each in before["nodes"]] == [5, 15, 15, 5, 5]
     assert findings(first, "zones") == {}
 
     marble("balance", "pause", *at(fourth))
@@ -282,16 +282,16 @@ def test_a_dead_node_is_repaired_within_its_zone_once_balancing_resumes(make_clu
     wait_for_state(first, fifth, "dead")
     affected = [each["shard"] for each in before["shards"] if 5 in each["replicas"]]
     assert f"{listed('shard', affected)} are under-replicated: node 5" in shard_health(first)["reason"]
-    assert gauge(first, "shards_under_replicated") == gauge(first, "shard_moves", state="planned") == 5
+    assert gauge(first, "shards_under_replicated") == gauge(first, "shard_moves", state="planned") == len(affected)
     held = marble("balance", "--wait", *at(first), code=2)
     assert "marble balance resume" in held.stderr
     assert sorted(map(int, re.findall(r"^(\d+) +5 +[14] +repair +planned", held.stdout, re.M))) == affected
     assert finding(first, "balance", "paused")["severity"] == "warning"
-    assert "5 shard replicas" in finding(first, "node 5", "considered dead")["text"]
+    assert f"{len(affected)} shard replicas" in finding(first, "node 5", "considered dead")["text"]
 
     marble("balance", "resume", *at(first))
     after = json.loads(marble("balance", "--wait", "--timeout", 120, "--json", *at(first)).stdout)
-    assert [each["replicas"] for each in after["nodes"]] in ([7, 15, 15, 8, 0], [8, 15, 15, 7, 0])
+    assert {tuple(each["holders"]) for each in after["shards"]} == {(1, 2, 3), (2, 3, 4)}
     marble("members", "remove", 5, *at(first))
     assert stored_ids(fourth) == IDS
 

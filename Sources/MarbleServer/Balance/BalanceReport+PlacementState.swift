@@ -36,9 +36,13 @@ extension BalanceReport {
                 byteCount: report?.shards.reduce(0) { $0 &+ $1.byteCount },
                 diskFreeByteCount: report?.diskFreeByteCount, diskByteCount: report?.diskByteCount)
         }
+        let areLeadersPlaced = state.pool?.placements.map {
+            $0.map(\.leader) == shards.map(\.leader)
+        }
         self.init(
             isDistributed: state.isDistributed, isPaused: state.pool?.isPaused ?? false,
-            isBalanced: planner.isBalanced && (state.isViewCurrent || !state.isDistributed),
+            isBalanced: planner.isBalanced
+                && (!state.isDistributed || state.isViewCurrent && areLeadersPlaced == true),
             shardCount: shards.count,
             replicaCount: state.replicaCount ?? settings.shardReplicaCount,
             viewAgeMilliseconds: state.viewAge.map { Int64($0 / .milliseconds(1)) },

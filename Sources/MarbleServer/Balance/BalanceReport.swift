@@ -94,7 +94,7 @@ package struct BalanceReport: Codable, Sendable {
 
     package var isDistributed: Bool
     package var isPaused: Bool
-    /// Whether the planner has nothing left to do.
+    /// Whether the planner has nothing left to do, and every shard is led by the node that it chose.
     package var isBalanced: Bool
     package var shardCount: Int
     package var replicaCount: Int

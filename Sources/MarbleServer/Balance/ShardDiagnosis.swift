@@ -13,6 +13,8 @@ struct ShardDiagnosis {
         /// It runs, but has lost durable state, is stopping, or has a full disk.
         case ineligible
         case down
+        /// It is no longer a member, and the planner has yet to replace it.
+        case removed
         case unreported
     }
 
@@ -60,7 +62,7 @@ struct ShardDiagnosis {
         var securedCount = 0
         for id in placement.replicas {
             guard let member = members[id], let node = view.nodes[id], node.isLive else {
-                replicas[id] = .down
+                replicas[id] = members[id] == nil ? .removed : .down
                 continue
             }
             if member.isWitness || node.report?.secured[number] != false { securedCount += 1 }
@@ -78,7 +80,9 @@ struct ShardDiagnosis {
     }
 
     private static func conditions(of shard: Shard, replicaCount: Int) -> [ShardProblem.Condition] {
-        let votingCount = shard.replicas.values.count { $0 != .down && $0 != .ineligible }
+        let votingCount = shard.replicas.values.count {
+            ![.down, .removed, .ineligible].contains($0)
+        }
         let hasQuorum = votingCount > shard.replicas.count / 2
         guard shard.nodes(.unreported).isEmpty else { return [hasQuorum ? .unreported : .noQuorum] }
         var conditions: [ShardProblem.Condition] = []
@@ -111,8 +115,8 @@ struct ShardDiagnosis {
         let numbers = shards.map(\.number)
         let states: [ReplicaState] =
             switch condition {
-            case .noQuorum, .noLeader: [.down, .ineligible]
-            case .noHolder, .underReplicated: [.down, .ineligible, .stale, .empty]
+            case .noQuorum, .noLeader: [.down, .removed, .ineligible]
+            case .noHolder, .underReplicated: [.down, .removed, .ineligible, .stale, .empty]
             case .unreported: [.unreported]
             }
         var nodes: [ReplicaState: [RaftNodeID]] = [:]
@@ -144,7 +148,7 @@ struct ShardDiagnosis {
 
     private func cause(_ state: ReplicaState, _ nodes: [RaftNodeID]) -> String? {
         guard !nodes.isEmpty else { return nil }
-        let names = nodes.map { "\($0) (\(members[$0]?.endpoint ?? "removed"))" }
+        let names = nodes.map { id in members[id].map { "\(id) (\($0.endpoint))" } ?? "\(id)" }
         let subject = (nodes.count == 1 ? "node " : "nodes ") + names.joined(separator: ", ")
         let (be, have) = nodes.count == 1 ? ("is", "has") : ("are", "have")
         return switch state {
@@ -153,6 +157,7 @@ struct ShardDiagnosis {
         case .empty: "\(subject) \(have) no copy yet"
         case .ineligible: "\(subject) can't vote (lost data, full disk or shutdown)"
         case .down: "\(subject) \(be) down"
+        case .removed: "\(subject) \(have) been removed"
         case .unreported: "\(subject) \(have) not reported to the leader"
         }
     }
@@ -177,8 +182,12 @@ struct ShardDiagnosis {
                 "\(start); otherwise the replicas are rebuilt after repair_after_ms, if another node can store them"
         case .underReplicated:
             return "the missing copies are rebuilt automatically; see marble balance"
-        case .noHolder, .noQuorum:
-            return "check the health and the logs of these nodes with marble doctor"
+        case .noHolder:
+            return
+                "shards of removed nodes are recovered automatically; otherwise check the logs of these nodes"
+        case .noQuorum:
+            return
+                "shards of removed nodes are recovered automatically; stop a node that has lost its data, and run marble recover --endpoint HOST:PORT --lost with its ID"
         case .noLeader, .unreported:
             return "if this persists, check the network between the nodes and their disks"
         }

@@ -10,16 +10,18 @@ package struct ShardRecovery: Codable, Sendable {
         package var shard: Int
         /// The replicas that are not lost.
         package var remaining: [UInt64]
+        /// Those of them that are down.
+        package var down: [UInt64]
         /// The node that becomes the only replica; nil if the shard keeps a majority of its replicas.
         @Nullable package var survivor: UInt64?
         package var copy: Copy
-        /// The root index at which a stale copy stopped.
+        /// The root index of the first write that a stale copy lacks.
         @Nullable package var staleIndex: UInt64?
         /// According to the last report of a node with a current copy.
         @Nullable package var rowCount: UInt64?
 
         private enum CodingKeys: String, CodingKey {
-            case shard, remaining, survivor, copy
+            case shard, remaining, down, survivor, copy
             case staleIndex = "stale_index"
             case rowCount = "rows"
         }
@@ -68,7 +70,9 @@ extension ShardRecovery {
                 ?? (!view.holders(of: number).isEmpty
                     ? .current : staleIndex > 0 ? .stale(staleIndex) : .none)
             var shard = Shard(
-                shard: number, remaining: remaining, survivor: found?.survivor, copy: .none,
+                shard: number, remaining: remaining,
+                down: remaining.filter { view.nodes[$0]?.isLive != true },
+                survivor: found?.survivor, copy: .none,
                 staleIndex: nil, rowCount: state.size(of: number)?.rowCount)
             switch best {
             case .current: shard.copy = .current

@@ -33,7 +33,7 @@ extension BalanceReport {
             } else if !down.isEmpty {
                 "waiting for \(down.listed(as: "node")) to return"
             } else {
-                "no moves are planned, but shards or leaders are not final yet"
+                "a split or a change of leaders is pending"
             }
         let replicas = replicaCount == 1 ? "1 replica" : "\(replicaCount) replicas"
         return "\(shardCount) shards with \(replicas) each: \(state)"

@@ -43,7 +43,7 @@ struct ShardExamination: Sendable {
     private var unevenLeaders: Finding? {
         let statuses = overview.ownStatuses
         guard statuses.count == overview.nodes.count, shards.leaderless.isEmpty,
-            shards.balance?.isBalanced != false,
+            shards.balance.map({ $0.moves.isEmpty && !$0.isPaused }) ?? true,
             statuses.allSatisfy({ $0.isReady && $0.problems.isEmpty && shards.lagText($0) == nil })
         else { return nil }
         // The root's learners lead shards only in a distributed cluster.

@@ -36,14 +36,18 @@ extension ShardRecovery {
 extension ShardRecovery.Shard {
     fileprivate var outcome: String {
         guard let survivor else {
+            guard down.isEmpty else {
+                return
+                    "depends on \(down.listed(as: "node")), which \(down.count == 1 ? "is" : "are") down but not listed as lost"
+            }
             return copy == .current
                 ? "nothing is lost"
-                : "no live node has a current copy; start or restart the remaining replicas"
+                : "no live node has a current copy; restart the remaining replicas"
         }
         return switch copy {
         case .current: "current copy on node \(survivor): no applied write is lost"
         case .stale:
-            "stale copy on node \(survivor): writes after index \(staleIndex ?? 0) are lost"
+            "stale copy on node \(survivor): writes from index \(staleIndex ?? 0) on are lost"
         case .none:
             "no copy: all rows are lost" + (rowCount.map { " (\($0) at the last report)" } ?? "")
         }

@@ -1,3 +1,4 @@
+import MarbleCluster
 import MarbleFlight
 import MarbleServer
 
@@ -129,9 +130,12 @@ struct ClusterOverview: Sendable {
 
     private var areShardsAvailable: Bool { shards?.isAvailable ?? true }
 
-    /// A node's problems, without those of a distributed cluster's shards, which all nodes repeat.
+    /// A node's problems, without those that all nodes of a distributed cluster repeat: of shards, and of nodes that are down.
     func ownProblems(_ status: NodeStatus) -> [NodeStatus.Problem] {
-        status.problems.filter { shards?.balance == nil || $0.component != "shards" }
+        guard let balance = shards?.balance else { return status.problems }
+        let down = balance.nodes.filter { !$0.isLive && status.isReady }
+        let repeated = ["shards"] + down.map { "\(HealthComponent.peer($0.endpoint))" }
+        return status.problems.filter { !repeated.contains($0.component) }
     }
 
     /// Whether there is a leader, and a majority of the voters votes and can serve clients.
