@@ -79,6 +79,14 @@ def restore(make_cluster, directory, name, *flags):
     return cluster.start()
 
 
+def archive_command(directory, node):
+    return [binary("marble"), "archive", directory, "--endpoint", node.endpoint, "--every", "1"]
+
+
+def last_archived(directory):
+    return max((int(path.name.split("-")[1]) for path in directory.glob("log/*")), default=0)
+
+
 @contextmanager
 def archiving(directory, node):
     """Runs `marble archive`, and yields a function that waits until an entry is archived."""
@@ -86,12 +94,11 @@ def archiving(directory, node):
     def wait_for(index):
         def is_archived():
             assert process.alive, process.output()
-            return any(int(path.name.split("-")[1]) >= index for path in directory.glob("log/*"))
+            return last_archived(directory) >= index
 
         wait_until(is_archived, 60, f"entry {index} is archived")
 
-    command = [binary("marble"), "archive", directory, "--endpoint", node.endpoint, "--every", "1"]
-    process = Process(command, directory.parent / "archive.log")
+    process = Process(archive_command(directory, node), directory.parent / "archive.log")
     try:
         yield wait_for
         assert process.terminate() == 0, process.output()
@@ -262,3 +269,47 @@ def test_a_backup_continues_when_nodes_that_supply_it_fail(make_cluster, tmp_pat
     cluster.stop()
     assert "are intact" in marble("verify", directory)
     assert_rows(restore(make_cluster, directory, "restored").nodes, model)
+
+
+def start_with_single_replicas(make_cluster):
+    """Three nodes with the table `rows`. The first keeps its log, and the others soon discard theirs."""
+    cluster = make_cluster(start=False, flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    for node in cluster.nodes[1:]:
+        node.flags = ["--snapshot-distance", "10"]
+    placement.distribute(cluster.start(), 3)
+    create_table(cluster.nodes[0], "rows", KEYED, ["id"])
+    return cluster
+
+
+def write_until_released(node, model):
+    """Writes until the first pieces may be discarded, and returns the indexes of the batches."""
+    indexes = []
+
+    def is_released():
+        indexes.append(put(node, "rows", model, range(200), f"batch {len(indexes)}"))
+        release_count = indexes[-1] - indexes[0] + 1 - len(indexes)
+        return release_count >= 3 and len(indexes) >= 60
+
+    wait_until(is_released, 60, "the pieces are released")
+    return indexes
+
+
+def test_a_lease_on_one_node_retains_the_pieces_on_all(make_cluster):
+    first = start_with_single_replicas(make_cluster).nodes[0]
+    act(first, "retain_log", {"archive": "only-one-node", "index": placement.applied_index(first)})
+    start, *_, end = write_until_released(first, {})
+    assert read_log(first, start, end)["index"].to_pylist() == list(range(start, end + 1))
+
+
+def test_pieces_that_no_node_retains_are_a_gap_in_the_archive(make_cluster, tmp_path):
+    first, directory, model = start_with_single_replicas(make_cluster).nodes[0], tmp_path / "backups", {}
+    back_up(directory, first)
+    start, *_, end = write_until_released(first, model)
+    assert act(first, "status")["groups"][0]["first_index"] <= start
+    archive = Process(archive_command(directory, first), tmp_path / "archive.log")
+    try:
+        wait_until(lambda: last_archived(directory) >= end, 60, "the archive continues after the gap")
+        assert archive.terminate() != 0
+    finally:
+        archive.kill()
+    assert f"entries {start} to " in archive.output() and "are missing from the archive" in archive.output()

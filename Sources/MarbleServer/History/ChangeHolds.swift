@@ -79,16 +79,8 @@ final class ChangeHolds: Sendable {
         let items =
             [(router.nodeID, ByteBuffer()), (raft.appliedIndex, ByteBuffer())]
             + earliest.map { ($0.value, ByteBuffer(string: $0.key)) }
-        let request = FlightAction(type: Self.action, body: ShardMessages.encode(items))
-        let options = FlightCallOptions(timeout: Self.renewalInterval)
-        let directory = router.directory
-        await withDiscardingTaskGroup { tasks in
-            for node in directory.candidates(for: 0) {
-                tasks.addTask {
-                    _ = try? await directory.client(of: node).doAction(request, options: options)
-                }
-            }
-        }
+        await router.directory.broadcast(
+            FlightAction(type: Self.action, body: ShardMessages.encode(items)))
     }
 
     /// Answers another node's hold; returns false for any other action.

@@ -35,18 +35,20 @@ enum HistoryTicket: String, CaseIterable {
     static let options = FlightCallOptions(messageByteCountMax: Int(Int32.max))
 }
 
-/// Answers the history tickets, and the holds of other nodes' subscribers.
+/// Answers the history tickets, and has other nodes retain what this node will request with them.
 struct HistoryService: Sendable {
     private let database: Database
     private let router: LeaderRouter
     private let barrier: ReadBarrier
     let holds: ChangeHolds
+    let leases: LeaseForwarder
 
     init(database: Database, router: LeaderRouter, barrier: ReadBarrier) {
         self.database = database
         self.router = router
         self.barrier = barrier
         holds = ChangeHolds(database: database, router: router, barrier: barrier)
+        leases = LeaseForwarder(router: router)
     }
 
     /// Returns false for any other ticket.
@@ -63,5 +65,20 @@ struct HistoryService: Sendable {
         case .pieces: try await InlinedLog.answer(request, router.raft(), to: writer)
         }
         return true
+    }
+}
+
+extension ShardDirectory {
+    /// Sends an action to all other data nodes, waits up to a second for them, and ignores their results.
+    func broadcast(_ action: FlightAction) async {
+        await withDiscardingTaskGroup { tasks in
+            for node in candidates(for: 0) {
+                tasks.addTask {
+                    var options = FlightCallOptions(timeout: .seconds(1))
+                    options.metadata.add(Forwarding.header, String(router.nodeID))
+                    _ = try? await client(of: node).doAction(action, options: options)
+                }
+            }
+        }
     }
 }

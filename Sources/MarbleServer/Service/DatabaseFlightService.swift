@@ -81,6 +81,7 @@ struct DatabaseFlightService: FlightService {
                 try await perform(action, context)
             }
         }
+        await services.reads.history.leases.forward(action, context)
         for result in results { try await writer.gather(result) }
     }
 
