@@ -8,7 +8,9 @@ package struct TableCreation: Sendable {
     /// The keys of the schema's metadata that look like table options, but aren't.
     package let unknownOptions: [String]
 
-    private static let options = [Table.primaryKeyMetadataKey, PartitionKey.metadataKey]
+    private static let options = [
+        Table.primaryKeyMetadataKey, PartitionKey.metadataKey, StreamDivider.optionKey,
+    ]
 
     /// Nil for any other command.
     package init?(command payload: ByteBuffer) {

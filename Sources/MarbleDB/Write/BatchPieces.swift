@@ -28,7 +28,7 @@ enum BatchPieces {
     ///   - seed: selects the shard for a table without a key, unless the batch has a session.
     ///   - batchByteCountMax: all pieces together may have twice as many bytes, and at least 128 MiB.
     static func encode(
-        _ batch: ArrowRecordBatch, message: (header: ByteBuffer, body: ByteBuffer),
+        _ batch: ArrowRecordBatch, message: (header: ByteBuffer, body: ByteBuffer)?,
         layout: BatchLayout, options: WriteOptions, table: Table, partitioning: Partitioning,
         seed: UInt64, entryByteCountMax: Int, batchByteCountMax: Int
     ) throws(DatabaseError) -> LinkedWriteQueue.Write {
@@ -47,7 +47,8 @@ enum BatchPieces {
             left = [ShardRows(shard: Int(shard), rows: batch)]
         }
         let (pieces, byteCount) = try encode(
-            left, whole: (batch.rowCount, message), operation: options.operation, layout: layout,
+            left, whole: message.map { (batch.rowCount, $0) }, operation: options.operation,
+            layout: layout,
             tableID: table.writeID, table: table.name, entryByteCountMax: entryByteCountMax,
             totalByteCountMax: totalByteCountMax)
         var options = options

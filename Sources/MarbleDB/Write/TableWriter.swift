@@ -15,6 +15,8 @@ public final class TableWriter: Sendable {
     /// writer made, `encode` only checks batches: what it returns is not to be proposed.
     package let preparation: TablePreparation?
 
+    /// `StreamDivider.optionKey`.
+    let groupsBatches: Bool
     private let target: Table
     private let columns: StreamColumns
     /// Whether the stream has types for columns that have none in the table.
@@ -53,6 +55,7 @@ public final class TableWriter: Sendable {
                     + "leave out marble.primary_key, or write to another table")
         }
         try PartitionKey.check(schema, agreesWith: table)
+        groupsBatches = try StreamDivider.groupsBatches(stream: schema, table: table)
         hasMissingTypes = table.schema(typedAs: schema) != nil
         columns = try StreamColumns(schema, of: table, isNew: preparation?.createsTable ?? false)
     }
@@ -126,22 +129,36 @@ public final class TableWriter: Sendable {
         dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer, streamID: UInt64,
         seed: UInt64
     ) throws(DatabaseError) -> LinkedWriteQueue.Write? {
+        try checked(dataHeader: dataHeader, dataBody: dataBody, appMetadata: appMetadata).map {
+            checked throws(DatabaseError) in try pieces(of: checked, streamID: streamID, seed: seed)
+        }
+    }
+
+    /// Validates a batch of any size; nil for a dictionary batch.
+    func checked(dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer)
+        throws(DatabaseError) -> Checked?
+    {
+        try check((dataHeader, dataBody), appMetadata, byteCountMax: batchByteCountMax)
+    }
+
+    /// - Parameter rows: validated rows to write instead of the batch's own.
+    func pieces(
+        of checked: Checked, replacingRowsWith rows: ArrowRecordBatch? = nil, streamID: UInt64,
+        seed: UInt64
+    )
+        throws(DatabaseError) -> LinkedWriteQueue.Write
+    {
         guard let partitioning = target.partitioning else {
             preconditionFailure("only a partitioned table has pieces")
         }
-        let checked = try check(
-            (dataHeader, dataBody), appMetadata, byteCountMax: batchByteCountMax)
-        guard let checked else { return nil }
         var options = checked.options
         options.streamID = streamID
         return try BatchPieces.encode(
-            checked.batch, message: checked.message, layout: checked.layout, options: options,
-            table: target, partitioning: partitioning, seed: seed,
+            rows ?? checked.batch, message: rows == nil ? checked.message : nil,
+            layout: checked.layout,
+            options: options, table: target, partitioning: partitioning, seed: seed,
             entryByteCountMax: entryByteCountMax, batchByteCountMax: batchByteCountMax)
     }
-
-    /// How many shards the table has now.
-    package var shardCount: Int { target.partitioning?.shardCount ?? 0 }
 
     /// A result of `pieces`, divided among the shards that the table has now.
     package func redivide(_ write: LinkedWriteQueue.Write, seed: UInt64) throws(DatabaseError)
@@ -161,7 +178,11 @@ public final class TableWriter: Sendable {
         try check((dataHeader, dataBody), appMetadata, byteCountMax: batchByteCountMax) != nil
     }
 
-    private typealias Message = (header: ByteBuffer, body: ByteBuffer)
+    typealias Message = (header: ByteBuffer, body: ByteBuffer)
+    /// A valid batch with the table's types, and its bytes.
+    typealias Checked = (
+        batch: ArrowRecordBatch, message: Message, layout: BatchLayout, options: WriteOptions
+    )
 
     /// False for an empty message. One that says something, but not about a batch, is refused.
     private func hasBatch(
@@ -182,9 +203,7 @@ public final class TableWriter: Sendable {
     /// What a table keeps is not compressed: it is read far more often than it is written.
     private func check(
         _ message: Message, _ appMetadata: ByteBuffer, byteCountMax: Int
-    ) throws(DatabaseError) -> (
-        batch: ArrowRecordBatch, message: Message, layout: BatchLayout, options: WriteOptions
-    )? {
+    ) throws(DatabaseError) -> Checked? {
         guard try hasBatch(message, appMetadata) else { return nil }
         if streamSchema.hasDictionaries, try readDictionary(message) { return nil }
         var options =

@@ -102,8 +102,10 @@ package struct PlacementPlanner {
                 == placements.map(\.leader)
     }
 
+    /// With fewer than two shards per node, one replica more or less makes a large difference, unless they divide evenly.
     private var isSplitDue: Bool {
-        pool.count < 2 * roster.hosts.count && 2 * pool.count <= ShardPool.countMax
+        pool.count < 2 * roster.hosts.count && pool.count != roster.hosts.count
+            && 2 * pool.count <= ShardPool.countMax
             && pool.placements?.contains { $0.replicas.contains(where: root.witnesses.contains) }
                 == false
     }

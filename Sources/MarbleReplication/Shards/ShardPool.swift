@@ -48,10 +48,11 @@ package struct ShardPool: Sendable, Equatable, Codable {
         }
     }
 
-    /// The same number of shards for each node that stores tables: at least two, and at least 12 in all.
+    /// The same number of shards for each node that stores tables, and at least 10 in all. A batch has a piece for every shard,
+    /// so more shards would make writes more expensive.
     package static func defaultCount(for membership: RaftMembership) -> Int {
-        let nodeCount = max(membership.members.count { !membership.witnesses.contains($0) }, 1)
-        return min(nodeCount * max((12 + nodeCount - 1) / nodeCount, 2), countMax)
+        let nodeCount = max(membership.members.count { !membership.witnesses.contains($0) }, 3)
+        return min(nodeCount * ((max(nodeCount, 10) + nodeCount - 1) / nodeCount), countMax)
     }
 
     /// Whether `split` is possible: the shards are placed, none is being moved, and there is room for twice as many. No replica

@@ -20,6 +20,10 @@ final class PartitionedPut: @unchecked Sendable {
     /// Ends the stream once the batches before it are answered.
     private var failure: FlightError?
     private var hasInputEnded = false
+    /// `StreamDivider.Group.rowCounts` of the writes that haven't been answered.
+    private var groups = CircularBuffer<[Int]>()
+    /// Whether batches should wait for others while earlier ones are in flight.
+    private var isGrouping = false
     /// What it has added to the node's budget, and to the memory for large messages.
     private var budgetedByteCount = 0
     private var keptByteCount = 0
@@ -77,16 +81,22 @@ final class PartitionedPut: @unchecked Sendable {
     private func take(_ output: StreamSplitter.Output) {
         guard failure == nil else { return }
         failure = output.failure
-        committer?.append(output.writes)
+        isGrouping = output.isGrouping
+        groups.append(contentsOf: output.groups.map(\.rowCounts))
+        committer?.append(output.groups.map(\.write))
     }
 
     private func answer(_ receipts: [WriteReceipt], then error: FlightError?) {
-        for receipt in receipts {
-            var text = ByteBufferAllocator().buffer(capacity: 64)
-            receipt.writePutResult(into: &text)
-            stream.sendPutResult(appMetadata: text)
+        for var receipt in receipts {
+            let rowCounts = groups.removeFirst()
+            for rowCount in rowCounts.isEmpty ? [receipt.rowCount] : rowCounts {
+                receipt.rowCount = rowCount
+                var text = ByteBufferAllocator().buffer(capacity: 64)
+                receipt.writePutResult(into: &text)
+                stream.sendPutResult(appMetadata: text)
+                nextResult += 1
+            }
         }
-        nextResult += UInt64(receipts.count)
         if let error { return finish(error) }
         if stream.pendingByteCount > LeaderPut.unreadResultByteCountMax {
             failure = failure ?? LeaderPut.unreadResults
@@ -97,7 +107,9 @@ final class PartitionedPut: @unchecked Sendable {
     /// Splits what has arrived, and ends the stream, or pauses or resumes reading.
     private func proceed() {
         guard let committer else { return }
+        // One group is parked while another is committed, and the next one gathers.
         while failure == nil,
+            !isGrouping || committer.count < 2 || splitter.hasFullStep || hasInputEnded || isPaused,
             let output = splitter.splitNext(completion: { output in
                 self.take(output)
                 self.proceed()

@@ -11,7 +11,9 @@ final class StreamSplitter: @unchecked Sendable {
 
     /// The writes of some messages, up to the first invalid one.
     struct Output: Sendable {
-        var writes: [LinkedWriteQueue.Write] = []
+        var groups: [StreamDivider.Group] = []
+        /// Whether the last batch could be grouped with later ones.
+        var isGrouping = false
         var failure: FlightError?
     }
 
@@ -37,6 +39,9 @@ final class StreamSplitter: @unchecked Sendable {
     }
 
     var isIdle: Bool { waiting.isEmpty && !isBusy }
+
+    /// Whether enough has arrived that waiting for more gains nothing.
+    var hasFullStep: Bool { byteCount >= Self.stepByteCountMax }
 
     func append(_ messages: [FlightData]) {
         for message in messages {
@@ -72,17 +77,20 @@ final class StreamSplitter: @unchecked Sendable {
     }
 
     private func split(_ messages: [FlightData]) -> Output {
-        var output = Output()
+        var divider = StreamDivider(writer, streamID: streamID, seed: seed)
+        var failure: DatabaseError?
         do throws(DatabaseError) {
             for message in messages {
-                let write = try writer.pieces(
+                try divider.add(
                     dataHeader: message.dataHeader, dataBody: message.dataBody,
-                    appMetadata: message.appMetadata, streamID: streamID, seed: seed)
-                if let write { output.writes.append(write) }
+                    appMetadata: message.appMetadata)
             }
         } catch {
-            output.failure = FlightError(error)
+            failure = error
         }
-        return output
+        do throws(DatabaseError) { try divider.finish() } catch { failure = error }
+        return Output(
+            groups: divider.groups, isGrouping: divider.isGrouping,
+            failure: failure.map { FlightError($0) })
     }
 }

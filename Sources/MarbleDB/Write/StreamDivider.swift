@@ -1,0 +1,87 @@
+import MarbleArrow
+import MarbleJSON
+package import MarbleReplication
+package import NIOCore
+
+/// Validates consecutive batches of a stream to a partitioned table, and divides them among the shards.
+///
+/// With the option `marble.group_commit`, consecutive plain upserts become one write. They then share their pieces and their log
+/// index, so that small batches don't each cost every node an entry.
+package struct StreamDivider {
+    /// One or more batches that are committed together.
+    package struct Group: Sendable {
+        package var write: LinkedWriteQueue.Write
+        /// Of each batch; empty for a batch by itself.
+        package var rowCounts: [Int] = []
+    }
+
+    static let optionKey = "marble.group_commit"
+    private static let groupByteCountMax = 1 << 20
+
+    private let writer: TableWriter
+    private let streamID: UInt64
+    private let seed: UInt64
+    private var pending: [TableWriter.Checked] = []
+    private var pendingByteCount = 0
+
+    /// In the order of the stream.
+    package private(set) var groups: [Group] = []
+    /// Whether the last batch could be grouped with others.
+    package private(set) var isGrouping = false
+
+    /// - Parameter seed: selects the shard of a table without a key; the same for all batches of a stream.
+    package init(_ writer: TableWriter, streamID: UInt64, seed: UInt64) {
+        self.writer = writer
+        self.streamID = streamID
+        self.seed = seed
+    }
+
+    /// The option's value: the stream's, else the table's.
+    static func groupsBatches(stream: ArrowSchema, table: Table) throws(DatabaseError) -> Bool {
+        switch stream.metadata[optionKey] ?? table.schema.metadata[optionKey] {
+        case "true": return true
+        case "false", nil: return false
+        case let other?:
+            throw DatabaseError(
+                .invalidArgument,
+                "table \"\(table.name)\": \(optionKey) must be true or false, not \(JSONValue.quoted(String(other.prefix(64))))"
+            )
+        }
+    }
+
+    /// Takes the next message. If it throws, `finish` still completes the earlier ones.
+    package mutating func add(dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer)
+        throws(DatabaseError)
+    {
+        guard
+            let checked = try writer.checked(
+                dataHeader: dataHeader, dataBody: dataBody, appMetadata: appMetadata)
+        else { return }
+        let options = checked.options
+        isGrouping =
+            writer.groupsBatches && options.operation == .upsert && options.session == nil
+            && options.condition == nil
+        let byteCount = checked.message.body.readableBytes
+        if !isGrouping || pendingByteCount + byteCount > Self.groupByteCountMax { try finish() }
+        pending.append(checked)
+        pendingByteCount += byteCount
+        if !isGrouping { try finish() }
+    }
+
+    /// Divides the batches that wait for others.
+    package mutating func finish() throws(DatabaseError) {
+        let batches = pending
+        (pending, pendingByteCount) = ([], 0)
+        // Batches that can't be divided together go one by one, so that an error names the right one.
+        if batches.count > 1, let rows = try? ArrowRecordBatch.concatenate(batches.map(\.batch)),
+            let write = try? writer.pieces(
+                of: batches[0], replacingRowsWith: rows, streamID: streamID, seed: seed)
+        {
+            return groups.append(Group(write: write, rowCounts: batches.map(\.batch.rowCount)))
+        }
+        for batch in batches {
+            groups.append(
+                Group(write: try writer.pieces(of: batch, streamID: streamID, seed: seed)))
+        }
+    }
+}
