@@ -36,6 +36,7 @@ BATCHES_IN_FLIGHT, ENTRIES_IN_FLIGHT, LOOKUPS_IN_FLIGHT = 8, 512, 8
 LOOKUP_TABLE_BATCHES, LOOKUP_KEYS = 200, 20_000
 #: Upper bounds on what one core of quota takes per second, which size the pre-built batches.
 BATCHES_PER_CORE_S, ENTRIES_PER_CORE_S = 400, 20_000
+GROUPED_ENTRIES_PER_CORE_S = 40_000
 GROWTH_BATCHES_PER_CORE_S = 120
 
 Result = TypeVar("Result")
@@ -87,8 +88,11 @@ class Workloads:
         """The CPU time that the largest cluster can use during a measurement."""
         return float(cores * max(self.options.sizes) * (self.options.seconds + 2))
 
-    def write(self, batches: Sequence[pa.RecordBatch], in_flight: int, cores: float) -> Run:
-        self.create(batches[0].schema)
+    def write(
+        self, batches: Sequence[pa.RecordBatch], in_flight: int, cores: float, options: dict[str, str] | None = None
+    ) -> Run:
+        schema = batches[0].schema
+        self.create(schema.with_metadata({**(schema.metadata or {}), **(options or {})}))
         # Opens the connections between the nodes.
         for node, batch in zip(self.nodes, batches, strict=False):
             write(node, self.table, batch)
@@ -121,6 +125,11 @@ class Workloads:
     def write_entries(self) -> Run:
         cores = self.options.small_cores
         return self.write(entry_batches(round(ENTRIES_PER_CORE_S * self.core_seconds(cores))), ENTRIES_IN_FLIGHT, cores)
+
+    def write_grouped_entries(self) -> Run:
+        cores = self.options.small_cores
+        batches = entry_batches(round(GROUPED_ENTRIES_PER_CORE_S * self.core_seconds(cores)))
+        return self.write(batches, ENTRIES_IN_FLIGHT, cores, {"marble.group_commit": "true"})
 
     def keys_by_node(self, keys: list[int], is_routed: bool) -> list[list[int]]:
         """The keys that each node is asked for: any, or those of the shards that it is a replica of."""
@@ -167,6 +176,7 @@ class Scenario:
 SCENARIOS = {
     "batches": Scenario(f"batches of {BATCH_ROWS:,} rows", Workloads.write_batches),
     "entries": Scenario("1 KiB entries", Workloads.write_entries),
+    "grouped-entries": Scenario("1 KiB entries, group commit", Workloads.write_grouped_entries),
     "routed-lookups": Scenario("key lookups at a replica", lambda each: each.look_up(is_routed=True)),
     "lookups": Scenario("key lookups at any node", Workloads.look_up),
     "ordinary-batches": Scenario(f"ordinary table, batches of {BATCH_ROWS:,} rows", Workloads.write_batches, False),
