@@ -52,9 +52,10 @@ struct MemberChange: Sendable {
                 )
             }
             // A learner that has lost its disk comes back as another one.
-            return there.filter { $0.kind == .learner }
-                .reduce(driver.members) { $0.removing($1.nodeID) }
-                .adding(endpoint, isWitness: isWitness)
+            let former = there.filter { $0.kind == .learner }.map(\.nodeID)
+            let remaining = former.reduce(driver.members) { $0.removing($1) }
+            try Self.checkShardsSurvive(without: former, in: remaining)
+            return remaining.adding(endpoint, isWitness: isWitness)
         }
         let added = members.members.last { $0.endpoint == endpoint && $0.kind == .learner }
         return (members, added?.nodeID ?? members.lastNodeID)
@@ -372,6 +373,24 @@ struct MemberChange: Sendable {
                 .unavailable, "there is no node \(nodeID); the members are \(known)")
         }
         return member
+    }
+
+    /// A shard that loses a majority is recovered from whatever is left, which only an operator may ask for.
+    private static func checkShardsSurvive(without removed: [RaftNodeID], in remaining: RaftMembers)
+        throws(RaftError)
+    {
+        let placements = remaining.shardPool?.placements ?? []
+        let lost = ShardSet(
+            shards: placements.indices.filter { shard in
+                let replicas = placements[shard].replicas
+                return replicas.contains(where: removed.contains)
+                    && 2 * replicas.count { remaining[$0] != nil } <= replicas.count
+            })
+        guard !lost.isEmpty else { return }
+        throw RaftError(
+            .invalidConfiguration,
+            "node \(list(removed)) had this endpoint, and \(lost) can't have a majority without it; start it with its data directory, or if that is lost, run marble recover --endpoint … --lost \(list(removed)) first"
+        )
     }
 
     /// Throws if a group would wait for a member before it could commit anything with its vote.

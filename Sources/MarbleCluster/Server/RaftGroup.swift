@@ -130,6 +130,7 @@ final class RaftGroup: @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         driver = RaftDriver(
             configuration: configuration, recovered: recovered, ports: self, now: Self.now())
+        loggedMembers = (driver.members.members, recovered.members.isEmpty)
         published.withLockedValue {
             $0.term = recovered.hardState.term
             $0.appliedIndex = recovered.appliedIndex

@@ -68,7 +68,10 @@ package struct ShardDuties {
         guard placements.indices.contains(shard), !placements[shard].includes(nodeID) else {
             return false
         }
-        return root.custody.securedIndex(of: shard) >= staleIndex ?? 1
+        // Once a majority of the replicas is lost, this copy may be the best that is left.
+        let replicas = placements[shard].replicas
+        return 2 * replicas.count { root.members[$0] != nil } > replicas.count
+            && root.custody.securedIndex(of: shard) >= staleIndex ?? 1
     }
 
     /// The Raft state of the shards that this node takes part in.

@@ -45,6 +45,20 @@ struct ShardBalancer: Sendable {
             guard current == pool else { throw RaftError(.superseded, "the pool has changed") }
             current = next
         }
+        logMoves(from: pool, to: next)
+    }
+
+    private func logMoves(from old: ShardPool, to new: ShardPool) {
+        for (shard, (old, new)) in zip(old.placements ?? [], new.placements ?? []).enumerated() {
+            var metadata: Logger.Metadata = ["shard": "\(shard)", "replicas": "\(new.replicas)"]
+            if let target = new.incoming, old.incoming == nil {
+                (metadata["from"], metadata["to"]) = (new.replaced.map { "\($0)" }, "\(target)")
+                logger.info("moving a replica", metadata: metadata)
+            } else if new.isSettled, !old.isSettled {
+                let isCanceled = old.incoming.map { !new.replicas.contains($0) } ?? false
+                logger.info(isCanceled ? "canceled a move" : "finished a move", metadata: metadata)
+            }
+        }
     }
 
     /// A write that was parked before a shard was lost may be committed after its recovery, and make the only copy stale.
@@ -55,7 +69,8 @@ struct ShardBalancer: Sendable {
         where placement.generation > 0 && placement.founders == placement.replicas {
             guard let (survivor, report) = view.leader(of: shard),
                 report.commitIndex > placement.base.index,
-                report.staleIndex > 0, view.holders(of: shard).isEmpty
+                view.nodes[survivor]?.report?.shardCount == pool.count,
+                view.holders(of: shard).isEmpty
             else { continue }
             try await writes.leaderWrites(raft).propose(
                 database.commands.adoptShardsCommand(ShardSet(shard: shard), nodeID: survivor))

@@ -109,9 +109,12 @@ struct ShardDirectory: Sendable {
                 "shard \(shard) on node\(nodes.count == 1 ? "" : "s") \(nodes.joined(separator: ", "))"
         }
         let rest = wanted.count - named.count
+        let isAnyDown = wanted.shards.flatMap(replicas(of:)).contains {
+            view?.nodes[$0]?.isLive != true
+        }
         return FlightError(
             .unavailable,
-            "\(named.joined(separator: " and "))\(rest > 0 ? " and \(rest) more" : "") \(wanted.count == 1 ? "is" : "are") unavailable; start the nodes that are down and try again, or see marble doctor",
+            "\(named.joined(separator: " and "))\(rest > 0 ? " and \(rest) more" : "") \(wanted.count == 1 ? "is" : "are") unavailable; \(isAnyDown ? "start the nodes that are down and " : "")try again, or see marble doctor",
             reason: .shardUnavailable)
     }
 
