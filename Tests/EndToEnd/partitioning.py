@@ -21,6 +21,8 @@ IS_ON = os.environ.get("MARBLE_TEST_PARTITIONED") == "1"
 #: The tests that can't apply, by reason: a file, or a function in a file.
 NOT_APPLICABLE = {
     "chooses the kind of each table itself": [
+        "test_client_routing.py",
+        "test_distributed.py",
         "test_partitions.py",
         "test_partitions_operations.py",
         "test_partitions_sql.py",
