@@ -146,7 +146,7 @@ package struct SQLService: Sendable {
                 }
             }
         } catch let error as FlightError {
-            throw error.about(change)
+            throw transaction == nil ? error.about(change) : error.about(change).inTransaction
         }
     }
 
@@ -391,12 +391,21 @@ package struct SQLService: Sendable {
         _ take: (FlightData, _ isFollowed: Bool) async throws -> Void
     ) async throws {
         try transactions.checkUser(of: ticket.transaction, context)
-        var scope: StatementScope?
-        if let transaction = ticket.transaction {
-            scope = try await self.scope(in: transaction)
-        } else {
+        guard let transaction = ticket.transaction else {
             try await host.linearize()
+            return try await read(statement, ticket, in: nil, take)
         }
+        do {
+            try await read(statement, ticket, in: scope(in: transaction), take)
+        } catch let error as FlightError {
+            throw error.inTransaction
+        }
+    }
+
+    private func read(
+        _ statement: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?,
+        _ take: (FlightData, _ isFollowed: Bool) async throws -> Void
+    ) async throws {
         if let (schema, batches) = try await pointRead(statement, ticket.parameters, in: scope) {
             try await take(FlightData(schema: schema.withoutGuarantees), true)
             for batch in batches { try await take(FlightData(batch: batch), true) }
@@ -574,6 +583,15 @@ package struct SQLService: Sendable {
 }
 
 extension FlightError {
+    /// The error with the remedy for a statement in a transaction, whose snapshot can't move to other replicas.
+    fileprivate var inTransaction: FlightError {
+        guard reason == .shardUnavailable else { return self }
+        var error = self
+        error.message +=
+            ". A transaction keeps reading from the same replicas, so roll it back and begin another one"
+        return error
+    }
+
     /// What DuckDB says of the statement that finds a change's rows, without that statement's text.
     fileprivate func about(_ change: SQLChange) -> FlightError {
         var error = self

@@ -168,8 +168,10 @@ package struct ReadSet: Sendable {
                         if reads.isWhole { throw Widened() }
                     }
                 }
-            } catch  where reads.isWhole {
-                // No more keys are needed.
+            } catch {
+                // Also if a node that kept the snapshot has failed: other replicas can validate a read of the whole table.
+                try Task.checkCancellation()
+                reads.widen()
             }
             completed.tables[name] = reads
         }

@@ -11,6 +11,7 @@ import Testing
     private struct OtherNode: RemoteShards {
         let database: Database
         let state: DatabaseState
+        let hasFailed: Bool
 
         func hasShards(of table: String) -> Bool { true }
 
@@ -19,6 +20,7 @@ import Testing
         func scan(
             _ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void
         ) async throws {
+            if hasFailed { throw DatabaseError(.failedPrecondition, "", reason: .shardUnavailable) }
             try await SnapshotRows(state, of: database).scan(request, body)
         }
 
@@ -30,14 +32,17 @@ import Testing
     private let local = LoggedDatabase()
     private let remote = LoggedDatabase()
 
-    private func begin(_ rows: [Row], primaryKey: [String] = ["id"]) throws -> DatabaseTransaction {
+    private func begin(_ rows: [Row], primaryKey: [String] = ["id"], hasFailed: Bool = false) throws
+        -> DatabaseTransaction
+    {
         for (log, parity) in [(local, Int64(0)), (remote, 1)] {
             try log.create(primaryKey: primaryKey)
             try log.write(rows.filter { $0.id % 2 == parity })
         }
         var snapshot = try local.database.state(of: nil)
         snapshot.remote = OtherNode(
-            database: remote.database, state: try remote.database.state(of: nil))
+            database: remote.database, state: try remote.database.state(of: nil),
+            hasFailed: hasFailed)
         return DatabaseTransaction(local.database, snapshot: snapshot)
     }
 
@@ -124,6 +129,13 @@ import Testing
             parameters: [.number("5")])
         let keys = try #require(try await transaction.completedReads().tables["t"]).joinedKeys()
         #expect(ids(keys).sorted() == [6, 7, 8, 9])
+    }
+
+    @Test func `the whole table counts as read if the remote keys can't be fetched`() async throws {
+        var transaction = try begin([Row(id: 0), Row(id: 1)], hasFailed: true)
+        transaction.reads.add(
+            scanOf: try transaction.state.outline(of: "t"), condition: "price > 5")
+        #expect(try await transaction.completedReads().tables["t"]?.isWhole == true)
     }
 
     @Test func `an emptied table has no remote rows`() async throws {
