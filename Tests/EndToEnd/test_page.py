@@ -1,5 +1,6 @@
 """The page that nodes serve at `/`, in a real browser."""
 
+import itertools
 import json
 import os
 import re
@@ -9,6 +10,7 @@ from urllib.parse import urlsplit
 
 import pyarrow as pa
 import pytest
+from rig import placement
 from rig.client import Access, act, read, read_system, write
 from rig.processes import binary, wait_until
 from selenium import webdriver
@@ -354,6 +356,34 @@ def test_data_is_old_while_the_node_hangs(cluster, open_page):
     page.mock(status=None)
     page.wait(lambda: page.nodes("State")[1] == "was live", "that the state is old")
     page.wait(lambda: "hasn't answered" in page.text("#offline"), "that the node is silent")
+
+
+def test_a_distributed_cluster_and_its_failed_shard_are_shown(make_cluster, open_page):
+    cluster = make_cluster(flags=placement.FLAGS)
+    balance = placement.distribute(cluster, 5)
+    node = cluster.leader()
+    page = open_page(node)
+    replicas = {each["node_id"]: str(each["replicas"]) for each in balance["nodes"]}
+    page.wait(lambda: page.nodes("Replicas") == replicas, "each node's replicas")
+    marked = {int(row.pop("").split()[1]): row for row in page.table("#shard-map")}
+    for shard in balance["shards"]:
+        assert {id for id, row in marked.items() if row[str(shard["shard"])]} == set(shard["replicas"])
+    page.wait(lambda: page.text("#moves-note") == "The cluster is balanced.", "that nothing moves")
+    assert all(re.fullmatch(r"[\d.]+ .iB of [\d.]+ .iB", each) for each in page.nodes("Disk free").values())
+
+    # A learner and a follower that share a shard: the root keeps its quorum.
+    voter, learner = next(
+        (voter, learner)
+        for shard in balance["shards"]
+        for voter, learner in itertools.combinations(sorted(shard["replicas"]), 2)
+        if voter <= 3 < learner and voter != node.number
+    )
+    for id in (voter, learner):
+        placement.node_with_id(cluster, id).kill()
+    page.wait(lambda: f"Nodes {voter}, {learner} are down." in page.text("#problems"), "the failed nodes")
+    page.wait(lambda: f"--lost {voter},{learner}" in page.text("#problems .critical"), "the remedy")
+    failed = {str(each["shard"]) for each in balance["shards"] if {voter, learner} <= set(each["replicas"])}
+    page.wait(lambda: set(page.texts("#shard-map thead .critical")) == failed, "the failed shards")
 
 
 def large_cluster(node, down=()):
