@@ -63,16 +63,16 @@ fuzz: ## feed hostile bytes to all that takes bytes from outside, DURATION=60 se
 	@Scripts/setup.sh build
 	@DURATION=$(or $(DURATION),60) Scripts/fuzz.sh $(NAME)
 
-chaos: ## kill, freeze, cut off and replace real nodes for DURATION=60 seconds, and check what clients saw (NODES=3 or 5; SEED: the same faults again); needs root
+chaos: ## kill, freeze, cut off, replace, add and remove real nodes for DURATION=60 seconds, and check what clients saw (NODES=3 or 5 voters; GROW_TO=7 nodes, or 0; SEED: the same faults again); needs root
 	@Scripts/setup.sh chaos
 	swift build -c release --product marble
 	swift build -c release --product marble-bench
-	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) $(if $(SEED),--seed $(SEED))
+	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) --grow-to $(or $(GROW_TO),7) $(if $(SEED),--seed $(SEED))
 
-bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, partitions, sql, import, transactions, commit, latency or failover: only that)
+bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, partitions, sql, import, transactions, commit, latency or failover: only that; NAME=nodes: throughput by cluster size, needs root; ARGS=--help: options)
 	@Scripts/setup.sh bench
 	swift build -c release
-	@.venv/bin/python Benchmarks/run.py $(NAME)
+	@.venv/bin/python Benchmarks/run.py $(NAME) $(ARGS)
 
 docs: ## make the documentation of the libraries
 	@Scripts/setup.sh build

@@ -79,9 +79,14 @@ class Faults:
         running = self.replacement is not None and self.replacement.is_alive()
         return self.replacement.gone if self.replacement and running else None
 
-    def _take(self) -> IsolatedNode:
+    def sponsor(self, *excluded: IsolatedNode) -> IsolatedNode:
+        """A voter through which a new node can join."""
+        unfit = {self.leaving, *self.cluster.learners, *excluded}
+        return self.random.choice([each for each in self.cluster.nodes if each not in unfit and each.node_id])
+
+    def _take(self, *excluded: IsolatedNode) -> IsolatedNode:
         """A node that no other fault has: in half of all cases the leader, if it can be had."""
-        taken = {*self.hit, self.leaving}
+        taken = {*self.hit, self.leaving, *excluded}
         free = [each for each in self.cluster.nodes if each not in taken]
         leader = self.cluster.present_leader() if self.random.random() < 0.5 else None
         node = leader if leader in free else self.random.choice(free)
@@ -168,8 +173,8 @@ class Faults:
             yield f"replace no node, as node {self.leaving.number} is still being replaced"
             yield ""
             return
-        node = self._take()
-        through = self.random.choice([each for each in self.cluster.nodes if each is not node])
+        node = self._take(*self.cluster.learners)
+        through = self.sponsor(node)
         lost = self.random.random() < 0.5
         if lost:
             node.kill()

@@ -20,6 +20,8 @@ DISK_BYTES = 1 << 30
 #: Elections and snapshots come often, so that faults meet them.
 FLAGS = (
     "--election-timeout-ms", "600", "--heartbeat-interval-ms", "100", "--snapshot-distance", "200",
+    # A fault that lasts longer has the node's replicas rebuilt elsewhere.
+    "--repair-after-ms", "6000",
 )  # fmt: skip
 
 
@@ -85,6 +87,8 @@ class IsolatedCluster(Cluster):
         self.network = Network()
         self.numbers = iter(range(1, 255))
         self.nodes = [IsolatedNode(self, next(self.numbers)) for _ in range(size)]
+        #: The nodes that have joined only to take shards, and don't vote in the root.
+        self.learners: list[IsolatedNode] = []
         self.founders = ",".join(node.endpoint for node in self.nodes)
 
     @property

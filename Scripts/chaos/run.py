@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pyarrow as pa
 from pyarrow import flight
+from rig import placement
 from rig.client import connected, create_table
 from rig.processes import ROOT, wait_until
 from rig.shards import partitioned, shards_of
@@ -24,6 +25,7 @@ from .faults import KINDS, Faults, Planned, schedule
 from .history import READ, WRITE, Operation, report, save, violation
 from .network import run
 from .nodes import IsolatedCluster, IsolatedNode
+from .resizing import Resizing
 from .swift import SwiftClient
 from .transactions import (
     ORDINARY,
@@ -53,6 +55,13 @@ def arguments(words: list[str] | None = None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="chaos", description=__doc__)
     parser.add_argument("--duration", type=float, default=60, help="seconds with faults")
     parser.add_argument("--nodes", type=int, choices=(3, 5), default=3)
+    parser.add_argument(
+        "--grow-to",
+        type=int,
+        default=7,
+        metavar="NODES",
+        help="learners join up to this size and leave again, so that shards move and split; 0 for none",
+    )
     parser.add_argument("--seed", type=int, help="of the schedule; else any, which is printed")
     parser.add_argument(
         "--faults",
@@ -87,6 +96,9 @@ class Run:
         self.began = time.monotonic()
         self.cluster = IsolatedCluster(self.directory, options.nodes)
         self.faults = Faults(self.cluster, self.say)
+        self.resizing = Resizing(self.cluster, self.faults, options.grow_to, options.seed, self.say)
+        #: At the start and at the end.
+        self.shard_counts: list[int] = []
         consistency = "stale" if options.stale else "linearizable"
         self.clients = [
             kind(number, self.cluster, options.seed, consistency)
@@ -116,6 +128,7 @@ class Run:
         try:
             self.cluster.start()
             self._create_tables()
+            self._count_shards()
             self.began = time.monotonic()
             for client in (*self.clients, *self.sql_clients):
                 client.start()
@@ -152,6 +165,10 @@ class Run:
             for statement in (*ORDINARY.setup(), *PARTITIONED.setup()):
                 execute(connection, statement)
 
+    def _count_shards(self) -> None:
+        shards = wait_until(lambda: shards_of(self.cluster.nodes[0]), RECOVERY, "the cluster has shards")
+        self.shard_counts.append(len(shards))
+
     # While it runs
 
     def _make_trouble(self) -> None:
@@ -172,6 +189,7 @@ class Run:
     def _wait(self, until: float) -> None:
         while self.now < until:
             self._look_after_nodes()
+            self.resizing.step()
             time.sleep(min(0.2, max(0.0, until - self.now)))
 
     def _look_after_nodes(self) -> None:
@@ -182,9 +200,12 @@ class Run:
             code = node.process.child.returncode
             if node not in self.cluster.nodes or code == -signal.SIGKILL:
                 continue
+            if node is self.resizing.leaving and code == 1:
+                continue
             if node.node_id is not None or code != 1:
                 raise Failure(f"node {node.number} ended with {code}: {last_words(node)}")
             self.say(f"node {node.number} tries to join again after: {last_words(node)}")
+            node.joined = self.faults.sponsor()
             node.start(wait=False)
 
     # At the end
@@ -192,6 +213,7 @@ class Run:
     def _recover(self) -> None:
         """Waits until all nodes serve and the clients go on."""
         deadline = self.now + RECOVERY
+        self.resizing.is_stopping = True
         replacement = self.faults.replacement
         while replacement is not None and replacement.is_alive():
             self._wait(self.now + 0.2)
@@ -200,9 +222,16 @@ class Run:
                     f"after {RECOVERY} s node {replacement.new.number} has still not replaced "
                     f"node {replacement.gone.number}: {replacement.reason}"
                 )
+        while self.resizing.activity is not None:
+            self._wait(self.now + 0.2)
+            if self.now > deadline and self.resizing.activity is not None:
+                raise Failure(f"after {RECOVERY} s the cluster is still being resized: {self.resizing.activity}")
         for node in self.cluster.nodes:
             wait_until(lambda node=node: self._serves(node), RECOVERY, f"node {node.number} serves")
         self.say("all nodes serve")
+        if self.resizing.joined:
+            self._wait_for_balance()
+        self._count_shards()
         for node in self.cluster.nodes:
             wait_until(
                 lambda node=node: all(shard["healthy"] for shard in shards_of(node)),
@@ -221,6 +250,15 @@ class Run:
         for client in self.clients:
             client.stopping.set()
             client.join(RECOVERY)
+
+    def _wait_for_balance(self) -> None:
+        deadline = self.now + RECOVERY
+        for node in self.cluster.nodes:
+            while not self.resizing.settled_balance(node):
+                if self.now > deadline:
+                    raise Failure(f"after {RECOVERY} s the shards are not balanced: {placement.balance_of(node)}")
+                self._wait(self.now + 0.5)
+        self.say(f"the shards are balanced over {len(self.cluster.nodes)} nodes")
 
     def _serves(self, node: IsolatedNode) -> bool:
         self._look_after_nodes()
@@ -321,6 +359,10 @@ class Run:
         )
         faults = Counter(each.name for each in self.faults.past)
         print(f"faults       {', '.join(f'{name} {count}' for name, count in faults.items())}")
+        print(
+            f"resizing     {self.resizing.joined} nodes joined, {self.resizing.removed} left; "
+            f"{', then '.join(map(str, self.shard_counts)) or 'no'} shards"
+        )
         commits = sorted(each.end / 1e9 for each in writes if each.end and not each.failed)
         if len(commits) > 1:
             start, end = max(pairwise(commits), key=lambda pair: pair[1] - pair[0])
