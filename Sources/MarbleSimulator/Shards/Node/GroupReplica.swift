@@ -117,7 +117,7 @@ final class GroupReplica: RaftDriverPorts {
         let delayMax = shard == nil ? world.profile.base.applyDelayMax : 1
         world.within(delayMax, in: process) { [self] in
             isApplying = false
-            let outcomes = stateMachine.apply(entries)
+            let outcomes = tables?.apply(entries) ?? stateMachine.apply(entries)
             if let tables {
                 world.checker.checkApplied(entries, outcomes: outcomes, on: process)
                 world.checker.checkState(of: process, at: through)

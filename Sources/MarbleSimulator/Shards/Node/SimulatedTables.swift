@@ -94,6 +94,17 @@ struct SimulatedTables {
 
     // MARK: Files
 
+    /// A split waits for the files of sealed rows, which no thread writes in a simulation.
+    func apply(_ entries: [RaftEntry]) -> [ByteBuffer] {
+        let split = entries.lastIndex {
+            $0.attachments.isEmpty && Database.needsPlacement($0.payload)
+        }
+        guard let split else { return database.apply(entries) }
+        let earlier = apply(Array(entries[..<split]))
+        finishFiles()
+        return earlier + database.apply(Array(entries[split...]))
+    }
+
     /// Writes the files that a snapshot would wait for.
     func finishFiles() {
         // A merge can wait for the output of another.

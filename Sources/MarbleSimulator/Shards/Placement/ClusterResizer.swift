@@ -7,11 +7,12 @@ final class ClusterResizer {
     private unowned let world: ShardWorld
     private let settings: PlacementProfile
     /// The number of data nodes that the changes lead to.
-    private var goal = PlacementProfile.nodeCountMax
+    private var goal: Int
     private var drained: Set<RaftNodeID> = []
 
     init(world: ShardWorld, settings: PlacementProfile) {
         (self.world, self.settings) = (world, settings)
+        goal = world.random.pick([3, 5, PlacementProfile.nodeCountMax])
     }
 
     /// The change that every run needs: growing until the shards are placed, and removing a drained node.

@@ -87,7 +87,7 @@ final class SimulatedAgent {
         } else if process.tables != nil, pool.placements == nil {
             report.held = own
         }
-        report.secured = report.held.subtracting(inventory.unsecured)
+        report.secured = report.held.subtracting(inventory.unsecured).subtracting(inventory.fetched)
         report.shards = process.coordinator?.duties.reports ?? []
         let running = ShardSet(shards: report.shards.map(\.shard))
         report.shards += inventory.present.subtracting(running).shards.map(NodeReport.Shard.init)

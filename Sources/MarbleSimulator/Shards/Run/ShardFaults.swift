@@ -21,6 +21,11 @@ final class ShardFaults {
         case loseMachine
         /// A node stands still until the planner may consider it dead.
         case longFreeze
+        /// The replicas of one shard lose its messages one after another, so that their copies become stale in turn.
+        case muteReplicasInTurn
+
+        /// Those that only runs with placed shards have.
+        static let ofPlacement: [Kind] = [.longFreeze, .muteReplicasInTurn]
     }
 
     private unowned let world: ShardWorld
@@ -93,6 +98,9 @@ final class ShardFaults {
             for replica in machine.process?.shards ?? [] where replica.driver.core.role == .leader {
                 mute(machine.id, shard: replica.shard)
             }
+        case .muteReplicasInTurn:
+            let shard = randomShard()
+            muteInTurn(machine.process?.placement(of: shard)?.replicas ?? [], shard: shard)
         case .healNetwork: world.network.heal()
         case .transferRootLeadership:
             guard let leader = rootLeader else { return }
@@ -111,6 +119,17 @@ final class ShardFaults {
 
     private var rootLeader: ShardProcess? {
         world.processes.first { $0.root.driver.core.role == .leader }
+    }
+
+    private func muteInTurn(_ nodes: [RaftNodeID], shard: Int) {
+        guard let node = nodes.first, !world.isHealed else { return }
+        world.note("node \(node) loses the messages of shard \(shard)")
+        let channel = ShardWorld.Channel(node: node, group: ShardPool.groupID(ofShard: shard))
+        world.mutedChannels.insert(channel)
+        world.after(.milliseconds(500 + world.random.next(below: 700))) { [self] in
+            world.mutedChannels.remove(channel)
+            muteInTurn(Array(nodes.dropFirst()), shard: shard)
+        }
     }
 
     private func mute(_ node: RaftNodeID, shard: Int?) {

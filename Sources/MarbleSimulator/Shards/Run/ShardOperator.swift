@@ -20,6 +20,7 @@ final class ShardOperator {
         self.world = world
         voterSets = [world.profile.founders.membership.voters]
         resizer = world.profile.placement.map { ClusterResizer(world: world, settings: $0) }
+        if resizer != nil { wantedChangeCount = world.random.pick([0, 3, 10]) }
     }
 
     func run() {

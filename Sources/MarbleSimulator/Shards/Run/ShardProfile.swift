@@ -42,7 +42,8 @@ struct ShardProfile {
         faultAtStepPerMille = random.pick([0, 2, 5, 10])
         faults =
             [.healNetwork, .healNetwork]
-            + ShardFaults.Kind.allCases.filter { $0 != .longFreeze }.flatMap {
+            + ShardFaults.Kind.allCases.filter { !ShardFaults.Kind.ofPlacement.contains($0) }
+            .flatMap {
                 repeatElement($0, count: random.pick([0, 1, 2]))
             }
     }
@@ -53,23 +54,26 @@ struct ShardProfile {
         placement = PlacementProfile(random: &random, plantedBug: plantedBug)
         machineCountMax = 12
         shardCount = random.pick([2, 3, 4, 6])
-        faults += [.changeMembers, .changeMembers, .longFreeze]
+        faults += repeatElement(.changeMembers, count: 3)
+        for kind in ShardFaults.Kind.ofPlacement + [.loseMachine] {
+            faults += repeatElement(kind, count: random.pick([0, 2, 4]))
+        }
         // Moves take several seconds, and most of them should finish.
         base.faultIntervalMax = .milliseconds(random.pick([300, 1000, 2000]))
     }
 
-    /// A cluster with the server's default settings and a fast network, which has as many shards as growth would leave it with.
+    /// A new cluster with the server's default settings and a fast network.
     init(steady nodeCount: Int, random: inout SplitMix64) {
         self.init(random: &random)
         (electionTimeout, heartbeatInterval) = (.milliseconds(1500), .milliseconds(300))
         (founderCount, machineCountMax, placement) = (nodeCount, nodeCount, PlacementProfile())
-        shardCount = [12, 24].first { $0 >= 2 * nodeCount } ?? 48
         (snapshotDistance, sealedRowCount) = (1 << 40, nil)
         (base.hasWitness, base.clockSkewPerMilleMax, base.delayMin) = (false, 0, .microseconds(200))
         (base.diskDelayMax, base.applyDelayMax) = (.milliseconds(2), .milliseconds(1))
         (base.entriesPerSendMax, base.inFlightMessagesMax) = (4096, 256)
         (base.sendByteCountMax, base.tailByteCountMax) = (1 << 20, 64 << 20)
         (base.segmentByteCount, base.commitNoticeDelay) = (1 << 20, .milliseconds(2))
+        shardCount = ShardPool.defaultCount(for: founders.membership)
     }
 
     /// The last founder is the witness, if there is one. At most five founders vote.
