@@ -245,6 +245,32 @@ def test_shards_without_a_quorum_are_named_and_recovered(make_cluster):
         assert stored_ids(node) == sorted(expected + keys)
 
 
+def test_a_stale_copy_is_named_and_recovered_with_its_loss_reported(make_cluster):
+    cluster = make_cluster(flags=placement.FLAGS)
+    before = distribute(cluster, 5)
+    shard = next(each for each in before["shards"] if {4, 5} <= set(each["replicas"]))
+    behind, *lost = (cluster.nodes[number - 1] for number in shard["replicas"])
+    other = next(node for node in cluster.nodes if node is not behind)
+    behind.kill()
+    cluster.leader()
+    index = write(other, "orders", rows(ShardMap(before["shard_count"]).keys(shard["shard"], start=1000)))[0]["index"]
+    for node in lost:
+        node.kill()
+    wait_for_problem(cluster.leader(), "no_holder", shard["replicas"])
+    refusal = marble("recover", *at(other), "--lost", "4,5", "--yes", code=1).stderr
+    assert f"node {behind.number} is down and may have its best copy" in refusal
+
+    behind.start()
+    wait_until(lambda: gauge(behind, "shard_stale_copies") == 1, 60, "the copy is stale")
+    assert f"this node's copy of shard {shard['shard']} is stale, and no live" in shard_health(behind)["reason"]
+    assert f"node {behind.number} ({behind.endpoint}) has a stale copy" in finding(other, "shards", "reads")["text"]
+    report = marble("recover", *at(other), "--lost", "4,5", "--yes").stdout
+    assert f"stale copy on node {behind.number}: writes from index {index} on are lost" in report
+    assert f"DATA LOSS in shard {shard['shard']}:" in report
+    for node in running(cluster):
+        assert stored_ids(node) == IDS
+
+
 def test_shards_without_any_copy_are_reported_as_lost(make_cluster):
     cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
     before = distribute(cluster, 2)
@@ -255,6 +281,9 @@ def test_shards_without_any_copy_are_reported_as_lost(make_cluster):
     assert wait_for_problem(first, "no_holder", [2])["shards"] == missing
     with pytest.raises(flight.FlightUnavailableError, match=r"shards? \d.*node 2"):
         stored_ids(first)
+    # With an empty directory, the node would join as a new member and replace the only copies.
+    second.wipe()
+    assert "marble recover" in marble(*second.arguments()[1:], code=1).stderr
 
     report = marble("recover", *at(first), "--lost", 2, "--yes").stdout
     assert f"DATA LOSS in {listed('shard', missing)}:" in report

@@ -3,9 +3,6 @@ internal import MarbleFlight
 
 /// What a node knows about the placement of shards at one time. Reading it requires no quorum.
 struct PlacementState {
-    /// A view is outdated after this many election timeouts; nodes request two per timeout.
-    private static let viewLifetimeFactor = 3
-
     let nodeID: RaftNodeID
     let members: RaftMembers
     /// Has an element for every member. In an outdated view, only nodes that this node can reach are live.
@@ -13,6 +10,8 @@ struct PlacementState {
     /// Nil if the node has had no view.
     let viewAge: Duration?
     let isViewCurrent: Bool
+    /// This node, and the members that it is connected to.
+    let reachable: Set<RaftNodeID>
 
     /// Throws while the node is starting.
     init(_ router: LeaderRouter) throws(FlightError) {
@@ -22,19 +21,23 @@ struct PlacementState {
         }
         let latest = router.directory.view
         let age = latest == nil ? nil : router.directory.viewAge
-        let lifetime = router.configuration.electionTimeout * Self.viewLifetimeFactor
+        // As long as the leader waits for a report before it counts a node as down.
+        let lifetime = max(router.configuration.electionTimeout * 3, .seconds(2))
         let isCurrent = age.map { $0 <= lifetime } ?? false
         let health = raft.health
+        reachable = Set(
+            members.members.filter { health[.peer($0.endpoint)]?.isHealthy == true }.map(\.nodeID)
+                + [router.nodeID])
         var view = ClusterView()
-        for member in members.members {
-            let known = latest?.nodes[member.nodeID]
-            var node = known ?? ClusterView.Node(report: nil)
-            if !isCurrent || known == nil {
-                node.isLive =
-                    member.nodeID == router.nodeID
-                    || health[.peer(member.endpoint)]?.isHealthy == true
+        for id in members.members.map(\.nodeID) {
+            var node = latest?.nodes[id] ?? ClusterView.Node(report: nil, isLive: false)
+            if !isCurrent {
+                node.isLive = reachable.contains(id)
+            } else if !node.isLive, node.silence < lifetime, reachable.contains(id) {
+                // The leader or the member is new, and the first report is on its way.
+                (node.report, node.isLive) = (nil, true)
             }
-            view.nodes[member.nodeID] = node
+            view.nodes[id] = node
         }
         (nodeID, self.members, self.view) = (router.nodeID, members, view)
         (viewAge, isViewCurrent) = (age, isCurrent)

@@ -97,7 +97,7 @@ extension ShardRecovery {
             throw FlightError(
                 .unavailable, "the leader is still collecting the nodes' reports; try again")
         }
-        let running = lost.filter { live[$0] != nil }
+        let running = lost.filter { live[$0] != nil || state.reachable.contains($0) }
         guard running.isEmpty else {
             throw FlightError(
                 .failedPrecondition,
