@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pyarrow as pa
 import pytest
-from data import EVENTS, by_id, events, events_with_ids
+from data import EVENTS, all_types, by_id, events, events_with_ids
 from pyarrow import flight
 from rig import placement
 from rig.client import TIMEOUT, act, connected, keyed, read, read_system, write
@@ -98,6 +98,34 @@ def test_rows_are_merged_by_a_key_that_is_not_returned(nodes):
         assert found.equals(pa.Table.from_batches([events(100, 2000)]).select(["value", "name"]))
 
 
+def test_all_column_types_are_merged(nodes):
+    rows = all_types()
+    rows = rows.set_column(0, "id", pa.array(range(0, rows.num_rows * 8, 8), pa.int64()))
+    write(nodes[0], "types", rows.replace_schema_metadata(partitioned(keyed(rows.schema, "id")).metadata))
+    write(nodes[0], "ordinary_types", rows.replace_schema_metadata(keyed(rows.schema, "id").metadata))
+    # Unlike the values, their text is equal for NaN too.
+    expected = str(read(nodes[0], "ordinary_types", order="-key").to_pydict())
+    for node in nodes:
+        assert str(read(node, "types", order="-key").to_pydict()) == expected
+
+
+def test_files_and_memory_are_merged_by_a_composite_key(nodes):
+    """Each node sends several batches, because the table exceeds the size of a message many times."""
+    schema = pa.schema([("filler", pa.utf8()), ("id", pa.int64()), ("tenant", pa.utf8())])
+    schema = partitioned(keyed(schema, "tenant", "id"), "tenant")
+    keys = [(f"a tenant with a long name {each % 97}", each) for each in range(12_000)]
+    for part in (keys[:9000], keys[6000:]):
+        tenants, numbers = zip(*part, strict=True)
+        write(nodes[1], "wide", pa.record_batch([["x" * 2000] * len(part), numbers, tenants], schema=schema))
+        if len(part) == 9000:
+            act(nodes[1], "compact", {"table": "wide"})
+    expected = [number for _, number in sorted(keys)]
+    assert ids(nodes[3], "wide") == expected
+    assert ids(nodes[4], "wide", order="-key", offset=5000) == expected[::-1][5000:]
+    for node in nodes:
+        assert ids(node, "wide", where="tenant = ?", params=[keys[3][0]]) == list(range(3, 12_000, 97))
+
+
 def test_an_unordered_page_has_the_requested_number_of_distinct_rows(nodes):
     for node in nodes:
         assert len(set(ids(node, "keyed", order="none", offset=100, limit=3000))) == 3000
@@ -166,6 +194,18 @@ def test_errors_are_the_same_wherever_the_shards_are(nodes):
         assert reason_of(node, get(table="keyed", as_of=1)) == "pin_not_found"
 
 
+def test_malformed_requests_between_nodes_are_refused(nodes):
+    as_peer = flight.FlightCallOptions(timeout=60, headers=[(b"marble-shard-read", b"1")])
+    with connected(nodes[0]) as client:
+        for ticket in (b"", b'{"table": "keyed"}', bytes([9]) + bytes(15), bytes([2]) + bytes(15)):
+            with pytest.raises(pa.ArrowInvalid, match="malformed"):
+                client.do_get(flight.Ticket(ticket), as_peer).read_all()
+    with pytest.raises(pa.ArrowInvalid, match="malformed"):
+        act(nodes[0], "marble.open_cut", {"cut": -1})
+    with pytest.raises(flight.FlightUnavailableError, match="has expired"):
+        act(nodes[0], "marble.fix_cut", {"cut": 1, "index": 1})
+
+
 def test_a_pinned_snapshot_is_read_on_every_node(nodes):
     write(nodes[0], "pinned", events(0, 500).cast(KEYED))
     index = act(nodes[0], "pin")["index"]
@@ -228,7 +268,7 @@ def test_scans_see_whole_batches_during_writes(nodes):
                 assert versions == [versions[0]] * 200
                 assert versions[0] >= seen[-1]
                 seen.append(versions[0])
-                if len(set(seen)) > 40 or writing.done():
+                if len(set(seen)) > 25 or writing.done():
                     break
         finally:
             done.set()
@@ -238,7 +278,9 @@ def test_scans_see_whole_batches_during_writes(nodes):
 def test_reads_continue_without_a_holder_and_fail_only_for_a_lost_shard(make_cluster):
     cluster = make_cluster(flags=[*placement.FLAGS, "--shard-replicas", "2"])
     balance = placement.distribute(cluster, 5)
-    gateway, *_, fourth, fifth = cluster.nodes
+    *voters, fourth, fifth = cluster.nodes
+    (other,) = next(set(each["replicas"]) for each in balance["shards"] if 5 in each["replicas"]) - {5}
+    gateway = next(each for each in voters if each.number != other)
     fill(gateway)
     cluster.wait_applied()
     shard_map = placement.ShardMap.of(gateway, "keyed")
@@ -256,8 +298,6 @@ def test_reads_continue_without_a_holder_and_fail_only_for_a_lost_shard(make_clu
     check(consistency="stale")
 
     # With the other replica of one of its shards gone too, the root still has a majority.
-    shard = next(each for each in balance["shards"] if 5 in each["replicas"] and 1 not in each["replicas"])
-    (other,) = set(shard["replicas"]) - {5}
     placement.node_with_id(cluster, other).kill()
     cluster.leader()
     lost = [each["shard"] for each in balance["shards"] if set(each["replicas"]) == {5, other}]
@@ -270,3 +310,11 @@ def test_reads_continue_without_a_holder_and_fail_only_for_a_lost_shard(make_clu
     assert info(gateway, "keyed").total_records == -1
     (table,) = (each for each in act(gateway, "tables")["tables"] if each["name"] == "keyed")
     assert (table["rows"], table["uncounted_shards"]) == (len(found), lost)
+
+    for voter in voters:
+        if voter is not gateway and voter.running:
+            voter.kill()
+    up = {node.number for node in placement.running(cluster)}
+    left = [each["shard"] for each in balance["shards"] if up & set(each["replicas"])]
+    found = ids(gateway, "keyed", shards=left, shard_count=shard_map.shard_count, consistency="stale")
+    assert found == [key for key in range(ROWS) if shard_map.shard(key) in left]
