@@ -32,6 +32,22 @@ final class TableReads: Sendable {
         {
             return
         }
+        do { try await answer(request, by: &route, to: writer) } catch let error as DatabaseError {
+            guard error.reason == .pinNotFound, database.isDistributed,
+                try await route.delegate(to: writer)
+            else { throw error }
+        }
+    }
+
+    /// Answers a request that another node has passed on, through a cut if this node lacks shards.
+    func writeAsGateway(_ request: ScanRequest, to writer: FlightWriter<FlightData>) async throws {
+        var route = ScanRouter(request, cluster)
+        try await answer(request, by: &route, to: writer)
+    }
+
+    private func answer(
+        _ request: ScanRequest, by route: inout ScanRouter, to writer: FlightWriter<FlightData>
+    ) async throws {
         try await wait(for: request)
         switch try await route.start() {
         case .local(let scan): try await write(scan, request, to: writer, isForClient: true)

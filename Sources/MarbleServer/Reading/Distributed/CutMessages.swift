@@ -64,6 +64,8 @@ struct CutContents: Codable, Sendable {
 enum PeerTicket {
     /// A client's ticket, which the holder answers from its own shards or refuses.
     case forwarded(ScanRequest)
+    /// A client's ticket for a pinned snapshot that the gateway lacks. The node answers it as the gateway would.
+    case delegated(ScanRequest)
     case scan(ScanRequest, cut: UInt64)
     /// The rows with the keys in an Arrow record batch.
     case lookUp(table: String, keys: FlightData, cut: UInt64)
@@ -71,13 +73,15 @@ enum PeerTicket {
     /// Marks a call whose ticket is a peer's.
     static let header = "marble-shard-read"
 
-    private enum Kind: UInt64 { case forwarded, scan, lookUp }
+    private enum Kind: UInt64 { case forwarded, scan, lookUp, delegated }
 
     var ticket: FlightTicket {
         let items: [ShardMessages.Item] =
             switch self {
             case .forwarded(let request):
                 [(Kind.forwarded.rawValue, ByteBuffer(string: request.json))]
+            case .delegated(let request):
+                [(Kind.delegated.rawValue, ByteBuffer(string: request.json))]
             case .scan(let request, let cut):
                 [(Kind.scan.rawValue, ByteBuffer(string: request.json)), (cut, ByteBuffer())]
             case .lookUp(let table, let keys, let cut):
@@ -93,6 +97,7 @@ enum PeerTicket {
         let items = try ShardMessages.items(in: ticket.bytes)
         switch (Kind(rawValue: items[0].number), items.count) {
         case (.forwarded, 1): self = .forwarded(try ScanRequest(json: items[0].bytes))
+        case (.delegated, 1): self = .delegated(try ScanRequest(json: items[0].bytes))
         case (.scan, 2): self = .scan(try ScanRequest(json: items[0].bytes), cut: items[1].number)
         case (.lookUp, 3):
             self = .lookUp(

@@ -47,15 +47,38 @@ struct ScanRouter {
             avoided.insert(node)
             return false
         }
+        try await pipe(reader, from: node, sending: demand.needed, to: writer)
+        return true
+    }
+
+    /// Lets another node answer a request for a pinned snapshot that this node lacks. Shards move to nodes that joined after a
+    /// snapshot was pinned, and the endpoints of a flight are located there.
+    ///
+    /// - Returns: false if no other node answers, and nothing was written.
+    func delegate(to writer: FlightWriter<FlightData>) async throws -> Bool {
+        let (peers, anyShard) = (reads.peers, ShardSet(shard: 0))
+        let (answers, _) = await peers.search(for: anyShard, avoiding: avoided) { [request] node in
+            let reader = try await peers.read(.delegated(request), at: node, within: peers.timeout)
+            return (reader, reader == nil ? [] : anyShard)
+        }
+        guard case (let node, let reader?)? = answers.first else { return false }
+        try await pipe(reader, from: node, sending: nil, to: writer)
+        return true
+    }
+
+    private func pipe(
+        _ reader: FlightReader<FlightData>, from node: RaftNodeID, sending shards: ShardSet?,
+        to writer: FlightWriter<FlightData>
+    ) async throws {
         var messages = reader.makeAsyncIterator()
         var byteCount = 0
-        return try await withHolderStatus {
+        try await withHolderStatus {
             while true {
                 let message: FlightData?
                 do throws(FlightError) { message = try await messages.next() } catch {
-                    throw RemoteRows.failure(error, of: demand.needed, at: node)
+                    throw RemoteRows.failure(error, of: shards, at: node)
                 }
-                guard let message else { return true }
+                guard let message else { return }
                 byteCount += message.byteCount
                 try await writer.write(message, isFollowed: byteCount <= Self.gatheredByteCountMax)
             }

@@ -81,10 +81,12 @@ struct RemoteRows: Sendable {
         }
     }
 
-    static func failure(_ error: FlightError, of shards: ShardSet, at node: RaftNodeID) -> any Error
+    static func failure(_ error: FlightError, of shards: ShardSet?, at node: RaftNodeID)
+        -> any Error
     {
         guard !Task.isCancelled else { return CancellationError() }
-        let message = "node \(node) failed to send \(shards) (\(error.reasonForNode))"
+        let message =
+            "node \(node) failed to send \(shards?.description ?? "rows") (\(error.reasonForNode))"
         let status =
             error.isAnswer && error.code == .dataLoss
             ? FlightError(error.code, message, reason: error.reason, cause: error)

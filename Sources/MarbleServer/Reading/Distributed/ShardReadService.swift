@@ -4,7 +4,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import NIOCore
 
-/// Serves this node's shards to the nodes that answer clients' reads. It never calls another holder.
+/// Serves this node's shards to the nodes that answer clients' reads. It never passes a ticket on.
 final class ShardReadService: Sendable {
     private let database: Database
     private let barrier: ReadBarrier
@@ -42,6 +42,7 @@ final class ShardReadService: Sendable {
         try context.require(.peer, for: "a read of shards")
         switch try PeerTicket(ticket) {
         case .forwarded(let request): try await tables.writeLocal(request, to: writer)
+        case .delegated(let request): try await tables.writeAsGateway(request, to: writer)
         case .scan(let request, let cut):
             let scan = try database.scan(request, of: state(of: cut))
             try await tables.write(scan, request, to: writer, isForClient: false)
