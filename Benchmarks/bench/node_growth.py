@@ -5,7 +5,7 @@ import itertools
 import sys
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
@@ -28,7 +28,7 @@ GROWTH_S_MAX = 150
 
 
 class Load:
-    """The streams, and samples of the highest index that all nodes with a stream have applied."""
+    """The streams, and samples of the applied index of each node that has a stream."""
 
     def __init__(self, pool: ThreadPoolExecutor, batches: Sequence[pa.RecordBatch], in_flight: int) -> None:
         self.pool = pool
@@ -38,7 +38,7 @@ class Load:
         self.nodes: list[Node] = []
         self.streams: list[Stream] = []
         self.writing: list[Future[None]] = []
-        self.samples: list[tuple[float, int]] = []
+        self.samples: list[tuple[float, list[int]]] = []
 
     def add(self, node: Node) -> None:
         stream = Stream(node, TABLE, self.batches, self.in_flight)
@@ -48,22 +48,28 @@ class Load:
 
     def sample(self) -> None:
         time.sleep(1)
-        index = min(applied_indexes(list(self.nodes)))
-        self.samples.append((time.perf_counter(), index))
+        indexes = applied_indexes(list(self.nodes))
+        self.samples.append((time.perf_counter(), indexes))
 
-    def finish(self) -> list[tuple[float, int]]:
-        """Stops the streams, and returns the time and the number of applied rows of each sample."""
+    def finish(self) -> None:
         self.stop.set()
         for each in self.writing:
             each.result()
+
+    def progress(self, combine: Callable[[list[int]], int]) -> list[tuple[float, int]]:
+        """The time of each sample, and the number of rows up to the index that `combine` selects from it."""
         acknowledged = sorted(itertools.chain.from_iterable(stream.acknowledged() for stream in self.streams))
         indexes = [index for index, _ in acknowledged]
         totals = [0, *itertools.accumulate(rows for _, rows in acknowledged)]
-        return [(at, totals[bisect.bisect_right(indexes, index)]) for at, index in self.samples]
+        return [(at, totals[bisect.bisect_right(indexes, combine(applied))]) for at, applied in self.samples]
 
 
 def rate(first: tuple[float, int], last: tuple[float, int]) -> float:
     return (last[1] - first[1]) / (last[0] - first[0])
+
+
+def window_rates(samples: list[tuple[float, int]]) -> list[float]:
+    return [rate(first, last) for first, last in zip(samples, samples[WINDOW_SAMPLES:], strict=False)]
 
 
 def grow(limited: LimitedCluster, load: Load, size: int) -> tuple[dict[str, Any], bool]:
@@ -103,11 +109,11 @@ def measure(size: int, cores: float, batches: Sequence[pa.RecordBatch], in_fligh
                     load.sample()
             finally:
                 load.stop.set()
-            samples = load.finish()
+            load.finish()
         for stream in load.streams:
             stream.client.close()
     start = WARM_UP_SAMPLES + BEFORE_SAMPLES - 1
-    windows = [rate(*pair) for pair in zip(samples[start:], samples[start + WINDOW_SAMPLES :], strict=False)]
+    samples = load.progress(min)
     errors = [error for stream in load.streams for error in stream.errors]
     for error in errors:
         print(f"  a stream failed: {error}", file=sys.stderr)
@@ -119,7 +125,9 @@ def measure(size: int, cores: float, batches: Sequence[pa.RecordBatch], in_fligh
         "failed_writes": sum(stream.sent - len(stream.results) for stream in load.streams),
         "errors": errors,
         "rows_per_s_before": rate(samples[WARM_UP_SAMPLES - 1], samples[start]),
-        "rows_per_s_by_window": windows,
+        "rows_per_s_by_window": window_rates(samples[start:]),
+        # A dip that these lack comes from a node that lags, rather than from slower commits.
+        "committed_rows_per_s_by_window": window_rates(load.progress(max)[start:]),
         "shard_count": balance["shard_count"],
         "replicas": [node["replicas"] for node in balance["nodes"]],
         "leaders": [node["leaders"] for node in balance["nodes"]],
@@ -139,6 +147,8 @@ def report(result: dict[str, Any]) -> None:
     row("rows/s before", f"{before:,.0f}")
     name = f"rows/s in the slowest window of {WINDOW_SAMPLES} s"
     row(name, f"{min(windows):,.0f} ({lowest:.0%})", f"≥ {THROUGHPUT_GOAL:.0%}", lowest >= THROUGHPUT_GOAL)
+    committed = min(result["committed_rows_per_s_by_window"])
+    row("the same for rows that any node has applied", f"{committed:,.0f} ({committed / before:.0%})")
     row("rows/s in the last window", f"{windows[-1]:,.0f} ({windows[-1] / before:.0%})")
     row("seconds until balanced", f"{'' if result['balanced'] else 'more than '}{result['seconds']:.0f}")
     row("shards", str(result["shard_count"]))

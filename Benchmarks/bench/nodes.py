@@ -9,6 +9,7 @@ import contextlib
 import functools
 import random
 import shutil
+import signal
 import sys
 import threading
 import time
@@ -255,6 +256,8 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
     largest = max(options.sizes)
     if GROWTH in options.scenarios and largest == VOTERS:
         sys.exit(f"nodes: growth needs a size above {VOTERS}. Add one to --sizes, or select other --scenarios.")
+    # Stops the nodes and removes their control groups, as Ctrl-C does.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     runs: dict[str, dict[int, Run]] = {name: {} for name in SCENARIOS if name in options.scenarios}
     results: dict[str, Any] = {}
     if runs:
