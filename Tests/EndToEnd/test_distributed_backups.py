@@ -1,6 +1,7 @@
 """Backups, log archives and restores of clusters whose shards are on subsets of the nodes."""
 
 import json
+import os
 import subprocess
 from contextlib import contextmanager
 
@@ -11,14 +12,15 @@ from rig import placement
 from rig.client import act, connected, create_table, read, read_system, write
 from rig.processes import Process, binary, wait_until
 from rig.shards import partitioned
+from test_security import SecureCluster
 
 COLUMNS = pa.schema([("id", pa.int64()), ("text", pa.utf8())])
 KEYED = partitioned(COLUMNS, "id")
 
 
-def marble(*arguments):
+def marble(*arguments, **environment):
     line = [binary("marble"), *map(str, arguments)]
-    done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=120, env=os.environ | environment)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
@@ -313,3 +315,29 @@ def test_pieces_that_no_node_retains_are_a_gap_in_the_archive(make_cluster, tmp_
     finally:
         archive.kill()
     assert f"entries {start} to " in archive.output() and "are missing from the archive" in archive.output()
+
+
+def test_nodes_fetch_shards_with_their_own_credentials(make_cluster, tmp_path):
+    cluster, directory, model = SecureCluster(tmp_path / "secure"), tmp_path / "backups", {}
+    cluster.flags += [*placement.FLAGS, "--shard-replicas", "1"]
+    with cluster:
+        placement.distribute(cluster, 3)
+        first = cluster.nodes[0]
+        create_table(first, "rows", KEYED, ["id"])
+        index = put(first, "rows", model, range(1000), "secret")
+        compact(cluster, "rows")
+        assert read_log(first, index, index)["payload"][0].as_py().count(b"secret") == 1000
+        with connected(first, cluster.access_of("reader")) as client:
+            changes = client.do_get(flight.Ticket('{"changes": "rows", "after": 0, "follow": false}')).read_all()
+            assert sorted(changes["id"].to_pylist()) == list(range(1000))
+            with pytest.raises(flight.FlightUnauthorizedError, match="needs the role admin"):
+                client.do_get(flight.Ticket(f"raft.file/1/0/{min(files_on(cluster.nodes[1]))}")).read_all()
+        with connected(first, cluster.access_of("admin")) as client:
+            for ticket in ("marble.changes/", "marble.backup_sections/", "marble.pieces/"):
+                with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
+                    client.do_get(flight.Ticket(ticket)).read_all()
+            with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
+                list(client.do_action(flight.Action("marble.hold_changes", b"")))
+        flags = ["--endpoint", first.endpoint, "--tls-root", cluster.authority.root]
+        marble("backup", directory, *flags, MARBLE_TOKEN=cluster.tokens["admin"])
+    assert_rows(restore(make_cluster, directory, "restored").nodes, model)
