@@ -16,6 +16,8 @@ from .nodes import IsolatedCluster, IsolatedNode
 DELAY_S = 6
 #: The cluster shrinks after this time even if faults have kept it from becoming balanced.
 BALANCE_PATIENCE_S = 20
+#: Longer at first, so that a run of the default duration includes a split.
+FIRST_BALANCE_PATIENCE_S = 60
 
 
 class Removal(threading.Thread):
@@ -86,7 +88,7 @@ class Resizing:
         yield from self._pause(DELAY_S)
         while True:
             yield from self._grow()
-            deadline = time.monotonic() + BALANCE_PATIENCE_S
+            deadline = time.monotonic() + (BALANCE_PATIENCE_S if self.removed else FIRST_BALANCE_PATIENCE_S)
             while time.monotonic() < deadline and not self.is_stopping:
                 if balance := self.settled_balance(self.random.choice(self.cluster.nodes)):
                     self.say(f"{balance['shard_count']} shards are balanced over {len(self.cluster.nodes)} nodes")
