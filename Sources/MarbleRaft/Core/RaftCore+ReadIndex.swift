@@ -52,8 +52,18 @@ extension RaftCore {
         guard readRoundIsDue else { return }
         readSequence += 1
         reads.beginRound(sequence: readSequence, index: commitIndex)
-        broadcastHeartbeat()
+        for position in peers.indices where takesPartInReadRound(peers[position].id) {
+            sendHeartbeat(to: position)
+        }
         answerConfirmedReads()
+    }
+
+    /// A learner confirms nothing. It gets the heartbeat only for its commit index, if its own read would wait for that.
+    private func takesPartInReadRound(_ peer: RaftNodeID) -> Bool {
+        guard membership.learners.contains(peer), !membership.outgoingVoters.contains(peer) else {
+            return true
+        }
+        return commitNoticeDeadline != nil && reads.requests.contains { $0.origin == peer }
     }
 
     /// Answers the reads of all rounds that a quorum has confirmed.

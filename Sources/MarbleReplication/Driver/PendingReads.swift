@@ -50,6 +50,11 @@ struct PendingReads {
     /// Asks once for all reads that have gathered.
     mutating func issue(now: RaftInstant, core: inout RaftCore) {
         guard !gathered.isEmpty else { return }
+        // A busy leader gets fewer requests, each for more reads. Requests that may be lost hold nothing up.
+        guard
+            core.role == .leader || rounds.count < 2
+                || rounds[0].issuedAt.advanced(by: retryInterval) <= now
+        else { return }
         let context = nextContext
         nextContext &+= 1
         rounds.append(
