@@ -46,7 +46,7 @@ package enum TicketKey: String, CaseIterable, Sendable {
         case .shardCount:
             "The number of shards in the map that `shards` refers to. The ticket returns the same rows after the shards have been split"
         case .index:
-            #"The minimum log index that the node must have applied. With `"stale"` and the index from a [write result](../usage/writing.md), any node provides read-your-writes consistency without contacting other nodes"#
+            #"The minimum log index that the node must have applied. With `"stale"` and the index from a [write result](../usage/writing.md), any node provides read-your-writes consistency without contacting the leader"#
         case .tableID:
             "Set by `get_flight_info`: the read fails with `NOT_FOUND` if the table has been dropped, replaced or altered since"
         case .keys, .rows:

@@ -63,7 +63,7 @@ import Testing
         try fill(key: ["id"])
         let kept = try log.rows(request(#""shards": [0, 2, 3], "shard_count": 4"#))
         let dropped = try log.rows(request(#""shards": [1], "shard_count": 4"#))
-        database.localShards.drop(ShardSet(shard: 1))
+        database.localShards.drop(ShardSet(shard: 1), of: database.shardLayout!)
         #expect(failure(#""limit": 1"#)?.reason == .shardUnavailable)
         #expect(failure(#""where": "id = \#(dropped[0].id)""#)?.reason == .shardUnavailable)
         #expect(try log.rows(request(#""where": "id = \#(kept[0].id)""#)) == [kept[0]])
