@@ -303,7 +303,7 @@ import Testing
         #expect(node.held.isEmpty)
         #expect(node.database.localShards.inventory.staleIndexes == [2: node.database.lastApplied])
         #expect(throws: DatabaseError.self) { try node.rows(of: 2) }
-        try cluster.fetch(2, to: node) { try cluster.write(Self.rows(300..<310), losing: node) }
+        try cluster.fetch(2, to: node) { try cluster.write(Self.rows(300..<500), losing: node) }
         #expect(node.held.isEmpty)
         try cluster.fetch(2, to: node)
         #expect(node.held == ShardSet(shard: 2))
@@ -395,6 +395,12 @@ import Testing
         #expect(
             try cluster.checkAndApply(cluster.any.commands.truncateTableCommand(name: "t")) == 200)
         #expect(cluster.nodes.map(\.held) == held)
+    }
+
+    @Test func `a verdict whose count could overflow is refused`() {
+        #expect(throws: DatabaseError.self) {
+            try Verdict(decoding: Verdict.accepted(rowCount: .max).encoded)
+        }
     }
 
     @Test func `earlier releases refuse a log with the new commands`() throws {

@@ -382,9 +382,8 @@ struct MemberChange: Sendable {
         let placements = remaining.shardPool?.placements ?? []
         let lost = ShardSet(
             shards: placements.indices.filter { shard in
-                let replicas = placements[shard].replicas
-                return replicas.contains(where: removed.contains)
-                    && 2 * replicas.count { remaining[$0] != nil } <= replicas.count
+                placements[shard].replicas.contains(where: removed.contains)
+                    && remaining.hasLost(placements[shard])
             })
         guard !lost.isEmpty else { return }
         throw RaftError(

@@ -9,7 +9,6 @@ import Synchronization
 package struct LocalShards: Sendable {
     /// What this node has, between two entries.
     package struct Inventory: Sendable {
-        package var index: RaftIndex
         /// Nil unless the database is distributed.
         package var layout: ShardLayout?
         package var hasTables = false
@@ -36,7 +35,7 @@ package struct LocalShards: Sendable {
     package var inventory: Inventory {
         var inventory = database.applying.withLock { _ in
             let state = distribution.current
-            var inventory = Inventory(index: database.lastApplied, layout: state.layout)
+            var inventory = Inventory(layout: state.layout)
             let count = state.layout?.shardCount ?? 0
             (inventory.held, inventory.unsecured) = (
                 .all(count), state.unsecured.union(state.securing)

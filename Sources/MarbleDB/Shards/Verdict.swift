@@ -50,7 +50,12 @@ package enum Verdict: Sendable {
 
     package init(decoding bytes: ByteBuffer) throws(DatabaseError) {
         switch try WriteOutcome(decoding: bytes) {
-        case .done(let receipt): self = .accepted(rowCount: Int(clamping: receipt.index))
+        case .done(let receipt):
+            // The counts of all shards are added up.
+            guard receipt.index < 1 << 56 else {
+                throw DatabaseError(.dataLoss, "a verdict's row count is invalid")
+            }
+            self = .accepted(rowCount: Int(receipt.index))
         case .failed(let error): self = .refused(error)
         }
     }

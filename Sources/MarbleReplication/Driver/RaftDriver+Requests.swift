@@ -32,7 +32,7 @@ extension RaftDriver {
             byteCount += payload.readableBytes
             if haveLinks, core.role == .leader,
                 let refusal = floors.refusal(
-                    of: payload, in: core.term, shardCount: members.shardPool?.count ?? 0)
+                    of: payload, in: core.term, members: members)
             {
                 return refusal
             }

@@ -50,15 +50,14 @@ package struct ClusterView: Sendable, Equatable {
     /// The root index through which a majority of a shard's replicas has its rows durably. Until that includes an entry, the
     /// replicas may still need the entry, and the pieces that it links to.
     ///
-    /// - Parameter witnesses: those of the root, which have no rows.
+    /// - Parameter witnesses: those of the root. They have no rows, so as many other replicas are needed, or all.
     package func securedIndex(of shard: Int, _ placement: ShardPlacement, witnesses: [RaftNodeID])
         -> RaftIndex
     {
         let indexes = placement.replicas.filter { !witnesses.contains($0) }.map { replica in
             nodes[replica]?.report.flatMap { $0.secured[shard] ? $0.appliedIndex : nil } ?? 0
         }.sorted(by: >)
-        let needed = placement.replicas.count / 2 + 1 - (placement.replicas.count - indexes.count)
-        return indexes.isEmpty ? 0 : indexes[max(needed, 1) - 1]
+        return indexes.prefix(placement.replicas.count / 2 + 1).last ?? 0
     }
 
     // MARK: Bytes

@@ -1,7 +1,7 @@
 package import MarbleRaft
 package import NIOCore
 
-/// What a node regularly tells the root's leader about itself and its shards (`docs/formats/shards.md`).
+/// What a node regularly tells the root's leader about itself and its shards (`docs/formats/shard-calls.md`).
 package struct NodeReport: Sendable, Equatable {
     /// A shard that the node takes part in, or has a copy of.
     package struct Shard: Sendable, Equatable {

@@ -69,8 +69,7 @@ package struct ShardDuties {
             return false
         }
         // Once a majority of the replicas is lost, this copy may be the best that is left.
-        let replicas = placements[shard].replicas
-        return 2 * replicas.count { root.members[$0] != nil } > replicas.count
+        return !root.members.hasLost(placements[shard])
             && root.custody.securedIndex(of: shard) >= staleIndex ?? 1
     }
 

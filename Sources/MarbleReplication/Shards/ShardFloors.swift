@@ -30,14 +30,24 @@ struct ShardFloors {
     }
 
     /// Why the leader of a term can't append a payload with links; nil if it can.
-    mutating func refusal(of payload: ByteBuffer, in term: RaftTerm, shardCount: Int) -> RaftError?
+    mutating func refusal(of payload: ByteBuffer, in term: RaftTerm, members: RaftMembers)
+        -> RaftError?
     {
+        let shardCount = members.shardPool?.count ?? 0
         guard let trailer = RaftLinks.split(payload)?.trailer, trailer.kind == .command,
             trailer.links.allSatisfy({ $0.shard < shardCount })
         else {
             return RaftError(.malformed, "the links of a write to shards are malformed")
         }
         guard trailer.rootTerm == term else { return Self.otherTerm }
+        // The survivor of a lost shard may lack the pieces of its former log.
+        if let placements = members.shardPool?.placements,
+            trailer.links.contains(where: {
+                $0.index <= placements[$0.shard].base.index || members.hasLost(placements[$0.shard])
+            })
+        {
+            return Self.late
+        }
         guard trailer.links.allSatisfy({ $0.index > floor(ofShard: $0.shard, in: term) }) else {
             lateCount += 1
             return Self.late

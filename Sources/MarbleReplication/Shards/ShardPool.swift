@@ -55,8 +55,7 @@ package struct ShardPool: Sendable, Equatable, Codable {
         return min(nodeCount * ((max(nodeCount, 10) + nodeCount - 1) / nodeCount), countMax)
     }
 
-    /// Whether `split` is possible: the shards are placed, none is being moved, and there is room for twice as many. No replica
-    /// may be a witness.
+    /// Whether `split` is possible: the shards are placed, none is being moved, and there is room for twice as many.
     package var canSplit: Bool {
         2 * count <= Self.countMax && placements?.allSatisfy(\.isSettled) == true
     }

@@ -124,6 +124,11 @@ public struct RaftMembers: Sendable, Equatable, Codable {
         nodeID <= lastNodeID && self[nodeID] == nil
     }
 
+    /// Whether a shard has lost a majority of its replicas, because they are no longer members.
+    package func hasLost(_ placement: ShardPlacement) -> Bool {
+        2 * placement.replicas.count { self[$0] != nil } <= placement.replicas.count
+    }
+
     /// What consensus needs to know.
     package var membership: RaftMembership {
         func ids(_ kind: Kind) -> [RaftNodeID] {

@@ -36,7 +36,6 @@ struct ShardBalancer: Sendable {
         if case let lost = planner.lostShards, !lost.isEmpty {
             try await recover(lost, in: &next, raft)
         } else {
-            try await adoptAgain(in: pool, view, raft)
             next = planner.next()
             if next == pool, planner.wantsSplit { next.split() }
         }
@@ -58,22 +57,6 @@ struct ShardBalancer: Sendable {
                 let isCanceled = old.incoming.map { !new.replicas.contains($0) } ?? false
                 logger.info(isCanceled ? "canceled a move" : "finished a move", metadata: metadata)
             }
-        }
-    }
-
-    /// A write that was parked before a shard was lost may be committed after its recovery, and make the only copy stale.
-    private func adoptAgain(in pool: ShardPool, _ view: ClusterView, _ raft: RaftServer)
-        async throws
-    {
-        for (shard, placement) in (pool.placements ?? []).enumerated()
-        where placement.generation > 0 && placement.founders == placement.replicas {
-            guard let (survivor, report) = view.leader(of: shard),
-                report.commitIndex > placement.base.index,
-                view.nodes[survivor]?.report?.shardCount == pool.count,
-                view.holders(of: shard).isEmpty
-            else { continue }
-            try await writes.leaderWrites(raft).propose(
-                database.commands.adoptShardsCommand(ShardSet(shard: shard), nodeID: survivor))
         }
     }
 

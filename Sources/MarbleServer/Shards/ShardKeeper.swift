@@ -49,7 +49,7 @@ final class ShardKeeper: Sendable {
     func keep(_ inventory: LocalShards.Inventory, _ shards: RaftShards) async throws {
         guard let layout = inventory.layout else { return }
         if !inventory.unsecured.isEmpty {
-            secure(inventory.held.intersection(inventory.unsecured), shards)
+            secure(regained(inventory, layout, shards), shards)
         }
         guard let pool = shards.pool, pool.count == layout.shardCount else { return }
         let own = pool.shards(of: router.nodeID)
@@ -86,6 +86,17 @@ final class ShardKeeper: Sendable {
         logger.debug(
             "dropped copies of shards that are on other nodes",
             metadata: ["shards": "\(dropped.shards)"])
+    }
+
+    /// A piece that was missed before a split had rows of both halves, so the lower half counts only with the upper one.
+    private func regained(
+        _ inventory: LocalShards.Inventory, _ layout: ShardLayout, _ shards: RaftShards
+    ) -> ShardSet {
+        let lacking = (shards.pool?.shards(of: router.nodeID) ?? []).subtracting(inventory.held)
+        let incomplete =
+            layout.splitCount == 0
+            ? [] : lacking.converted(from: layout.shardCount, to: layout.shardCount / 2)
+        return inventory.held.intersection(inventory.unsecured).subtracting(incomplete)
     }
 
     private func secure(_ regained: ShardSet, _ shards: RaftShards) {

@@ -36,7 +36,7 @@ struct VerdictCollector: Sendable {
 
     let database: Database
     let router: LeaderRouter
-    private let thread = BlockingThread(name: "marble-check")
+    private let thread = BlockingThread(name: "marble-verdict")
 
     init(database: Database, router: LeaderRouter) {
         self.database = database

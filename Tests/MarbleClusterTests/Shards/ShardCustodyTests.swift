@@ -140,6 +140,29 @@ import Testing
         #expect(later.nodes[3]?.isLive == false && later.nodes[3]?.silence == .zero)
     }
 
+    @Test func `with a witness, both other replicas must have secured a shard`() {
+        var report = NodeReport(nodeID: 1)
+        (report.appliedIndex, report.secured) = (30, ShardSet(shard: 0))
+        let view = ClusterView(nodes: [1: .init(report: report), 2: .init(report: nil)])
+        #expect(
+            view.securedIndex(
+                of: 0, ShardPlacement(replicas: [1, 2, 3], leader: 1), witnesses: [3]) == 0)
+    }
+
+    @Test func `the leader takes no link to the former log of a lost shard`() {
+        func isTaken(_ index: RaftIndex, _ members: RaftMembers) -> Bool {
+            var floors = ShardFloors()
+            let record = RaftLinks(rootTerm: 1, links: [RaftLink(shard: 0, index: index, term: 1)])
+                .appended(to: ByteBuffer())
+            return floors.refusal(of: record, in: 1, members: members) == nil
+        }
+        #expect(isTaken(5, Self.members().removing(2)))
+        var members = Self.members().removing(2).removing(3)
+        #expect(!isTaken(5, members))
+        members.shardPool?.refound(0, on: 1)
+        #expect(!isTaken(5, members) && isTaken(1 << 44 + 1, members))
+    }
+
     @Test func `a damaged view is refused or read, but never traps`() {
         var report = NodeReport(nodeID: 1)
         report.shards = [.init(shard: 3)]

@@ -3,7 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import Synchronization
 
-/// Establishes cuts (`docs/internals/shards.md`). A shard without a reachable holder is missing from the cut, and is not an error.
+/// Establishes cuts (`docs/internals/distributed-reads.md`). A shard without a reachable holder is missing from the cut, and is not an error.
 struct CutBuilder: Sendable {
     let database: Database
     let barrier: ReadBarrier

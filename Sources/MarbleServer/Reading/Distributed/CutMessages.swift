@@ -6,7 +6,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import NIOCore
 
-/// The actions by which a gateway establishes a cut on the holders of shards (`docs/formats/shards.md`). Their bodies are JSON.
+/// The actions by which a gateway establishes a cut on the holders of shards (`docs/formats/shard-calls.md`). Their bodies are JSON.
 enum CutAction: String {
     /// `CutOpening` → `CutContents`.
     case open = "marble.open_cut"
