@@ -19,12 +19,12 @@ import Testing
         init(id: Int) { self.id = id }
 
         func doAction(
-            _ action: FlightAction, results: FlightWriter<FlightResult>, context: FlightCallContext
+            _ action: FlightAction, writer: FlightWriter<FlightResult>, context: FlightCallContext
         ) async throws {
             let members = map.withLock { $0 }
             guard !members.isEmpty else { throw FlightError(.unimplemented, "no such action") }
             let body = #"{"node_id": \#(id), \#(members)}"#
-            try await results.write(FlightResult(body: ByteBuffer(string: body)))
+            try await writer.write(FlightResult(body: ByteBuffer(string: body)))
         }
 
         func getFlightInfo(
