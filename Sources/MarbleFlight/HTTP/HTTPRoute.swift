@@ -71,7 +71,9 @@ struct HTTPRoutes: Sendable {
         let path = Self.path(of: target)
         if path == HTTPRoute.actionPath { return .action }
         if let resource = resources[path] { return .resource(resource) }
-        let known = resources.keys.sorted().map { "GET \($0)" } + ["POST \(HTTPRoute.actionPath)"]
+        // Scripts and styles are only for the pages that load them.
+        let paths = resources.keys.filter { !$0.hasSuffix(".js") && !$0.hasSuffix(".css") }
+        let known = paths.sorted().map { "GET \($0)" } + ["POST \(HTTPRoute.actionPath)"]
         throw FlightError(
             .notFound,
             "there is no \(path.prefix(128)) here; there are \(known.joined(separator: ", "))")
