@@ -2,17 +2,20 @@
 
 import json
 import re
+import ssl
 import subprocess
+import urllib.error
 import urllib.request
 
 import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig import placement
-from rig.client import act, keyed, read, status_of, write
+from rig.client import act, connected, keyed, read, status_of, write
 from rig.placement import ShardMap, balance_of, running, wait_settled
 from rig.processes import binary, wait_until
 from rig.shards import partitioned, shards_of
+from test_security import SecureCluster
 
 SCHEMA = partitioned(keyed(pa.schema([("id", pa.int64())]), "id"))
 IDS = list(range(600))
@@ -196,6 +199,22 @@ def test_balance_describes_a_cluster_that_is_not_distributed(make_cluster):
     assert sum(each["rows"] for each in shards) == len(IDS)
     assert all(each["replicas"] == each["holders"] == [1] for each in shards)
     assert "not distributed" in marble("recover", *at(node), "--lost", 2, code=1).stderr
+
+
+def test_a_reader_may_see_the_balance_and_only_an_admin_may_change_it(tmp_path):
+    with SecureCluster(tmp_path, size=1) as cluster:
+        (node,) = cluster.nodes
+        context = ssl.create_default_context(cafile=cluster.authority.root)
+        request = urllib.request.Request(f"https://{node.endpoint}/balance")
+        with pytest.raises(urllib.error.HTTPError, match="401"):
+            urllib.request.urlopen(request, context=context, timeout=10)
+        request.add_header("Authorization", f"Bearer {cluster.tokens['reader']}")
+        with urllib.request.urlopen(request, context=context, timeout=10) as answer:
+            assert json.load(answer)["shard_count"] == 0
+        with connected(node, cluster.access_of("writer")) as client:
+            for action in ("pause_balance", "resume_balance", "recover_shards"):
+                with pytest.raises(flight.FlightUnauthorizedError, match="needs the role admin"):
+                    list(client.do_action(flight.Action(action, b"{}")))
 
 
 # Failures
