@@ -356,7 +356,7 @@ def test_removal_shows_its_progress_and_outlasts_a_change_of_the_leader(make_clu
     assert "balancing is paused" in marble("members", "remove", 4, *at(leaving), code=1).stderr
     marble("balance", "resume", *at(leaving))
 
-    change_setting(cluster, "move_bytes_per_second", 100)
+    change_setting(cluster, "move_bytes_per_second", 200)
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(command_line("members", "remove", 4, *at(leaving)), **pipes) as removal:
         try:
@@ -386,7 +386,7 @@ def test_survivors_keep_their_shards_when_the_root_has_lost_its_quorum(make_clus
         assert [each["live"] for each in balance["nodes"]] == [True, False, False, True, True]
     assert "recover a data directory" in marble("recover", *at(first), "--lost", "2,3", code=1).stderr
     for node in (first, *learners):
-        node.terminate()
+        node.kill()
 
     directory = first.data_directory
     missing = listed("shard", [each["shard"] for each in before["shards"] if 1 not in each["replicas"]])
