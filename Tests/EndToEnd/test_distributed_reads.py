@@ -318,3 +318,23 @@ def test_reads_continue_without_a_holder_and_fail_only_for_a_lost_shard(make_clu
     left = [each["shard"] for each in balance["shards"] if up & set(each["replicas"])]
     found = ids(gateway, "keyed", shards=left, shard_count=shard_map.shard_count, consistency="stale")
     assert found == [key for key in range(ROWS) if shard_map.shard(key) in left]
+
+
+def test_a_pinned_snapshot_outlasts_moves_and_a_split(make_cluster):
+    cluster = make_cluster(flags=[*placement.FLAGS, "--snapshot-distance", "10"])
+    shard_count = placement.distribute(cluster, 4)["shard_count"]
+    first = cluster.nodes[0]
+    write(first, "moved", events(0, 500).cast(KEYED))
+    index = act(first, "pin")["index"]
+    # The new nodes start from a snapshot, which has no pins.
+    write(first, "moved", [events(500 + each, 1).cast(KEYED) for each in range(100)])
+    *_, last = placement.join(cluster, 3)
+    wait_until(lambda: placement.wait_settled(cluster)["shard_count"] > shard_count, 120, "the shards are split")
+    assert index not in pinned(last)
+    for node in cluster.nodes:
+        assert ids(node, "moved", as_of=index) == list(range(500))
+        assert ids(node, "moved") == list(range(600))
+    endpoints = info(first, "moved", as_of=index, endpoints=256).endpoints
+    assert len(endpoints) == shard_count
+    found = [key for each in endpoints for key in fetch(each.locations[0].uri.decode(), each)["id"].to_pylist()]
+    assert sorted(found) == list(range(500))
