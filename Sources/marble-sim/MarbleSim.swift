@@ -64,7 +64,7 @@ struct MarbleSim: AsyncParsableCommand {
 
     @Flag(
         help:
-            "With --shards: place the shards on subsets of a cluster that grows and shrinks; a run needs about 60000 steps."
+            "With --shards: place the shards on subsets of a cluster that grows and shrinks; a run needs about 30000 steps."
     )
     var distributed = false
 

@@ -62,12 +62,20 @@ final class SimulatedKeeper {
 
     private func secure(_ regained: ShardSet, _ local: LocalShards) {
         local.beginSecuring()
-        guard settings.plantedBug != .securesWithoutSnapshot else { return local.endSecuring() }
+        guard settings.plantedBug != .securesWithoutSnapshot else { return endSecuring(local) }
         isSecuring = true
         process.makeRootSnapshot(forgettingMissesOf: regained) { [self] isMade in
-            if isMade { local.endSecuring() }
+            if isMade { endSecuring(local) }
             isSecuring = false
         }
+    }
+
+    /// Snapshots are frequent, so only a crash right after this step tests that its own snapshot has the copies.
+    private func endSecuring(_ local: LocalShards) {
+        local.endSecuring()
+        world.checker.checkState(of: process, at: process.root.driver.appliedIndex)
+        guard !world.isHealed, world.random.chance(1, in: 8) else { return }
+        world.after(0) { [machine = process.machine] in machine.crash() }
     }
 
     // MARK: Fetching

@@ -53,6 +53,7 @@ package final class TrafficSimulation {
         world.network.becomeReliable()
         world.startFounders()
         let administrator = ShardOperator(world: world)
+        administrator.wantedChangeCount = 0
         administrator.run()
         while !isReady {
             guard world.now < .seconds(60) else {
