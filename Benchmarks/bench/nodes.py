@@ -89,6 +89,11 @@ class Workloads:
         """The CPU time that the largest cluster can use during a measurement."""
         return float(cores * max(self.options.sizes) * (self.options.seconds + 2))
 
+    def write_seconds(self, batch_rows: int) -> float:
+        """A table is flushed after every million rows, so smaller clusters get the time for as many large batches."""
+        is_scaled = self.is_partitioned and batch_rows > 1
+        return float(self.options.seconds * (max(*GOALS, len(self.nodes)) / len(self.nodes) if is_scaled else 1))
+
     def write(
         self, batches: Sequence[pa.RecordBatch], in_flight: int, cores: float, options: dict[str, str] | None = None
     ) -> Run:
@@ -101,7 +106,7 @@ class Workloads:
         streams = [Stream(node, self.table, unsent, in_flight) for node in self.nodes]
         with self.limited.limited(cores):
             meter = Meter(self.limited.cluster)
-            run_for(self.options.seconds, [stream.run for stream in streams])
+            run_for(self.write_seconds(batches[0].num_rows), [stream.run for stream in streams])
             if errors := [error for stream in streams for error in stream.errors]:
                 raise AssertionError(f"{len(errors)} streams failed: {errors[0]}")
             self.limited.wait_applied(max(stream.last_index() for stream in streams))
