@@ -197,3 +197,16 @@ def test_partitioned_tables_of_a_released_directory_are_distributed(make_cluster
         keys = read(cluster.nodes[3], table, columns=key).combine_chunks().replace_schema_metadata()
         assert [each["rows"] for each in write(cluster.nodes[4], table, keys, "delete")] == [len(expected[table])]
         assert read(cluster.nodes[0], table).num_rows == 0
+
+
+@pytest.mark.parametrize("is_grouped", [False, True])
+def test_small_upserts_share_commits_only_with_group_commit(distributed_cluster, is_grouped):
+    node, table = distributed_cluster.nodes[-1], f"grouped_{is_grouped}"
+    schema = partitioned(keyed(pa.schema([("id", pa.int64()), ("value", pa.int64())]), "id"))
+    schema = schema.with_metadata({**schema.metadata, "marble.group_commit": json.dumps(is_grouped)})
+    batches = [pa.record_batch([[number % 7], [number]], schema=schema) for number in range(2100)]
+    indexes = [each["index"] for each in write(node, table, batches)]
+    assert len(indexes) == len(batches) and indexes == sorted(indexes)
+    assert (len(set(indexes)) < len(indexes)) == is_grouped
+    for each in distributed_cluster.nodes:
+        assert read(each, table).to_pydict() == {"id": list(range(7)), "value": list(range(2093, 2100))}
