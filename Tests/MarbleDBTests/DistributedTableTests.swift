@@ -374,6 +374,19 @@ import Testing
         #expect(found.sorted { $0.id < $1.id } == rows)
     }
 
+    @Test func `a stream that is open across a snapshot follows a later split`() throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        let (gateway, source) = (cluster.nodes[0], cluster.nodes[1])
+        let writer = try cluster.writer(gateway.database)
+        let record = try cluster.record(Self.rows(0..<300), "upsert")
+        #expect(try gateway.database.missingFiles(for: source.snapshot()).isEmpty)
+        try gateway.database.restore(from: source.snapshot(), index: source.database.lastApplied)
+        try cluster.split()
+        let divided = try writer.redivide(record, seed: 7)
+        #expect(!WriteChecker(source.database).isOutdated(divided.command))
+    }
+
     @Test func `a survivor's stale copy becomes the shard, and the other copies go`() throws {
         let cluster = try Cluster()
         try cluster.distribute()

@@ -79,7 +79,7 @@ package final class CommandBuilder: Sendable {
             schemaMessage, subject: "the stream to table \"\(name)\"")
         return try TableWriter(
             table: table, schema: schema, configuration: configuration, isRefused: isRefused,
-            tableIDs: tableIDs)
+            currentTable: { [catalog] in catalog.current.byID[$0] }, tableIDs: tableIDs)
     }
 
     /// Whether a session's sequence was refused, and all members can try it again.

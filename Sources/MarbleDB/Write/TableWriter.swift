@@ -30,15 +30,19 @@ public final class TableWriter: Sendable {
     private let tableIDs: @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     /// Whether a session's sequence was refused and may be tried again.
     private let isRefused: @Sendable (String, UInt64) -> Bool
+    /// The table that has a write ID now. Installing a snapshot replaces `target`, which then misses later splits.
+    private let currentTable: @Sendable (UInt64) -> Table?
 
     init(
         table: Table, schema: ArrowSchema, configuration: DatabaseConfiguration,
         preparation: TablePreparation? = nil,
         isRefused: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
+        currentTable: @escaping @Sendable (UInt64) -> Table? = { _ in nil },
         tableIDs: @escaping @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     ) throws(DatabaseError) {
         self.tableIDs = tableIDs
         self.isRefused = isRefused
+        self.currentTable = currentTable
         self.preparation = preparation
         target = table
         batchByteCountMax = min(configuration.batchByteCountMax, Table.batchByteCountMax)
@@ -122,7 +126,11 @@ public final class TableWriter: Sendable {
     /// Whether the table's batches should go through shards, by `pieces`.
     package var isPartitioned: Bool { target.partitioned != nil }
 
-    /// The same, for a batch of any size of a partitioned table: divides it among the shards.
+    private var partitioning: Partitioning? {
+        target.partitioning.map { currentTable(writeID)?.partitioning ?? $0 }
+    }
+
+    /// Like `parts`, for a batch of any size of a partitioned table: divides it among the shards.
     ///
     /// - Parameter seed: selects the shard of a table without a key; the same for all batches of a stream.
     package func pieces(
@@ -148,7 +156,7 @@ public final class TableWriter: Sendable {
     )
         throws(DatabaseError) -> LinkedWriteQueue.Write
     {
-        guard let partitioning = target.partitioning else {
+        guard let partitioning else {
             preconditionFailure("only a partitioned table has pieces")
         }
         var options = checked.options
@@ -164,7 +172,7 @@ public final class TableWriter: Sendable {
     package func redivide(_ write: LinkedWriteQueue.Write, seed: UInt64) throws(DatabaseError)
         -> LinkedWriteQueue.Write
     {
-        guard let partitioning = target.partitioning else { return write }
+        guard let partitioning else { return write }
         return try BatchPieces.redivide(
             write, for: target, partitioning: partitioning, seed: seed,
             entryByteCountMax: entryByteCountMax)
