@@ -68,7 +68,8 @@ struct PlacementExamination: Sendable {
                 ? .good("balance", balance.summary) : nil
         }
         return .warning(
-            "balance", "balancing is paused, so lost replicas are not rebuilt and nodes can't be drained",
+            "balance",
+            "balancing is paused, so lost replicas are not rebuilt and nodes can't be drained",
             "run marble balance resume")
     }
 
