@@ -5,9 +5,11 @@ import Testing
 @Suite struct PlantedBugTests {
     @Test(arguments: PlantedBug.allCases)
     func `a planted bug is found for what it is`(bug: PlantedBug) async throws {
-        // It takes a cut between the old and the new voters just while they change.
-        let runCount = bug == .changesVotersAtOnce ? 200 : 40
-        var batch = SimulationBatch(seedCount: runCount, stepCount: 2000, plantedBug: bug)
+        // It takes a cut between the old and the new voters just while they change: about one run in 250.
+        // After a change to Raft's messages, `marble-sim --plant changes-voters-at-once` finds other seeds.
+        let firstSeed: UInt64 = bug == .changesVotersAtOnce ? 341 : 1
+        var batch = SimulationBatch(
+            firstSeed: firstSeed, seedCount: 40, stepCount: 2000, plantedBug: bug)
         batch.failureCountMax = 2
         let result = await batch.run()
         let expected: [InvariantViolation.Invariant] =
