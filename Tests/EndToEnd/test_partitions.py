@@ -17,6 +17,7 @@ from chaos import batches
 from data import EVENTS, all_types, events, events_with_ids
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, create_table, drop_table, keyed, read, read_system, status_of, write
+from rig.placement import wait_settled
 from rig.processes import Process, binary, wait_until
 from rig.shards import PARTITION_BY, partitioned, shards_of, wait_balanced
 from test_archived_log import last_archived, marble
@@ -811,15 +812,16 @@ def test_a_witness_keeps_the_shards_available_without_one_data_node(make_cluster
     assert not (witness.data_directory / "tables").exists()
 
 
-def test_members_are_added_replaced_and_removed_under_writes(make_cluster):
-    cluster = start(make_cluster)
+@pytest.mark.parametrize(("replicas", "wait_placed"), [(5, wait_for_replicas), (3, wait_settled)])
+def test_members_are_added_replaced_and_removed_under_writes(make_cluster, replicas, wait_placed):
+    cluster = start(make_cluster, flags=[*SNAPSHOTS, "--shard-replicas", str(replicas)])
     with checked_writes(cluster) as wait_for_progress:
         promote(cluster.add())
         assert wait_balanced(cluster) == {1: 3, 2: 3, 3: 3, 4: 3}
         gone = cluster.nodes[0]
         gone.kill()
         replace(cluster, gone, cluster.add())
-        wait_for_replicas(cluster)
+        wait_placed(cluster)
         try:
             while len(cluster.nodes) > 1:
                 wait_for_progress()
