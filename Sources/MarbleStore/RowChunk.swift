@@ -59,7 +59,8 @@ struct RowChunk: Sendable {
 
     /// The rows that lived before and don't any more.
     func deaths(since before: RowChunk) -> [Int] {
-        liveness?.deaths(since: before.liveness) ?? []
+        // `keep` also clears the bits behind the last row.
+        liveness?.deaths(since: before.liveness).filter { $0 < rowCount } ?? []
     }
 
     /// Calls `body` with each range of neighbouring live rows.

@@ -42,7 +42,7 @@ struct RowLiveness: Sendable {
         for (index, bits) in words.enumerated() {
             let leftCount = rowCount - index << 6
             guard leftCount > 0 else { break }
-            // Bits behind the last row are set.
+            // Bits behind the last row may be set.
             var word = leftCount < 64 ? bits & ~(.max << UInt64(leftCount)) : bits
             while word != 0 {
                 let first = word.trailingZeroBitCount
@@ -101,7 +101,7 @@ struct RowLiveness: Sendable {
 
     func liveCount(rowCount: Int) -> Int {
         var count = words.reduce(0) { $0 + $1.nonzeroBitCount }
-        // Bits behind the last row are set, as they were from the beginning.
+        // Bits behind the last row may be set.
         let spareCount = words.count * 64 - rowCount
         if let last = words.last, spareCount > 0 {
             count -= (last >> UInt64(64 - spareCount)).nonzeroBitCount

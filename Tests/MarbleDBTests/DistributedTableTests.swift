@@ -195,8 +195,8 @@ import Testing
             #expect(written == expected)
         }
 
-        func split() throws {
-            for node in present { node.finishJobs() }
+        func split(finishingJobs: Bool = true) throws {
+            for node in present where finishingJobs { node.finishJobs() }
             let layout = any.shardLayout!
             try apply(
                 any.commands.setLayoutCommand(
@@ -372,6 +372,24 @@ import Testing
         #expect(try cluster.checkAndApply(record.command, pieces: record.pieces) == nil)
         let found = try (0..<6).flatMap { try cluster.holder(of: $0).rows(of: $0) }
         #expect(found.sorted { $0.id < $1.id } == rows)
+    }
+
+    @Test func `shards split while some replicas are still merging their files`() throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        for round in 0..<10 {
+            try cluster.write(Self.rows((0..<130).map { $0 * 10 + round }))
+            for node in cluster.nodes {
+                while node.database.runFileJobs(merges: node.id.isMultiple(of: 2)) {}
+            }
+        }
+        try cluster.split(finishingJobs: false)
+        try cluster.write(Self.rows(100..<200, price: 2))
+        for node in cluster.nodes { node.finishJobs() }
+        try cluster.check()
+        try cluster.write(Self.rows(150..<400, price: 3))
+        for node in cluster.nodes { try node.restart() }
+        try cluster.check()
     }
 
     @Test func `a stream that is open across a snapshot follows a later split`() throws {
