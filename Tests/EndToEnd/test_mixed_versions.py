@@ -1,7 +1,7 @@
 """An earlier release beside this version, in one cluster.
 
 `MARBLE_EARLIER` names the earlier `marble` programs from the oldest to the newest, separated by colons; `make
-upgrade` builds them. A cluster can be taken back to the newest one.
+upgrade` builds them. A cluster can be taken back to the newest one before 0.3.0.
 """
 
 import json
@@ -9,11 +9,13 @@ import os
 import subprocess
 from pathlib import Path
 
+import ledgers
 import pytest
 from data import EVENTS, events
 from load import Client, Writing, check_rows, start_writers, wait_for_calls, wait_for_progress
 from pyarrow import flight
 from rig.client import TIMEOUT, act, connected, create_table, keyed, read, status_of, write
+from rig.placement import wait_settled
 from rig.processes import binary, wait_until
 from rig.shards import partitioned, shards_of, wait_balanced
 from test_error_reasons import put, reason_of
@@ -31,14 +33,17 @@ def name(program):
 
 
 each_release = pytest.mark.parametrize("earlier", EARLIER, ids=name)
-release_before = pytest.mark.parametrize("earlier", EARLIER[-1:], ids=name)
+# Version 0.3.0 brought partitioned tables. Its first release has every shard on every node.
+BEFORE_0_3 = [each for each in EARLIER if name(each) != "77b5527"]
+release_before = pytest.mark.parametrize("earlier", BEFORE_0_3[-1:], ids=name)
+without_placement = pytest.mark.parametrize("earlier", EARLIER[len(BEFORE_0_3) :], ids=name)
 # Version 0.2.0 brought changes by SQL, changes of the members, and backups.
-BEFORE_0_2 = [each for each in EARLIER if name(each) != "4c91bd0"]
+BEFORE_0_2 = [each for each in BEFORE_0_3 if name(each) != "4c91bd0"]
 last_before_0_2 = pytest.mark.parametrize("earlier", BEFORE_0_2[-1:], ids=name)
 
 
-def old_cluster(make_cluster, earlier):
-    cluster = make_cluster(flags=[*FAST, "--snapshot-distance", "200"], start=False)
+def old_cluster(make_cluster, earlier, size=3):
+    cluster = make_cluster(size=size, flags=[*FAST, "--snapshot-distance", "200"], start=False)
     for node in cluster.nodes:
         node.program = earlier
     return cluster.start()
@@ -310,3 +315,20 @@ def test_a_backup_names_a_node_that_has_none(make_cluster, tmp_path, earlier):
         back_up(node, tmp_path)
     assert refusal.value.returncode == 1
     assert f"{node.endpoint}: the node is of a release without backups" in refusal.value.stderr
+
+
+@without_placement
+def test_five_nodes_with_all_shards_are_distributed_by_a_rolling_upgrade(make_cluster, earlier):
+    cluster = old_cluster(make_cluster, earlier, size=5)
+    with ledgers.writing(cluster) as ledger:
+        for node in cluster.nodes:
+            ledger.wait_for_progress()
+            assert node.terminate() == 0
+            node.program = None
+            node.start()
+            wait_until(node.is_serving, 60, f"{node.endpoint} serves")
+        balance = wait_settled(cluster)
+        ledger.wait_for_progress()
+    assert {len(each["replicas"]) for each in balance["shards"]} == {3}
+    for node in cluster.nodes:
+        ledgers.assert_rows(read(node, ledgers.TABLE), ledger.rows, node)

@@ -634,7 +634,8 @@ def test_random_transactions_are_isolated_when_the_leader_fails(make_cluster):
 def test_writes_are_atomic_while_the_leader_runs_the_release_before(make_cluster):
     cluster = make_cluster(start=False)
     old, node, _ = cluster.nodes
-    old.program, old.flags = EARLIER[-1], ["--leader-priority", "10"]
+    old.program = [each for each in EARLIER if each.parent.name != "77b5527"][-1]
+    old.flags = ["--leader-priority", "10"]
     cluster.start()
     wait_until(lambda: cluster.leader() is old, 60, "the old node leads")
     sql(node, "create table t (id bigint primary key, balance bigint)")
