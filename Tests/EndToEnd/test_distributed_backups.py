@@ -306,7 +306,15 @@ def test_a_lease_on_one_node_retains_the_pieces_on_all(make_cluster):
 def test_pieces_that_no_node_retains_are_a_gap_in_the_archive(make_cluster, tmp_path):
     first, directory, model = start_with_single_replicas(make_cluster).nodes[0], tmp_path / "backups", {}
     back_up(directory, first)
-    start, *_, end = write_until_released(first, model)
+    start, *_ = write_until_released(first, model)
+
+    def is_discarded():
+        # Nodes discard released pieces only when they trim their logs.
+        put(first, "rows", model, range(200), "later")
+        return start not in read_log(first, start, start)["index"].to_pylist()
+
+    wait_until(is_discarded, 60, "the first pieces are discarded")
+    end = put(first, "rows", model, range(200), "last")
     assert act(first, "status")["groups"][0]["first_index"] <= start
     archive = Process(archive_command(directory, first), tmp_path / "archive.log")
     try:
