@@ -136,7 +136,8 @@ let package = Package(
         .target(
             name: "MarbleFlight",
             dependencies: [
-                "CMarbleZlib", "MarbleArrow", "MarbleArrowNIO", "MarbleEnvironment", "MarbleJSON",
+                "CMarbleLZ4", "CMarbleZlib", "CMarbleZstd", "MarbleArrow", "MarbleArrowNIO",
+                "MarbleEnvironment", "MarbleJSON",
                 "MarbleProtobuf", coreMetrics, http1,
                 lifecycle, logging, locks, nioCore, nioPosix, tracing,
             ] + http2 + tls,
@@ -159,10 +160,16 @@ let package = Package(
                 "MarbleRaft", collections, coreMetrics, locks, nioCore,
             ],
             swiftSettings: settings),
+        .target(name: "CMarbleRDMA"),
+        .target(
+            name: "MarbleNetwork",
+            dependencies: ["CMarbleRDMA", collections, locks, logging, nioCore, nioPosix],
+            swiftSettings: settings),
         .target(
             name: "MarbleCluster",
             dependencies: [
-                "MarbleArrow", "MarbleArrowNIO", "MarbleEnvironment", "MarbleFlight", "MarbleRaft",
+                "MarbleArrow", "MarbleArrowNIO", "MarbleEnvironment", "MarbleFlight",
+                "MarbleNetwork", "MarbleRaft",
                 "MarbleReplication", coreMetrics, lifecycle, locks, logging, nioCore, nioPosix,
             ],
             swiftSettings: settings),
@@ -336,6 +343,12 @@ let package = Package(
             ] + http2 + tls,
             exclude: ["Peers"], swiftSettings: testSettings),
         .testTarget(
+            name: "MarbleNetworkTests",
+            dependencies: [
+                "MarbleNetwork", "TestPorts", embedded, locks, logging, nioCore, nioPosix,
+            ],
+            swiftSettings: testSettings),
+        .testTarget(
             name: "MarbleAuthTests",
             dependencies: [
                 "MarbleAuth", "MarbleFlight", "TestCertificates", "TestLog", cryptoExtras, jwt,
@@ -395,7 +408,8 @@ let package = Package(
 let fuzzed: [Target.Dependency] =
     [
         "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleDB", "MarbleEnvironment",
-        "MarbleFlight", "MarbleJSON", "MarbleLog", "MarbleProtobuf", "MarbleReplication",
+        "MarbleFlight", "MarbleJSON", "MarbleLog", "MarbleNetwork", "MarbleProtobuf",
+        "MarbleReplication",
         "MarbleStore", embedded, http1, locks, logging, nioCore,
     ] + http2
 let fuzzFiles = ["Corpus", "Findings", "README.md"]

@@ -47,6 +47,10 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.logLevel) var logLevel: String?
     @Option(.logLevels) var logLevels: String?
     @Option(.zone) var zone: String?
+    @Option(.leaderZone) var leaderZone: String?
+    @Option(.peerAddresses) var peerAddresses: String?
+    @Option(.peerCompression) var peerCompression: String?
+    @Option(.rdma) var rdma: String?
     @Option(.shardReplicaCount) var shardReplicaCount: Int?
     @Option(.repairDelay) var repairDelayMilliseconds: Int?
     @Option(.moveBytesPerSecond) var moveBytesPerSecond: Int?
@@ -93,6 +97,12 @@ struct ServeCommand: AsyncParsableCommand {
             list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
         }
         settings.zone = zone
+        settings.leaderZone = leaderZone
+        settings.peerAddresses = peerAddresses.map { list in
+            list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
+        }
+        settings.peerCompression = peerCompression
+        settings.rdma = rdma
         settings.shardReplicaCount = shardReplicaCount
         settings.repairDelayMilliseconds = repairDelayMilliseconds
         settings.moveBytesPerSecond = moveBytesPerSecond

@@ -43,6 +43,12 @@ public struct RaftClusterConfig: Sendable, Equatable {
     /// TLS configuration keeps it. A transport that has no service for clients requires a
     /// certificate on every connection.
     public var tls: RaftTLS?
+    /// This node's zone; empty for none.
+    package var zone: String = ""
+    /// The zone whose nodes are preferred as leaders; empty for no preference.
+    package var leaderZone: String = ""
+    /// How this node connects to other nodes.
+    package var network: PeerNetworkSettings = PeerNetworkSettings()
 
     /// Creates a configuration. Set the remaining properties after initialization.
     public init(
@@ -221,5 +227,7 @@ extension MemberSettings {
         isNewCluster = config.isNewCluster
         leaseReads = config.leaseReads
         leaderPriority = config.leaderPriority
+        zone = config.zone
+        addresses = config.network.addresses.map(\.description)
     }
 }

@@ -76,6 +76,10 @@ public struct FlightClientConfiguration: Sendable {
     public var middleware: [FlightClientMiddlewareFactory] = []
     /// Makes connections that have no socket, on an event loop; ``host`` then only names the server.
     package var carrier: (@Sendable (any EventLoop) -> CarriedConnection)?
+    /// Opens the connections to ``host`` and ``port``; `nil` for TCP sockets.
+    package var connector: (any FlightConnector)?
+    /// The options for a connection to another node of a cluster; `nil` for an ordinary client.
+    package var link: FlightLinkOptions?
     /// The factory for the client's metrics, or `nil` to use the global `MetricsSystem`.
     public var metricsFactory: (any MetricsFactory)?
 

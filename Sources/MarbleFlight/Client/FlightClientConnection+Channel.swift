@@ -3,8 +3,23 @@ import NIOPosix
 
 /// What a connection is made of: a socket with its options, and the handlers behind it.
 extension FlightClientConnection {
-    /// Connects by TCP, or to a Unix domain socket, for the attempt of that number.
+    /// Connects by TCP, through the connector, or to a Unix domain socket, for the attempt of that number.
     func makeChannel(
+        _ attemptNumber: Int, _ tlsContext: TLSContext?
+    ) -> EventLoopFuture<any Channel> {
+        let bound = NIOLoopBound(self, eventLoop: eventLoop)
+        guard let connector = configuration.connector, configuration.unixSocketPath == nil else {
+            return makeSocketChannel(attemptNumber, tlsContext)
+        }
+        return connector.connect(
+            FlightConnectRequest(
+                host: configuration.host, port: configuration.port,
+                timeout: TimeAmount(configuration.connectTimeout), eventLoop: eventLoop,
+                initialize: { try bound.value.configure($0, attemptNumber, tlsContext) },
+                connectOverTCP: { bound.value.makeSocketChannel(attemptNumber, tlsContext) }))
+    }
+
+    private func makeSocketChannel(
         _ attemptNumber: Int, _ tlsContext: TLSContext?
     ) -> EventLoopFuture<any Channel> {
         let bound = NIOLoopBound(self, eventLoop: eventLoop)

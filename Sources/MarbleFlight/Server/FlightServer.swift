@@ -215,8 +215,8 @@ public final class FlightServer: Sendable {
             }
     }
 
-    /// Takes a connection, on its event loop.
-    func accept(_ channel: any Channel) throws {
+    /// Serves a connection. Call it on the channel's event loop, before the channel becomes active.
+    package func accept(_ channel: any Channel) throws {
         let reserved: ReservedConnection?
         switch connections.admit(channel) {
         case .refused:

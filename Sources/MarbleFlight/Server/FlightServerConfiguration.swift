@@ -103,6 +103,8 @@ public struct FlightServerConfiguration: Sendable {
     /// order. Middleware is not created for calls that the ``authenticator`` rejects, or for gRPC
     /// health and reflection calls. For handshakes it runs before the caller is authenticated.
     public var middleware: [FlightServerMiddlewareFactory] = []
+    /// The options for connections from other nodes of a cluster; `nil` to treat them like any client's.
+    package var link: FlightLinkOptions?
 
     /// Creates a configuration with default settings.
     public init(host: String = "localhost", port: Int = 0) {

@@ -17,6 +17,10 @@ package struct MemberSettings: Sendable {
     package var features = RaftFeatures.replication
     package var leaseReads = false
     package var leaderPriority: UInt64 = 0
+    /// The node's zone; empty for none.
+    package var zone: String = ""
+    /// Further addresses at which peers reach the node.
+    package var addresses: [String] = []
 
     package init(clusterID: String, founders: RaftMembers, endpoint: String) {
         self.clusterID = clusterID

@@ -365,6 +365,8 @@ package struct PeerRecords: Sendable {
         hello.start = start
         hello.earlierStarts = identity.starts.filter { $0 != start }
         hello.clientEndpoint = settings.clientEndpoint
+        hello.zone = settings.zone
+        hello.addresses = settings.addresses
         return hello
     }
 

@@ -55,6 +55,8 @@ package struct RaftEnvelope: Sendable {
         }
         writer.bytes(19, packed)
         writer.flag(20, hello.hasTakenPart)
+        writer.string(21, hello.zone)
+        for address in hello.addresses { writer.element(22, address) }
         return writer.buffer
     }
 
@@ -146,6 +148,8 @@ package struct RaftEnvelope: Sendable {
             case 18: hello.earlierStarts.append(try decodeStart(reader.bytes(type)))
             case 19: hello.firstMajority = decodeFirstMajority(try reader.bytes(type))
             case 20: hello.hasTakenPart = try reader.unsigned(type) != 0
+            case 21: hello.zone = try reader.string(type)
+            case 22: hello.addresses.append(try reader.string(type))
             default: try reader.skip(type)
             }
         }

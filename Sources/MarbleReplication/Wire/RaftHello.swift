@@ -36,6 +36,10 @@ package struct RaftHello: Sendable, Equatable {
     package var clientEndpoint = ""
     /// A leader makes way for a member that has a higher one.
     package var leaderPriority: UInt64 = 0
+    /// The sender's zone; empty for none.
+    package var zone: String = ""
+    /// Further addresses at which the sender is reached, besides its endpoint.
+    package var addresses: [String] = []
 
     package init(clusterID: String, nodeID: RaftNodeID, endpoint: String, incarnation: UInt64) {
         self.clusterID = clusterID

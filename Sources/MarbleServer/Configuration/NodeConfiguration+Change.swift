@@ -137,6 +137,10 @@ extension NodeConfiguration {
         case .logLevels:
             .array(logLevels.map { "\($0.key.rawValue)=\($0.value)" }.sorted().map { .string($0) })
         case .zone: text(zone.isEmpty ? nil : zone)
+        case .leaderZone: text(leaderZone.isEmpty ? nil : leaderZone)
+        case .peerAddresses: .array(network.addresses.map { .string($0.description) })
+        case .peerCompression: text(network.compression.rawValue)
+        case .rdma: text(network.rdma.rawValue)
         case .shardReplicaCount: number(shardReplicaCount)
         case .repairDelay: milliseconds(repairDelay)
         case .moveBytesPerSecond: number(moveBytesPerSecond)

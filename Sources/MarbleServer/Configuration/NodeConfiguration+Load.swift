@@ -120,13 +120,15 @@ private struct NodeConfigurationLoader {
             configuration.archiveLogByteCountMax = byteCount
         }
         configuration.zone = try await string(.zone) ?? ""
+        configuration.leaderZone = try await string(.leaderZone) ?? ""
+        configuration.network = try await network()
         configuration.shardReplicaCount =
             try await number(.shardReplicaCount) ?? configuration.shardReplicaCount
         configuration.repairDelay =
             try await milliseconds(.repairDelay) ?? configuration.repairDelay
         configuration.moveBytesPerSecond =
             try await number(.moveBytesPerSecond) ?? configuration.moveBytesPerSecond
-        try configuration.validatePlacement()
+        try configuration.validateAssignedSettings()
         configuration.listenHost = try await string(.listenHost)
         configuration.allowedHosts = try await strings(.allowedHosts) ?? []
         if let host = configuration.allowedHosts.first(where: {
@@ -149,6 +151,29 @@ private struct NodeConfigurationLoader {
         configuration.sql.statementTimeout = .milliseconds(
             try await number(.sqlStatementTimeout) ?? 0)
         return configuration
+    }
+
+    private func network() async throws(ServerError) -> PeerNetworkSettings {
+        var network = PeerNetworkSettings()
+        for text in try await strings(.peerAddresses) ?? [] {
+            network.addresses.append(try Self.endpoint(text, "peer_addresses (--peer-addresses)"))
+        }
+        network.compression = try await choice(.peerCompression) ?? network.compression
+        network.rdma = try await choice(.rdma) ?? network.rdma
+        return network
+    }
+
+    /// Reads a setting that accepts one of a few words.
+    private func choice<Choice: RawRepresentable<String> & CaseIterable>(
+        _ key: NodeSetting
+    ) async throws(ServerError) -> Choice? {
+        guard let text = try await string(key) else { return nil }
+        guard let choice = Choice(rawValue: text) else {
+            let words = Choice.allCases.map(\.rawValue).joined(separator: ", ")
+            throw ServerError(
+                .configuration, "\(key.rawValue) must be one of \(words), not \"\(text)\"")
+        }
+        return choice
     }
 
     private func security() async throws(ServerError) -> NodeSecurity {

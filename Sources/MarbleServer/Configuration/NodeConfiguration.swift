@@ -45,6 +45,10 @@ public struct NodeConfiguration: Sendable {
     public var archiveLogByteCountMax = Self.archiveLogByteCountMaxDefault
     /// The node's failure domain; empty for none. A shard's replicas are placed in different zones.
     public var zone = ""
+    /// The zone whose nodes are preferred as leaders; empty for no preference.
+    public var leaderZone = ""
+    /// How the node connects to other nodes.
+    public var network = PeerNetworkSettings()
     /// The number of replicas of each shard, from 1 to 7. The cluster uses the highest value among its live nodes.
     public var shardReplicaCount = Self.shardReplicaCountDefault
     /// How long a node may be unreachable before its shard replicas are rebuilt on other nodes.
@@ -150,15 +154,22 @@ public struct NodeConfiguration: Sendable {
                 + " heartbeat doesn't start an election")
     }
 
-    /// Checks the placement settings, which a program assigns after the initializer has run.
-    func validatePlacement() throws(ServerError) {
+    /// Checks the placement and network settings, which a program assigns after the initializer has run.
+    func validateAssignedSettings() throws(ServerError) {
         try NodeSetting.shardReplicaCount.check(shardReplicaCount)
         try NodeSetting.repairDelay.check(Int(clamping: repairDelay.wholeMilliseconds))
         try NodeSetting.moveBytesPerSecond.check(moveBytesPerSecond)
-        guard Self.isName(zone) else {
+        for (setting, name) in [(NodeSetting.zone, zone), (.leaderZone, leaderZone)]
+        where !Self.isName(name) {
             throw ServerError(
                 .configuration,
-                "zone (--zone) must be at most 255 bytes without spaces or control characters")
+                "\(setting.rawValue) (--\(setting.flagName)) must be at most 255 bytes without spaces or control characters"
+            )
+        }
+        do {
+            try network.validate(endpoint: endpoint)
+        } catch {
+            throw ServerError(.configuration, error.message, cause: error)
         }
     }
 

@@ -173,8 +173,36 @@ extension NodeSetting {
             Declaration(
                 placeholder: "NAME",
                 text:
-                    "The node's failure domain, such as an availability zone or a rack. A shard's replicas are placed in different zones.",
-                details: "Up to 255 bytes, without spaces")
+                    "The node's location and failure domain, such as a region, an availability zone or a rack.",
+                details:
+                    "Up to 255 bytes, without spaces. A shard's replicas are placed in different zones, and a node fetches data from its own zone first"
+            )
+        case .leaderZone:
+            Declaration(
+                placeholder: "NAME",
+                text: "The {zone} whose nodes are preferred as leaders.",
+                details:
+                    "Set the same value on all nodes. See [Running across regions](../operations/regions.md)"
+            )
+        case .peerAddresses:
+            Declaration(
+                kind: .list, placeholder: "HOST:PORT,HOST:PORT,…",
+                text:
+                    "Further addresses at which other nodes reach this node, besides its {endpoint}.",
+                details:
+                    "At most \(PeerNetworkSettings.addressCountMax). See [Multiple network paths](../operations/multipath.md)"
+            )
+        case .peerCompression:
+            Declaration(
+                placeholder: "MODE", standard: "auto",
+                text:
+                    "The compression of data that this node sends to other nodes: auto, off or always.",
+                details: "`auto` compresses on links that are slower than the codec")
+        case .rdma:
+            Declaration(
+                placeholder: "MODE", standard: "off",
+                text: "Whether connections between nodes use RDMA: off, auto or required.",
+                details: "`auto` falls back to TCP. See [RDMA](../operations/rdma.md)")
         case .shardReplicaCount:
             Declaration(
                 kind: .number(1...7), placeholder: "COUNT",

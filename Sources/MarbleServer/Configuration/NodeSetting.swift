@@ -32,6 +32,11 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case logLevels = "log_levels"
 
     case zone
+    case leaderZone = "leader_zone"
+    case peerAddresses = "peer_addresses"
+    case peerCompression = "peer_compression"
+    case rdma
+
     case shardReplicaCount = "shard_replicas"
     case repairDelay = "repair_after_ms"
     case moveBytesPerSecond = "move_bytes_per_second"
@@ -122,7 +127,8 @@ extension NodeSetting {
         switch self {
         case .endpoint: "settings of the cluster"
         case .electionTimeout: "settings of limits and logs"
-        case .zone: "settings of shard placement"
+        case .zone: "settings of the network"
+        case .shardReplicaCount: "settings of shard placement"
         case .sqlLibraryPath: "settings of SQL"
         case .enableSSL: "settings of TLS and credentials"
         default: nil
@@ -152,7 +158,7 @@ extension NodeSetting {
     /// Those of which all nodes should have the same value.
     static let common: [NodeSetting] = [
         .electionTimeout, .heartbeatInterval, .snapshotDistance, .messageByteCountMax,
-        .enablePreVote, .leaseReads, .shardReplicaCount, .repairDelay,
+        .enablePreVote, .leaseReads, .shardReplicaCount, .repairDelay, .leaderZone,
     ]
 
     /// Throws where a number is outside the setting's limits.

@@ -27,6 +27,10 @@ public struct NodeSettings: Sendable {
     /// Log levels per component, each in the form `component=level`.
     public var logLevels: [String]?
     public var zone: String?
+    public var leaderZone: String?
+    public var peerAddresses: [String]?
+    public var peerCompression: String?
+    public var rdma: String?
     public var shardReplicaCount: Int?
     public var repairDelayMilliseconds: Int?
     public var moveBytesPerSecond: Int?
@@ -80,6 +84,10 @@ public struct NodeSettings: Sendable {
         set(.logLevel, logLevel.map { .string($0) })
         set(.logLevels, logLevels.map { .stringArray($0) })
         set(.zone, zone.map { .string($0) })
+        set(.leaderZone, leaderZone.map { .string($0) })
+        set(.peerAddresses, peerAddresses.map { .stringArray($0) })
+        set(.peerCompression, peerCompression.map { .string($0) })
+        set(.rdma, rdma.map { .string($0) })
         set(.shardReplicaCount, shardReplicaCount.map { .int($0) })
         set(.repairDelay, repairDelayMilliseconds.map { .int($0) })
         set(.moveBytesPerSecond, moveBytesPerSecond.map { .int($0) })

@@ -47,7 +47,7 @@ public final class MarbleNode: Service {
         configuration: NodeConfiguration, logging: NodeLogging, metrics: MetricsRegistry,
         listens: Bool
     ) throws(ServerError) {
-        try configuration.validatePlacement()
+        try configuration.validateAssignedSettings()
         self.listens = listens
         credentials = try NodeCredentials(
             configuration.security, clusterID: configuration.clusterID,
@@ -265,6 +265,9 @@ extension NodeConfiguration {
         config.leaseReads = leaseReads
         config.leaderPriority = UInt64(leaderPriority)
         config.transferBytesPerSecond = transferBytesPerSecond
+        config.zone = zone
+        config.leaderZone = leaderZone
+        config.network = network
         return config
     }
 }

@@ -1,0 +1,1 @@
+#include "marble_rdma.h"
