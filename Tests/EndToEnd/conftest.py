@@ -4,8 +4,9 @@ import itertools
 
 import partitioning
 import pytest
-from rig import placement
+from rig import network, placement
 from rig.cluster import Cluster
+from rig.wan import WanCluster
 
 numbers = itertools.count(1)
 
@@ -41,6 +42,23 @@ def make_cluster(tmp_path):
 
     def make(start=True, **settings):
         each = Cluster(tmp_path / f"cluster{len(made)}", **settings)
+        made.append(each)
+        return each.start() if start else each
+
+    yield make
+    for each in made:
+        each.stop()
+
+
+@pytest.fixture
+def make_wan_cluster(tmp_path):
+    """Like `make_cluster`, with the nodes on an emulated network; skips the test where there can be none."""
+    if reason := network.unavailable_reason():
+        pytest.skip(reason)
+    made = []
+
+    def make(link, start=True, **settings):
+        each = WanCluster(tmp_path / f"wan{len(made)}", link, **settings)
         made.append(each)
         return each.start() if start else each
 
