@@ -68,6 +68,14 @@ public final class FlightStream: @unchecked Sendable {
     /// Whether the stream has ended; nothing more can be sent.
     public var isClosed: Bool { closed.load(ordering: .acquiring) }
 
+    /// What this end has measured about the connection's link; `nil` if the connection has not
+    /// negotiated ``FlightLinkOptions``, or before the first measurement.
+    package var linkEstimate: FlightLinkEstimate? { linkReporter?.estimate }
+    var linkReporter: LinkReporter? {
+        get { guarded { shown.linkReporter } }
+        set { guarded { shown.linkReporter = newValue } }
+    }
+
     /// Whether tasks may use the stream too, through a reader or writer. Set before they can.
     var isShared = false
     private var shown = Shown()
@@ -160,6 +168,7 @@ public final class FlightStream: @unchecked Sendable {
 
     private struct Shown {
         var remoteAddress: SocketAddress?
+        var linkReporter: LinkReporter?
         var metadata = FlightMetadata()
         var trailingMetadata = FlightMetadata()
         var responseMetadata = FlightMetadata()
