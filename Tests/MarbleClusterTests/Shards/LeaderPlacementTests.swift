@@ -35,4 +35,48 @@ import Testing
             #expect(movedNeedlessly == [])
         }
     }
+
+    /// Nodes 1 to 5 are in the zones a, b, a, c and a.
+    private static func zones(leaderZone: String) -> [RaftNodeID: ZoneSettings] {
+        Dictionary(
+            uniqueKeysWithValues: zip(1..., ["a", "b", "a", "c", "a"]).map {
+                ($0, ZoneSettings(zone: $1, leaderZone: leaderZone))
+            })
+    }
+
+    private func leaders(available: Set<RaftNodeID>, _ zones: [RaftNodeID: ZoneSettings])
+        -> [RaftNodeID?]
+    {
+        (0..<12).map {
+            LeaderPlacement.leader(
+                ofShard: $0, in: RaftMembership(voters: [1, 2, 3, 4, 5]), available: available,
+                zones: zones)
+        }
+    }
+
+    @Test func `the available nodes of the leader zone share all shards evenly`() {
+        let zones = Self.zones(leaderZone: "a")
+        let all = leaders(available: [1, 2, 3, 4, 5], zones)
+        #expect([1, 3, 5].map { node in all.count { $0 == node } } == [4, 4, 4])
+        let degraded = leaders(available: [1, 2, 3, 4], zones)
+        #expect([1, 3].map { node in degraded.count { $0 == node } } == [6, 6])
+        #expect(leaders(available: [2, 4], zones) == leaders(available: [2, 4], [:]))
+    }
+
+    @Test func `the leader zone has no effect until all available nodes agree on it`() {
+        let all: Set<RaftNodeID> = [1, 2, 3, 4, 5]
+        for other in [ZoneSettings(zone: "b", leaderZone: "b"), nil] {
+            var zones = Self.zones(leaderZone: "a")
+            zones[2] = other
+            #expect(leaders(available: all, zones) == leaders(available: all, [:]))
+            #expect(LeaderPlacement.preferred(among: [1, 3, 4], zones: zones) == [1, 3])
+        }
+    }
+
+    @Test func `knowledge of an unavailable node does not change the leaders`() {
+        var zones = Self.zones(leaderZone: "a")
+        let informed = leaders(available: [1, 2, 3, 4], zones)
+        zones[5] = nil
+        #expect(leaders(available: [1, 2, 3, 4], zones) == informed)
+    }
 }
