@@ -37,6 +37,8 @@ public final class ArrowFlightTransport: RaftTransport {
     public let advertisedEndpoint: String?
     /// The counters of the transport and its Raft group.
     public let metrics: RaftMetrics
+    /// The network below the connections to peers. A transport with a carrier doesn't use it.
+    package let network: PeerNetwork
     let metricsFactory: any MetricsFactory
     let eventLoopGroup: any EventLoopGroup
     let logger: Logger
@@ -68,7 +70,7 @@ public final class ArrowFlightTransport: RaftTransport {
     ///   - eventLoopGroup: The event loops that run the connections and Raft.
     ///   - logger: The logger for the server and its calls.
     ///   - clientLogger: The logger for connections to peers; nil to use `logger`.
-    public init(
+    public convenience init(
         localEndpoint: String, advertisedEndpoint: String? = nil,
         service: (any FlightService)? = nil,
         serverConfiguration: FlightServerConfiguration? = nil,
@@ -76,6 +78,22 @@ public final class ArrowFlightTransport: RaftTransport {
         eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
         logger: Logger = Logger(label: "marble.transport"), clientLogger: Logger? = nil
     ) {
+        self.init(
+            localEndpoint: localEndpoint, advertisedEndpoint: advertisedEndpoint, service: service,
+            serverConfiguration: serverConfiguration, peerConfiguration: peerConfiguration,
+            network: PeerNetwork(
+                settings: PeerNetworkSettings(), eventLoopGroup: eventLoopGroup, logger: logger),
+            eventLoopGroup: eventLoopGroup, logger: logger, clientLogger: clientLogger)
+    }
+
+    /// Creates a transport on a network that the node's other clients share.
+    package init(
+        localEndpoint: String, advertisedEndpoint: String?, service: (any FlightService)?,
+        serverConfiguration: FlightServerConfiguration?,
+        peerConfiguration: FlightClientConfiguration?, network: PeerNetwork,
+        eventLoopGroup: any EventLoopGroup, logger: Logger, clientLogger: Logger?
+    ) {
+        self.network = network
         self.localEndpoint = localEndpoint
         self.advertisedEndpoint = advertisedEndpoint
         self.service = service
@@ -101,6 +119,8 @@ public final class ArrowFlightTransport: RaftTransport {
         eventLoopGroup = MultiThreadedEventLoopGroup.singleton
         self.logger = logger
         clientLogger = logger
+        network = PeerNetwork(
+            settings: PeerNetworkSettings(), eventLoopGroup: eventLoopGroup, logger: logger)
         carrier = MessageCarrier(transport)
     }
 
@@ -117,6 +137,7 @@ public final class ArrowFlightTransport: RaftTransport {
         {
             configuration.tls = tls.server(onlyPeers: service == nil)
         }
+        if usesSockets { network.apply(to: &configuration) }
         let server = FlightServer(
             configuration: configuration,
             service: NodePortService(transport: self, clients: service),
@@ -268,15 +289,17 @@ public final class ArrowFlightTransport: RaftTransport {
         if configuration.tls == nil { configuration.tls = config?.tls?.client }
         configuration.setKeepalive(
             electionTimeout: config?.electionTimeout ?? Self.electionTimeoutDefault)
+        if usesSockets { network.apply(to: &configuration) }
         if let peer { carrier?.carry(&configuration, to: peer.description) }
         return configuration
     }
 
     // MARK: The Raft server on top
 
-    /// Takes over the TLS and the times of a Raft server's configuration. Before ``start()``.
+    /// Takes over the TLS, the times and the network settings of a Raft server's configuration. Before ``start()``.
     func adopt(_ config: RaftClusterConfig) {
         state.withLockedValue { $0.config = config }
+        network.adopt(config.network)
         transferPace.withLockedValue { $0.bytesPerSecond = config.transferBytesPerSecond }
     }
 

@@ -63,9 +63,13 @@ public final class MarbleNode: Service {
             configuration: limits,
             directory: FilePaths.join(configuration.dataDirectory, "tables"))
         let group = MultiThreadedEventLoopGroup.singleton
+        let network = PeerNetwork(
+            settings: configuration.network, eventLoopGroup: group, logger: logging.logger(.raft))
+        var peerConfiguration = credentials.peerConfiguration
+        network.apply(to: &peerConfiguration)
         services = NodeServices(
             configuration: configuration, database: database,
-            peerConfiguration: credentials.peerConfiguration, metrics: metrics,
+            peerConfiguration: peerConfiguration, metrics: metrics,
             logging: logging, eventLoopGroup: group)
         shardAgent = ShardAgent(
             writes: services.writes, settings: services.settings, logger: logging.logger(.node))
@@ -81,6 +85,7 @@ public final class MarbleNode: Service {
         serverConfiguration.resources = services.resources.pages
         serverConfiguration.metricsFactory = metrics
         credentials.apply(to: &serverConfiguration)
+        network.apply(to: &serverConfiguration)
         // A certificate or a token already keeps foreign web pages out.
         if serverConfiguration.tls == nil, serverConfiguration.authenticator == nil,
             !configuration.allowedHosts.contains("*")
@@ -94,8 +99,9 @@ public final class MarbleNode: Service {
         let transport = ArrowFlightTransport(
             localEndpoint: configuration.endpoint.description,
             advertisedEndpoint: configuration.advertisedEndpoint?.description,
-            serverConfiguration: serverConfiguration,
-            peerConfiguration: credentials.peerConfiguration, eventLoopGroup: group,
+            service: nil, serverConfiguration: serverConfiguration,
+            peerConfiguration: credentials.peerConfiguration, network: network,
+            eventLoopGroup: group,
             logger: logging.logger(.flightServer),
             clientLogger: logging.logger(.flightClient))
         server = FlightServer(
