@@ -7,16 +7,18 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from typing import Any
 
 import pyarrow as pa
 from pyarrow import flight
 from rig.client import connected
+from rig.network import Link
 
 from .clients import write_batch
-from .network import Link
 from .nodes import IsolatedCluster, IsolatedNode, Replacement
 
 MIB = 1 << 20
+SLOW_LINKS = (Link(80, 100), Link(300, 10), Link(20, 50, loss=0.01))
 
 
 @dataclass(frozen=True)
@@ -124,39 +126,60 @@ class Faults:
 
     def isolate(self) -> Iterator[str]:
         node = self._take()
-        links = [*self._links_from(node), *self._links_to(node)]
-        return self._cut(f"cut node {node.number} off from the others", links)
+        return self._cut(f"cut node {node.number} off from the others", a=node.number)
 
     def mute(self) -> Iterator[str]:
         node = self._take()
-        return self._cut(f"lose what node {node.number} sends to others", self._links_from(node))
+        text = f"lose what node {node.number} sends to others"
+        return self._cut(text, a=node.number, one_way=True)
 
     def deafen(self) -> Iterator[str]:
         node = self._take()
-        return self._cut(f"lose what others send to node {node.number}", self._links_to(node))
+        text = f"lose what others send to node {node.number}"
+        return self._cut(text, b=node.number, one_way=True)
 
     def part(self) -> Iterator[str]:
-        one, other = self._take(), self._take()
-        links = [(one.address, other.address), (other.address, one.address)]
-        return self._cut(f"cut nodes {one.number} and {other.number} off from each other", links)
+        one, other = self._take().number, self._take().number
+        return self._cut(f"cut nodes {one} and {other} off from each other", a=one, b=other)
 
-    def _cut(self, text: str, links: list[Link]) -> Iterator[str]:
-        self.cluster.network.cut(links)
+    def cut_path(self) -> Iterator[str]:
+        path = self.random.randrange(self.cluster.network.paths)
+        return self._cut(f"cut path {path} between all nodes", path=path)
+
+    def _cut(self, text: str, **links: Any) -> Iterator[str]:
+        silence = self.cluster.network.silence(**links)
         yield text
-        self.cluster.network.mend(links)
+        self.cluster.network.heal(silence)
 
-    def _links_from(self, node: IsolatedNode) -> list[Link]:
-        return [(node.address, each.address) for each in self.cluster.nodes if each is not node]
-
-    def _links_to(self, node: IsolatedNode) -> list[Link]:
-        return [(receiver, sender) for sender, receiver in self._links_from(node)]
+    def cut_links(self) -> Iterator[str]:
+        cutter = _LinkCutter(self.cluster, self.random.getrandbits(32))
+        cutter.start()
+        yield "cut links one at a time"
+        cutter.stopping.set()
+        cutter.join()
 
     def delay(self) -> Iterator[str]:
         node = self._take()
-        seconds = self.random.choice((0.02, 0.1, 0.5))
-        self.cluster.network.slow(node.number, seconds)
-        yield f"delay what node {node.number} sends to others by {seconds * 1000:.0f} ms"
-        self.cluster.network.unslow(node.number)
+        milliseconds = self.random.choice((20, 100, 500))
+        link = Link(round_trip_ms=2 * milliseconds)
+        shape = self.cluster.network.shape(link, node.number, one_way=True)
+        yield f"delay what node {node.number} sends to others by {milliseconds} ms"
+        self.cluster.network.revert(shape)
+
+    def throttle(self) -> Iterator[str]:
+        """Slows the links of one node or of all, while large batches are written."""
+        node = self._take()
+        link = self.random.choice(SLOW_LINKS)
+        host = self.random.choice((node.number, None))
+        shape = self.cluster.network.shape(link, host)
+        filler = _Filler(node)
+        filler.start()
+        yield (
+            f"limit {f'the links of node {host}' if host else 'all links'} to {link.megabits} Mbit/s, "
+            f"with {link.round_trip_ms} ms round trips and {link.loss:.0%} loss"
+        )
+        filler.stopping.set()
+        self.cluster.network.revert(shape)
 
     def fill_disk(self) -> Iterator[str]:
         node = self._take()
@@ -185,8 +208,27 @@ class Faults:
         yield ""
 
 
+class _LinkCutter(threading.Thread):
+    """Silences one path of one node, heals it, and continues with another."""
+
+    def __init__(self, cluster: IsolatedCluster, seed: int) -> None:
+        super().__init__(daemon=True)
+        self.cluster = cluster
+        self.random = random.Random(seed)
+        self.stopping = threading.Event()
+
+    def run(self) -> None:
+        network = self.cluster.network
+        while not self.stopping.is_set():
+            host = self.random.choice(list(self.cluster.nodes)).number
+            path = self.random.randrange(network.paths)
+            silence = network.silence(host, path=path, one_way=self.random.random() < 0.3)
+            self.stopping.wait(self.random.uniform(0.05, 1.5))
+            network.heal(silence)
+
+
 class _Filler(threading.Thread):
-    """Writes as much as a log has reserved in advance, so that it needs the disk."""
+    """Writes large batches: as much as a log has reserved in advance, so that it needs the disk."""
 
     def __init__(self, node: IsolatedNode) -> None:
         super().__init__(daemon=True)
@@ -216,7 +258,10 @@ KINDS: dict[str, Callable[[Faults], Iterator[str]]] = {
     "mute": Faults.mute,
     "deafen": Faults.deafen,
     "part": Faults.part,
+    "path": Faults.cut_path,
+    "links": Faults.cut_links,
     "delay": Faults.delay,
+    "throttle": Faults.throttle,
     "fill": Faults.fill_disk,
     "replace": Faults.replace,
 }

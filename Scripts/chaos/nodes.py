@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import subprocess
 import threading
 import time
 from collections.abc import Callable
@@ -11,11 +12,10 @@ from typing import Any
 import pyarrow as pa
 from pyarrow import flight
 from rig.client import act, status_of
-from rig.cluster import Cluster, Node
+from rig.cluster import Node
+from rig.network import Link
+from rig.wan import WanCluster, WanNode
 
-from .network import Network, run
-
-PORT = 5001
 DISK_BYTES = 1 << 30
 #: Elections and snapshots come often, so that faults meet them.
 FLAGS = (
@@ -25,18 +25,21 @@ FLAGS = (
 )  # fmt: skip
 
 
-class IsolatedNode(Node):
+def run(*command: object) -> None:
+    """Runs a command, whose complaint is the error's message if it fails."""
+    words = [str(each) for each in command]
+    result = subprocess.run(words, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise RuntimeError(f"`{' '.join(words)}` failed: {result.stderr.strip()}")
+
+
+class IsolatedNode(WanNode):
     """A node in a namespace of its own. Its data directory is a file system of its own."""
 
     def __init__(self, cluster: "IsolatedCluster", number: int, joined: Node | None = None) -> None:
-        self.address = cluster.network.add(number)
-        super().__init__(cluster, number, f"{self.address}:{PORT}", joined)
+        super().__init__(cluster, number, joined)
         self.data_directory.mkdir(parents=True)
         run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "tmpfs", self.data_directory)
-
-    def arguments(self) -> list[Any]:
-        name = self.cluster.network.name(self.number)
-        return ["ip", "netns", "exec", name, *super().arguments()]
 
     @property
     def node_id(self) -> int | None:
@@ -77,14 +80,14 @@ class IsolatedNode(Node):
         self.cluster.network.remove(self.number)
 
 
-class IsolatedCluster(Cluster):
-    """The nodes of `rig.cluster.Cluster`, each an `IsolatedNode`."""
+class IsolatedCluster(WanCluster):
+    """The nodes of `rig.wan.WanCluster`, each an `IsolatedNode`."""
 
     nodes: list[IsolatedNode]
 
-    def __init__(self, directory: Path, size: int) -> None:
-        super().__init__(directory, size=0, flags=FLAGS, cluster_id="chaos")
-        self.network = Network()
+    def __init__(self, directory: Path, size: int, paths: int) -> None:
+        run("ip", "link", "set", "lo", "up")
+        super().__init__(directory, Link(), size=0, paths=paths, flags=FLAGS, cluster_id="chaos")
         self.numbers = iter(range(1, 255))
         self.nodes = [IsolatedNode(self, next(self.numbers)) for _ in range(size)]
         #: The nodes that have joined only to take shards, and don't vote in the root.

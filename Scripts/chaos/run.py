@@ -23,8 +23,7 @@ from . import batches
 from .clients import PARTITIONED_TABLE, SCHEMA, TABLES, TIMEOUT, Client, read_rows, seen
 from .faults import KINDS, Faults, Planned, schedule
 from .history import READ, WRITE, Operation, report, save, violation
-from .network import run
-from .nodes import IsolatedCluster, IsolatedNode
+from .nodes import IsolatedCluster, IsolatedNode, run
 from .resizing import Resizing
 from .swift import SwiftClient
 from .transactions import (
@@ -55,6 +54,9 @@ def arguments(words: list[str] | None = None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="chaos", description=__doc__)
     parser.add_argument("--duration", type=float, default=60, help="seconds with faults")
     parser.add_argument("--nodes", type=int, choices=(3, 5), default=3)
+    parser.add_argument(
+        "--paths", type=int, choices=(1, 2, 3), default=2, help="network paths between two nodes"
+    )
     parser.add_argument(
         "--grow-to",
         type=int,
@@ -94,7 +96,7 @@ class Run:
         shutil.rmtree(self.directory, ignore_errors=True)
         self.directory.mkdir(parents=True)
         self.began = time.monotonic()
-        self.cluster = IsolatedCluster(self.directory, options.nodes)
+        self.cluster = IsolatedCluster(self.directory, options.nodes, options.paths)
         self.faults = Faults(self.cluster, self.say)
         self.resizing = Resizing(self.cluster, self.faults, options.grow_to, options.seed, self.say)
         #: At the start and at the end.

@@ -43,7 +43,7 @@ class SwiftClient(Client):
 
     def _ask(self, operation: str, key: int, value: int | None) -> dict[str, Any]:
         request = {
-            "endpoints": [node.endpoint for node in self.cluster.nodes],
+            "endpoints": [node.client_endpoint for node in self.cluster.nodes],
             "table": table_of(key),
             "operation": operation,
             "row": {"key": key, "value": value},

@@ -10,6 +10,7 @@ Requests and replies are lines of JSON on standard input and output. The process
 
 import contextlib
 import ctypes
+import errno
 import fcntl
 import heapq
 import itertools
@@ -73,6 +74,7 @@ class Host:
     def __init__(self, addresses: list[str], congestion_control: str | None, buffer_bytes: int | None) -> None:
         self._thread = ThreadPoolExecutor(max_workers=1)
         self.devices: dict[str, int] = {}
+        self._listeners: list[socket.socket] = []
         self.namespace = self._thread.submit(self._create, addresses, congestion_control, buffer_bytes).result()
 
     def _create(self, addresses: list[str], congestion_control: str | None, buffer_bytes: int | None) -> str:
@@ -97,12 +99,28 @@ class Host:
     def expose(self, port: int) -> None:
         """Relays connections to a loopback port of the machine to the same port of this host."""
         listener = socket.create_server(("127.0.0.1", port), backlog=1024)
+        self._listeners.append(listener)
         self._thread.submit(lambda: threading.Thread(target=accept, args=(listener, port), daemon=True).start())
+
+    def close(self) -> None:
+        for listener in self._listeners:
+            listener.shutdown(socket.SHUT_RDWR)
+        for device in self.devices.values():
+            os.close(device)
+        self._thread.shutdown()
 
 
 def accept(listener: socket.socket, port: int) -> None:
-    while True:
-        threading.Thread(target=relay, args=(listener.accept()[0], port), daemon=True).start()
+    """Relays connections until the listener is shut down."""
+    with listener:
+        while True:
+            try:
+                client, _ = listener.accept()
+            except OSError as error:
+                if error.errno == errno.EINVAL:
+                    return
+                raise
+            threading.Thread(target=relay, args=(client, port), daemon=True).start()
 
 
 def relay(client: socket.socket, port: int) -> None:
@@ -176,6 +194,14 @@ class Forwarder:
         self._devices |= self._hosts[host].devices
         return self._hosts[host].namespace
 
+    def remove(self, host: int) -> None:
+        removed = self._hosts.pop(host)
+        for address in removed.devices:
+            del self._devices[address]
+        for wire in self._wires.values():
+            wire.is_silent |= wire.receiver in removed.devices.values()
+        removed.close()
+
     def expose(self, host: int, port: int) -> None:
         self._hosts[host].expose(port)
 
@@ -193,8 +219,8 @@ class Forwarder:
         requests = sys.stdin.fileno()
         while True:
             pause = max(0.0, self._in_transit[0][0] - time.monotonic()) if self._in_transit else None
-            # Unlike poll and epoll, select has a resolution of microseconds.
-            for ready in select.select([requests, *self._devices.values()], [], [], pause)[0]:
+            # Unlike poll and epoll, select has a resolution of microseconds. Requests come last: they can close devices.
+            for ready in select.select([*self._devices.values(), requests], [], [], pause)[0]:
                 if ready != requests:
                     self._receive(ready)
                 elif line := sys.stdin.readline():

@@ -59,6 +59,14 @@ class Selection:
         return self.path in (None, path) and (forward or (backward and not self.one_way))
 
 
+@dataclass(frozen=True, eq=False)
+class Shape:
+    """The properties of some links."""
+
+    selection: Selection
+    link: Link
+
+
 class Network:
     """The hosts and their links."""
 
@@ -67,7 +75,7 @@ class Network:
         self._tcp = tcp or TCPSettings()
         self._namespaces: dict[int, str] = {}
         #: Later entries take precedence.
-        self._shapes: dict[Selection, Link] = {Selection(): link}
+        self._shapes = [Shape(Selection(), link)]
         self._silences: list[Selection] = []
         self._lock = threading.RLock()
         self._forwarder = subprocess.Popen(
@@ -94,6 +102,12 @@ class Network:
             self._namespaces[host] = self._call("add", host=host, addresses=addresses, **asdict(self._tcp))
             self._configure()
 
+    def remove(self, host: int) -> None:
+        """Removes a host whose processes have exited. Its number can't be used again."""
+        with self._lock:
+            del self._namespaces[host]
+            self._call("remove", host=host)
+
     def expose(self, host: int, port: int) -> None:
         """Makes 127.0.0.1:`port` of a host reachable at the same address on the machine, without any link."""
         self._call("expose", host=host, port=port)
@@ -103,12 +117,20 @@ class Network:
         user = f"/proc/{self.pid}/ns/user"
         return ["nsenter", f"--user={user}", f"--net={self._namespaces[host]}", "--preserve-credentials"]
 
-    def shape(self, link: Link, a: int | None = None, b: int | None = None, path: int | None = None) -> None:
+    def shape(
+        self, link: Link, a: int | None = None, b: int | None = None, path: int | None = None, one_way: bool = False
+    ) -> Shape:
         """Changes the selected links, including those of hosts that are added later."""
-        selection = Selection(a, b, path)
+        shape = Shape(Selection(a, b, path, one_way), link)
         with self._lock:
-            self._shapes.pop(selection, None)
-            self._shapes[selection] = link
+            self._shapes.append(shape)
+            self._configure()
+        return shape
+
+    def revert(self, shape: Shape) -> None:
+        """Undoes a call of `shape`."""
+        with self._lock:
+            self._shapes.remove(shape)
             self._configure()
 
     def silence(
@@ -155,7 +177,7 @@ class Network:
     def _configure(self) -> None:
         wires = []
         for wire in self._wires():
-            link = next(link for selection, link in reversed(self._shapes.items()) if selection.matches(*wire))
+            link = next(each.link for each in reversed(self._shapes) if each.selection.matches(*wire))
             settings = {
                 "delay_s": link.round_trip_ms / 2e3,
                 "seconds_per_byte": 8e-6 / link.megabits if link.megabits else 0,
