@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [import] [transactions] [scale] [nodes] [commit] [latency] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [import] [transactions] [scale] [nodes] [wan] [commit] [latency] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import failover, files, memory, nodes, partitions, scale, sql, store, tables, transactions  # noqa: E402
+from bench import failover, files, memory, nodes, partitions, scale, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -26,6 +26,8 @@ RESULTS = ROOT / "bench-results"
 SCALE = "scale"
 # Needs writable control groups, and runs only when it is named.
 NODES = "nodes"
+# Needs network namespaces, and runs only when it is named.
+WAN = "wan"
 NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "failover", *(name for name in BENCHMARKS if name != "flight"))
 
 
@@ -120,6 +122,11 @@ def run_nodes(options):
     write(NODES, {"benchmark": NODES, "machine": machine(), **nodes.run(options)})
 
 
+def run_wan(options):
+    print("\n## Slow links and several paths\n")
+    write(WAN, {"benchmark": WAN, "machine": machine(), **wan.run(options)})
+
+
 def write(name, report):
     RESULTS.mkdir(exist_ok=True)
     (RESULTS / f"{name}.json").write_text(json.dumps(report, indent=1) + "\n")
@@ -133,11 +140,14 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(NAMES))
     parser.add_argument("--rounds", type=int, default=5, help="runs of each row and side")
-    nodes.add_options(parser)
+    # Both have options named --scenarios and --seconds.
+    (wan if WAN in sys.argv else nodes).add_options(parser)
     arguments = parser.parse_args()
-    unknown = set(arguments.names) - {*NAMES, SCALE, NODES}
+    if {NODES, WAN} <= set(arguments.names):
+        parser.error(f"{NODES} and {WAN} have different options; run them separately")
+    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN}
     if unknown:
-        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES))}")
+        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN))}")
     for name in arguments.names or NAMES:
         if name == "memory":
             run_memory(min(arguments.rounds, 3))
@@ -157,6 +167,8 @@ def main():
             run_scale()
         elif name == NODES:
             run_nodes(arguments)
+        elif name == WAN:
+            run_wan(arguments)
         elif name == "store":
             run_store(min(arguments.rounds, 3))
         else:

@@ -9,11 +9,15 @@ from .processes import Process, free_ports, wait_until
 
 
 class EtcdCluster:
-    """Three members on loopback. Backend and log are etcd's defaults: every commit is synced."""
+    """Three members on loopback. Backend and log are etcd's defaults: every commit is synced.
 
-    def __init__(self, directory, members=3, flags=()):
+    With a `rig.network.Network`, member `i` runs on a new host `i + 1` and has a peer URL on each path.
+    """
+
+    def __init__(self, directory, members=3, flags=(), network=None):
         self.directory = Path(directory)
         self.flags = list(flags)
+        self.network = network
         self.commands = []
         ports = free_ports(2 * members)
         self.client_ports, self.peer_ports = ports[:members], ports[members:]
@@ -26,18 +30,22 @@ class EtcdCluster:
     def start(self):
         shutil.rmtree(self.directory, ignore_errors=True)
         self.directory.mkdir(parents=True)
-        initial = ",".join(
-            f"n{i}=http://127.0.0.1:{port}" for i, port in enumerate(self.peer_ports)
-        )
-        for i, (client, peer) in enumerate(zip(self.client_ports, self.peer_ports, strict=True)):
+        peer_urls = [self._peer_urls(i) for i in range(len(self.peer_ports))]
+        initial = ",".join(f"n{i}={url}" for i, urls in enumerate(peer_urls) for url in urls)
+        for i, (client, urls) in enumerate(zip(self.client_ports, peer_urls, strict=True)):
+            launcher = []
+            if self.network is not None:
+                self.network.add(i + 1)
+                self.network.expose(i + 1, client)
+                launcher = self.network.launcher(i + 1)
             arguments = [
-                "etcd",
+                *launcher, "etcd",
                 "--name", f"n{i}",
                 "--data-dir", self.directory / f"n{i}",
                 "--listen-client-urls", f"http://127.0.0.1:{client}",
                 "--advertise-client-urls", f"http://127.0.0.1:{client}",
-                "--listen-peer-urls", f"http://127.0.0.1:{peer}",
-                "--initial-advertise-peer-urls", f"http://127.0.0.1:{peer}",
+                "--listen-peer-urls", ",".join(urls),
+                "--initial-advertise-peer-urls", ",".join(urls),
                 "--initial-cluster", initial,
                 "--initial-cluster-token", "benchmark",
                 "--quota-backend-bytes", str(8 << 30),
@@ -48,6 +56,12 @@ class EtcdCluster:
             self.processes.append(Process(*self.commands[i]))
         wait_until(self._healthy, 30, "etcd has a leader")
         return self
+
+    def _peer_urls(self, member):
+        hosts = ["127.0.0.1"]
+        if self.network is not None:
+            hosts = [self.network.address(member + 1, path) for path in range(self.network.paths)]
+        return [f"http://{host}:{self.peer_ports[member]}" for host in hosts]
 
     def restart(self, member):
         """Starts a member again that was killed."""
