@@ -37,7 +37,9 @@ struct CutBuilder: Sendable {
             try Task.checkCancellation()
             avoided.formUnion(opened.answers.keys.filter { fixed[$0] == nil })
             guard let state else { continue }
-            let cut = ShardCut(state, holders: fixed, lease: lease, refusal: opened.refusal)
+            let cut = ShardCut(
+                state, holders: fixed, standbys: opened.standbys, lease: lease,
+                refusal: opened.refusal)
             // A shard that was not found is not sought again. Any other was lost to a failure, a move or a new table.
             let lost = try shards(missingFrom: state, cut)
             let excused = opened.uncovered.shards(inMapOf: lost.shardCount) ?? []
@@ -58,7 +60,7 @@ struct CutBuilder: Sendable {
         let opened = await open(.stale, try shards(missingFrom: state), at: index, in: state, lease)
         try Task.checkCancellation()
         guard opened.uncovered.shards.isEmpty || !opened.hasMismatch else { return nil }
-        return ShardCut(state, holders: opened.answers, lease: lease, refusal: opened.refusal)
+        return opened.cut(of: state, lease)
     }
 
     /// A cut of a pinned snapshot. Each node has the shards that it held when the snapshot was pinned.
@@ -67,7 +69,7 @@ struct CutBuilder: Sendable {
         let lease = CutLease(peers)
         let opened = await open(.pin, try shards(missingFrom: state), at: index, in: state, lease)
         try Task.checkCancellation()
-        return ShardCut(state, holders: opened.answers, lease: lease, refusal: opened.refusal)
+        return opened.cut(of: state, lease)
     }
 
     /// The needed shards that this node lacks, or that no node of a cut has, in the finest map of the tables.
@@ -89,10 +91,16 @@ struct CutBuilder: Sendable {
 
     private struct Opened {
         var answers: [RaftNodeID: CutContents]
+        /// The nodes among `answers` that serve shards only if another node fails.
+        var standbys: Set<RaftNodeID>
         var uncovered: ShardSelection
         var refusal: FlightError?
         /// Whether a node had another definition or shard count of a table.
         var hasMismatch: Bool
+
+        func cut(of state: DatabaseState, _ lease: CutLease) -> ShardCut {
+            ShardCut(state, holders: answers, standbys: standbys, lease: lease, refusal: refusal)
+        }
     }
 
     private func open(
@@ -118,9 +126,28 @@ struct CutBuilder: Sendable {
         for contents in answers.values {
             uncovered.shards.subtract(contents.held(inMapOf: sought.shardCount))
         }
+        let nodes = uncovered.shards.isEmpty ? standbys(for: answers, in: state) : []
+        for node in nodes { lease.add(node) }
+        let standbys = await contents(.open, opening, on: nodes, timeout: Standbys.timeout)
         return Opened(
-            answers: answers, uncovered: uncovered, refusal: refusal,
+            answers: answers.merging(standbys) { first, _ in first }, standbys: Set(standbys.keys),
+            uncovered: uncovered, refusal: refusal,
             hasMismatch: mismatch.isSet.load(ordering: .relaxed))
+    }
+
+    /// The further nodes that a long read needs in order to outlast the failure of any one holder.
+    private func standbys(
+        for answers: [RaftNodeID: CutContents], in state: DatabaseState
+    ) -> [RaftNodeID] {
+        guard let request, let table = try? state.outline(of: request.table),
+            let demand = try? database.demand(of: request, in: state)
+        else { return [] }
+        let shards = Standbys.shards(
+            for: request, isKeyed: !table.primaryKey.isEmpty, demand,
+            holdings: answers.values.compactMap { $0.tables[table.name] })
+        guard !shards.isEmpty else { return [] }
+        return Array(
+            peers.directory.assign(shards, excluding: avoided.union(answers.keys)).nodes.keys)
     }
 
     /// Returns the answers of the nodes that have the state at the index.
@@ -131,11 +158,19 @@ struct CutBuilder: Sendable {
         // The first attempt soon moves on to other holders. Later ones wait longer, in case all nodes are slow.
         let timeout =
             peers.timeout * (attempt * attempt) / (Self.attemptCountMax * Self.attemptCountMax)
-        return await withTaskGroup(of: (RaftNodeID, CutContents?).self) { [peers] group in
+        return await contents(
+            .fix, CutReference(cut: cut, index: index), on: nodes, timeout: timeout)
+    }
+
+    /// Calls several nodes at once, and returns the answers of those that succeed.
+    private func contents(
+        _ action: CutAction, _ body: some Encodable & Sendable,
+        on nodes: some Collection<RaftNodeID> & Sendable, timeout: Duration
+    ) async -> [RaftNodeID: CutContents] {
+        await withTaskGroup(of: (RaftNodeID, CutContents?).self) { [peers] group in
             for node in nodes {
                 group.addTask {
-                    let reference = CutReference(cut: cut, index: index)
-                    let answer = try? await peers.call(.fix, reference, at: node, timeout: timeout)
+                    let answer = try? await peers.call(action, body, at: node, timeout: timeout)
                     return (node, answer.flatMap { try? CutContents(answer: $0) })
                 }
             }

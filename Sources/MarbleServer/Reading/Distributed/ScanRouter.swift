@@ -33,6 +33,7 @@ struct ScanRouter {
         guard let demand = try? reads.database.demand(of: request), !demand.missing.isEmpty else {
             return false
         }
+        guard !needsFailover else { return false }
         let (nodes, unavailable) = reads.peers.directory.assign(demand.needed, excluding: [])
         guard unavailable.isEmpty, nodes.count == 1, let node = nodes.keys.first else {
             return false
@@ -49,6 +50,14 @@ struct ScanRouter {
         }
         try await pipe(reader, from: node, sending: demand.needed, to: writer)
         return true
+    }
+
+    /// Whether the request reads whole shards, and could continue on a standby, which only a cut provides.
+    private var needsFailover: Bool {
+        guard request.condition == nil, request.limit == nil,
+            let table = try? reads.database.outline(of: request.table)
+        else { return false }
+        return Standbys.canResume(request, isKeyed: !table.primaryKey.isEmpty)
     }
 
     /// Lets another node answer a request for a pinned snapshot that this node lacks. Shards move to nodes that joined after a

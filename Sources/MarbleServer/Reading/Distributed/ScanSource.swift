@@ -8,6 +8,8 @@ internal import NIOCore
 enum ScanSource: Sendable {
     case local(TableScan, isExplained: Bool)
     case remote(RemoteRows)
+    /// The node has failed to start the scan.
+    case failed(RemoteRows.Failure)
 
     mutating func next() async throws -> ArrowRecordBatch? {
         switch self {
@@ -15,6 +17,7 @@ enum ScanSource: Sendable {
         case .remote(var rows):
             defer { self = .remote(rows) }
             return try await rows.next()
+        case .failed(let failure): throw failure
         }
     }
 
@@ -23,6 +26,7 @@ enum ScanSource: Sendable {
         switch self {
         case .local(let scan, let isExplained): ScanSummary(scan, isExplained: isExplained)
         case .remote(let rows): rows.summary
+        case .failed: ScanSummary()
         }
     }
 }

@@ -11,20 +11,32 @@ struct ShardCut: Sendable {
     let lease: CutLease
     /// What this node has, and what the others have.
     private let own: [String: ShardHolding]
-    private let holders: [(node: RaftNodeID, contents: CutContents)]
+    /// The first node that has a shard serves it.
+    private var holders: [(node: RaftNodeID, contents: CutContents)]
     /// The error with which a node refused to take part.
     private let refusal: FlightError?
 
     init(
-        _ state: DatabaseState, holders: [RaftNodeID: CutContents], lease: CutLease,
-        refusal: FlightError?
+        _ state: DatabaseState, holders: [RaftNodeID: CutContents], standbys: Set<RaftNodeID>,
+        lease: CutLease, refusal: FlightError?
     ) {
         self.state = state
         self.lease = lease
         self.refusal = refusal
         own = state.holdings
-        self.holders = holders.map { ($0, $1) }.sorted { $0.node < $1.node }
+        let sorted = holders.map { (node: $0, contents: $1) }.sorted { $0.node < $1.node }
+        self.holders =
+            sorted.filter { !standbys.contains($0.node) }
+            + sorted.filter { standbys.contains($0.node) }
         lease.keep(only: holders.keys)
+    }
+
+    /// The cut without a node that has failed; nil unless the other nodes have the same rows of some shards.
+    func replacing(_ failed: RaftNodeID, for shards: ShardSet, of table: String) -> ShardCut? {
+        guard holders.allSatisfy({ $0.contents.index == state.index }) else { return nil }
+        var cut = self
+        cut.holders.removeAll { $0.node == failed }
+        return cut.unavailableShards(of: table).isDisjoint(with: shards) ? cut : nil
     }
 
     /// The index through which every node of the cut has applied the log.

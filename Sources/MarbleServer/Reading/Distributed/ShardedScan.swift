@@ -5,16 +5,21 @@ internal import MarbleStore
 
 /// Carries out a `ShardedScanPlan` on a cut: reads its sources, and combines their batches.
 ///
-/// Errors of other nodes are thrown as `RemoteRows.Failure`.
+/// If a node fails, other holders in the cut continue its source where that is possible. Otherwise the scan throws
+/// `RemoteRows.Failure`.
 struct ShardedScan {
     let plan: ShardedScanPlan
     let cut: ShardCut
-    private let database: Database
-    private let peers: ShardPeers
+    private let reads: ClusterReads
+    private let sourceOrder: SourceProgress.Order
     /// The sources that have been started, in the plan's order.
     private var sources: [ScanSource] = []
     /// The positions of the started sources that haven't ended, in the order in which they are read.
     private var unfinished: [Int] = []
+    /// By the position of the source.
+    private var progress: [SourceProgress]
+    /// The scans that continue failed sources, by their positions.
+    private var replacements: [Int: ShardedScan] = [:]
     private var merge: KeyMerge?
     private var skipCount: Int
     private var leftCount: Int
@@ -33,13 +38,22 @@ struct ShardedScan {
         _ request: ScanRequest, of shards: ShardSet, in cut: ShardCut, state: DatabaseState,
         _ reads: ClusterReads
     ) async throws {
-        (database, peers) = (reads.database, reads.peers)
+        self.reads = reads
         self.cut = cut
-        let places = try cut.places(of: shards, in: request.table, peers.directory)
-        plan = try database.plan(request, of: state, places: places)
+        let places = try cut.places(of: shards, in: request.table, reads.peers.directory)
+        plan = try reads.database.plan(request, of: state, places: places)
+        let key = try state.outline(of: request.table).primaryKey
+        sourceOrder =
+            if plan.combination == .keyOrder {
+                .key(columns: key.compactMap(plan.sourceSchema.index(of:)))
+            } else {
+                key.isEmpty ? .log : .stored
+            }
+        progress = plan.sources.map { _ in SourceProgress() }
         merge = plan.combination == .keyOrder ? plan.keyMerge() : nil
         (skipCount, leftCount) = (plan.offset, plan.limit ?? .max)
         try await startSources(all: request.isExplained)
+        for case .failed(let failure) in sources { throw failure }
     }
 
     /// The next batch, which has at least one row.
@@ -75,26 +89,61 @@ struct ShardedScan {
                 continue
             }
             // The result is complete, so a failure only leaves the summary short.
-            while (try? await fetch(source)) != nil {}
+            while (try? await nextBatch(of: source)) != nil {}
         }
         var total = (summary: ScanSummary(), localRowsScanned: 0)
         for source in sources {
             total.summary.add(source.summary)
             if case .local(let scan, _) = source { total.localRowsScanned += scan.rowsScanned }
         }
+        for var replacement in replacements.values {
+            total.summary.add(await replacement.finish().summary)
+        }
         return total
     }
 
     private mutating func fetch(_ source: Int) async throws -> ArrowRecordBatch? {
-        let batch = try await sources[source].next()
-        if batch == nil { unfinished.removeAll { $0 == source } }
+        let batch: ArrowRecordBatch?
+        do {
+            batch = try await nextBatch(of: source)
+        } catch let failure as RemoteRows.Failure where replacements[source] == nil {
+            replacements[source] = try await replacement(of: source, after: failure)
+            batch = try await nextBatch(of: source)
+        }
+        if let batch { progress[source].add(batch) } else { unfinished.removeAll { $0 == source } }
         return batch
+    }
+
+    private mutating func nextBatch(of source: Int) async throws -> ArrowRecordBatch? {
+        guard replacements[source] != nil else { return try await sources[source].next() }
+        return try await replacements[source]?.next()
+    }
+
+    /// Starts a scan of a source's remaining rows on other holders. Throws the failure if there are none.
+    private func replacement(
+        of source: Int, after failure: RemoteRows.Failure
+    ) async throws -> ShardedScan {
+        guard
+            let rest = progress[source].remainder(
+                of: plan.sources[source].request, in: sourceOrder),
+            let shards = rest.shards?.shards
+        else { throw failure }
+        var (cut, failure) = (cut, failure)
+        while let others = cut.replacing(failure.node, for: shards, of: rest.table) {
+            do {
+                return try await ShardedScan(
+                    rest, of: shards, in: others, state: cut.state.byOwnNames, reads)
+            } catch let next as RemoteRows.Failure {
+                (cut, failure) = (others, next)
+            }
+        }
+        throw failure
     }
 
     private mutating func startSources(all: Bool = false) async throws {
         let width = all || plan.combination != .sequence ? Int.max : Self.sequenceWidth
         let positions = plan.sources.indices.dropFirst(sources.count).prefix(width)
-        let (database, peers, plan, cut) = (database, peers, plan, cut)
+        let (database, peers, plan, cut) = (reads.database, reads.peers, plan, cut)
         let state = cut.state.byOwnNames
         let started = try await withThrowingTaskGroup(of: (Int, ScanSource).self) { group in
             for position in positions {
@@ -104,10 +153,14 @@ struct ShardedScan {
                         let scan = try database.scan(request, of: state)
                         return (position, .local(scan, isExplained: request.isExplained))
                     }
-                    let rows = try await RemoteRows(
-                        .scan(request, cut: cut.lease.id), of: request.shards?.shards ?? [],
-                        at: node, schema: plan.sourceSchema, peers)
-                    return (position, .remote(rows))
+                    do {
+                        let rows = try await RemoteRows(
+                            .scan(request, cut: cut.lease.id), of: request.shards?.shards ?? [],
+                            at: node, schema: plan.sourceSchema, peers)
+                        return (position, .remote(rows))
+                    } catch let failure as RemoteRows.Failure {
+                        return (position, .failed(failure))
+                    }
                 }
             }
             return try await group.reduce(into: []) { $0.append($1) }
