@@ -137,8 +137,13 @@ package struct SQLState: Codable, Sendable {
         package var rowCount: Int
         /// Whether a statement that only counts rows must scan them, because the node records the read or doesn't know the count.
         package var isCountedByScan: Bool
+        /// Whether some rows are on other nodes, and must be requested with `SQLScanRequest.isRemote`.
+        package var hasRemoteRows: Bool
 
-        package init(name: String, schema: Data, rowCount: Int, isCountedByScan: Bool) {
+        package init(
+            name: String, schema: Data, rowCount: Int, isCountedByScan: Bool, hasRemoteRows: Bool
+        ) {
+            self.hasRemoteRows = hasRemoteRows
             self.isCountedByScan = isCountedByScan
             self.name = name
             self.schema = schema
@@ -165,6 +170,8 @@ package struct SQLScanRequest: Codable, Sendable {
     package var columns: [String]
     /// What all rows meet that matter, in the syntax of `where`. The node may pass over it.
     package var condition: String?
+    /// Whether to read the rows that are on other nodes, instead of the node's own.
+    package var isRemote = false
 }
 
 /// Rows of a table that lie in one of its files: the SQL process reads them there, as both are on one machine. In the metadata of

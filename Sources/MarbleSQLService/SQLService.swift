@@ -393,7 +393,16 @@ package struct SQLService: Sendable {
         try transactions.checkUser(of: ticket.transaction, context)
         guard let transaction = ticket.transaction else {
             try await host.linearize()
-            return try await read(statement, ticket, in: nil, take)
+            var hasResult = false
+            do {
+                return try await read(statement, ticket, in: nil) {
+                    hasResult = true
+                    try await take($0, $1)
+                }
+            } catch let error as FlightError where error.reason == .shardUnavailable && !hasResult {
+                // A node may have failed during the query, and a new snapshot uses other replicas.
+                return try await read(statement, ticket, in: nil, take)
+            }
         }
         do {
             try await read(statement, ticket, in: scope(in: transaction), take)

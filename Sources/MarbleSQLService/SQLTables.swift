@@ -86,7 +86,7 @@ package final class SQLTables: FlightService {
                     ?? scan.table,
                 schema: Data(
                     ArrowIPC.encodeEncapsulatedSchema(try await host.schema(ofEndpoint: scan))),
-                rowCount: 0, isCountedByScan: true)
+                rowCount: 0, isCountedByScan: true, hasRemoteRows: false)
             return SQLState(
                 id: try add(.endpoint(scan, host), for: token), index: scan.pinnedIndex ?? 0,
                 tables: [table])
@@ -97,7 +97,8 @@ package final class SQLTables: FlightService {
             return SQLState.Table(
                 name: table.askedName,
                 schema: Data(ArrowIPC.encodeEncapsulatedSchema(table.schema)), rowCount: rowCount,
-                isCountedByScan: !isExact || scope?.recordsReads == true)
+                isCountedByScan: !isExact || scope?.recordsReads == true,
+                hasRemoteRows: snapshot.remote?.hasShards(of: table.name) == true)
         }
         return SQLState(
             id: try add(.snapshot(snapshot, scope), for: token), index: snapshot.index,
@@ -127,8 +128,10 @@ package final class SQLTables: FlightService {
             switch opened {
             case .snapshot(let snapshot, let scope):
                 // A condition that doesn't fit the table's columns counts as none, both here and in the scan.
-                scope?.recordScan(
-                    of: try snapshot.outline(of: request.table), condition: request.condition)
+                if !request.isRemote {
+                    scope?.recordScan(
+                        of: try snapshot.outline(of: request.table), condition: request.condition)
+                }
                 try await write(request, of: snapshot, to: writer)
             case .endpoint(let endpoint, let host):
                 let (scan, schema) = try Self.begin(request, in: endpoint, database.schema(of:))
@@ -142,14 +145,19 @@ package final class SQLTables: FlightService {
         }
     }
 
-    /// Sends this node's rows, and then those of the remote shards.
+    /// Sends this node's rows, or those of the remote shards.
     private func write(
         _ request: SQLScanRequest, of snapshot: DatabaseState, to writer: FlightWriter<FlightData>
     ) async throws {
-        let (request, scan) = try Self.begin(request, in: ScanRequest(table: request.table)) {
+        let (narrowed, scan) = try Self.begin(request, in: ScanRequest(table: request.table)) {
             (request) throws(DatabaseError) in try database.scan(request, of: snapshot)
         }
         try await writer.write(FlightData(schema: scan.schema))
+        guard !request.isRemote else {
+            return try await SnapshotRows(snapshot, of: database).scanRemote(narrowed) {
+                try await writer.write(FlightData(batch: $0))
+            }
+        }
         while let (batch, place) = try scan.nextStored() {
             guard let place, let directory = database.tableDirectory else {
                 try await writer.write(FlightData(batch: batch))
@@ -160,9 +168,6 @@ package final class SQLTables: FlightService {
                 path: "\(directory)/\(place.file)", batch: place.batch, row: place.row,
                 rowCount: batch.rowCount)
             try await writer.write(FlightData(appMetadata: try ByteBuffer(json: rows)))
-        }
-        try await SnapshotRows(snapshot, of: database).scanRemote(request) {
-            try await writer.write(FlightData(batch: $0))
         }
     }
 

@@ -39,7 +39,8 @@ struct NodeTables: Sendable {
             }
             return NodeTable(
                 name: table.name, schema: schema, rowCount: table.rowCount,
-                isCountedByScan: table.isCountedByScan, stateID: state.id,
+                isCountedByScan: table.isCountedByScan, hasRemoteRows: table.hasRemoteRows,
+                stateID: state.id,
                 condition: conditions.isEmpty ? nil : conditions.joined(separator: " and "),
                 client: client)
         } catch {
@@ -54,20 +55,22 @@ final class NodeTable: SQLTableSource {
     let schema: ArrowSchema
     let rowCount: Int
     let isCountedByScan: Bool
+    private let hasRemoteRows: Bool
     private let stateID: UInt64
     private let condition: NIOLockedValueBox<String?>
     private let client: FlightClient
     private let reads = NIOLockedValueBox<[NodeBatches]>([])
 
     init(
-        name: String, schema: ArrowSchema, rowCount: Int, isCountedByScan: Bool, stateID: UInt64,
-        condition: String?,
-        client: FlightClient
+        name: String, schema: ArrowSchema, rowCount: Int, isCountedByScan: Bool,
+        hasRemoteRows: Bool,
+        stateID: UInt64, condition: String?, client: FlightClient
     ) {
         self.name = name
         self.schema = schema
         self.rowCount = rowCount
         self.isCountedByScan = isCountedByScan
+        self.hasRemoteRows = hasRemoteRows
         self.stateID = stateID
         self.condition = NIOLockedValueBox(condition)
         self.client = client
@@ -80,11 +83,19 @@ final class NodeTable: SQLTableSource {
     func narrow(to condition: String?) { self.condition.withLockedValue { $0 = condition } }
 
     func read(_ columns: [Int]) -> any SQLBatchSource {
-        let request = SQLScanRequest(
+        var request = SQLScanRequest(
             state: stateID, table: name, columns: columns.map { schema.fields[$0].name },
             condition: scanCondition)
-        let batches = NodeBatches(client, readsFiles: true) { () throws(FlightError) in
-            FlightTicket(try ByteBuffer(json: request))
+        let own = batches(of: request)
+        guard hasRemoteRows else { return own }
+        request.isRemote = true
+        return ChainedBatches(first: own, second: batches(of: request))
+    }
+
+    /// Other nodes are involved only once DuckDB requests their rows, which it may never do for a query with a `LIMIT`.
+    private func batches(of request: SQLScanRequest) -> NodeBatches {
+        let batches = NodeBatches(client, readsFiles: true, isDeferred: request.isRemote) {
+            () throws(FlightError) in FlightTicket(try ByteBuffer(json: request))
         }
         reads.withLockedValue { $0.append(batches) }
         return batches
@@ -101,9 +112,29 @@ final class NodeTable: SQLTableSource {
     }
 }
 
+/// The batches of one source, followed by those of another.
+private struct ChainedBatches: SQLBatchSource {
+    let first: any SQLBatchSource
+    let second: any SQLBatchSource
+
+    func next() throws(FlightError) -> SQLBatch? {
+        if let batch = try first.next() { return batch }
+        return try second.next()
+    }
+
+    func cancel() {
+        second.cancel()
+        first.cancel()
+    }
+}
+
 /// The batches of a scan: a task reads them ahead, and DuckDB's threads wait for them.
 final class NodeBatches: SQLBatchSource {
+    typealias Ticket = @Sendable () throws(FlightError) -> FlightTicket
+
     private struct State {
+        /// Nil once the scan has started or ended.
+        var ticket: Ticket?
         var batches: CircularBuffer<SQLBatch> = []
         var isComplete = false
         var failure: FlightError?
@@ -120,15 +151,24 @@ final class NodeBatches: SQLBatchSource {
 
     /// Whether the server may name files of this machine in place of rows: only the node that this process belongs to.
     private let readsFiles: Bool
+    private let client: FlightClient
 
+    /// - Parameter isDeferred: whether the scan starts only when the first batch is requested.
     init(
-        _ client: FlightClient, readsFiles: Bool = false,
-        _ ticket: @escaping @Sendable () throws(FlightError) -> FlightTicket
+        _ client: FlightClient, readsFiles: Bool = false, isDeferred: Bool = false,
+        _ ticket: @escaping Ticket
     ) {
+        self.client = client
         self.readsFiles = readsFiles
+        state.withLockedValue { $0.ticket = ticket }
+        if !isDeferred { startIfNeeded() }
+    }
+
+    private func startIfNeeded() {
+        guard let ticket = state.withLockedValue({ $0.ticket.take() }) else { return }
         let task = Task { [self] in
             do throws(FlightError) {
-                try await read(ticket(), client)
+                try await read(ticket())
                 end(nil)
             } catch {
                 end(error)
@@ -139,7 +179,7 @@ final class NodeBatches: SQLBatchSource {
 
     var failure: FlightError? { state.withLockedValue { $0.failure } }
 
-    private func read(_ ticket: FlightTicket, _ client: FlightClient) async throws(FlightError) {
+    private func read(_ ticket: FlightTicket) async throws(FlightError) {
         // The node has checked what its tables hold.
         var decoder = FlightBatchDecoder(validation: .structure)
         var files: [String: ArrowFileReader] = [:]
@@ -204,7 +244,7 @@ final class NodeBatches: SQLBatchSource {
         let pause = state.withLockedValue { state in
             if !state.isComplete { state.failure = failure }
             state.isComplete = true
-            state.task = nil
+            (state.ticket, state.task) = (nil, nil)
             return state.pause.take()
         }
         pause?.resume()
@@ -212,6 +252,7 @@ final class NodeBatches: SQLBatchSource {
     }
 
     func next() throws(FlightError) -> SQLBatch? {
+        startIfNeeded()
         available.wait()
         let (batch, failure, pause) = state.withLockedValue { state in
             let batch = state.batches.popFirst()

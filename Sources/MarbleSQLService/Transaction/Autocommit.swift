@@ -23,6 +23,7 @@ struct Autocommit: Sendable {
         var reservation: WriteGate.ReservationID?
         defer { if let reservation { host.release(reservation) } }
         var failureCount = 0
+        var hasLostShard = false
         while true {
             try await host.linearize()
             let start = ContinuousClock.now
@@ -35,6 +36,12 @@ struct Autocommit: Sendable {
                 let rowCount = try await host.commit(commit, reservation: reservation, context)
                 reservation = nil
                 return (result, rowCount)
+            } catch let error as FlightError
+                where error.reason == .shardUnavailable && reads == nil && !hasLostShard
+            {
+                // A node may have failed while the statement read its shards, and a new snapshot uses other replicas.
+                hasLostShard = true
+                continue
             } catch {
                 failureCount += 1
                 guard failureCount < Self.attemptCountMax, await isTransient(error, scope) else {
