@@ -3,9 +3,11 @@
 import json
 import re
 import ssl
+import struct
 import subprocess
 import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import pyarrow as pa
 import pytest
@@ -50,7 +52,12 @@ def findings(node, subject):
 
 
 def finding(node, subject, words):
-    (found,) = (each for text, each in findings(node, subject).items() if words in text)
+    """Waits for the finding, because a node learns the state of the others from their periodic reports."""
+
+    def matching():
+        return [each for text, each in findings(node, subject).items() if words in text]
+
+    (found,) = wait_until(matching, 60, f'doctor reports "{words}" for {subject}')
     return found
 
 
@@ -288,6 +295,20 @@ def test_a_stale_copy_is_named_and_recovered_with_its_loss_reported(make_cluster
     assert f"DATA LOSS in shard {shard['shard']}:" in report
     for node in running(cluster):
         assert stored_ids(node) == IDS
+
+
+def test_a_holder_that_lags_behind_the_receiver_catches_up_before_it_captures_a_shard(make_cluster):
+    cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    shard = next(each["shard"] for each in distribute(cluster, 2)["shards"] if each["replicas"] == [1])
+    holder = cluster.nodes[0]
+    ahead = write(holder, "orders", rows([1]))[0]["index"] + 20
+    request = flight.Action("marble.capture_shard", struct.pack("<3Q", shard, 8, ahead))
+    with connected(holder) as client, ThreadPoolExecutor(1) as pool:
+        answer = pool.submit(lambda: list(client.do_action(request)))
+        while write(holder, "orders", rows([1]))[0]["index"] < ahead:
+            pass
+        _lease, _length, index, _size = struct.unpack("<4Q", answer.result()[0].body.to_pybytes())
+    assert index >= ahead
 
 
 def test_shards_without_any_copy_are_reported_as_lost(make_cluster):

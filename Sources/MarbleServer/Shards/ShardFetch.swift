@@ -42,11 +42,12 @@ struct ShardFetch: Sendable {
     }
 
     private func fetch(_ local: LocalShards) async throws {
-        var lease = try await call(.capture, UInt64(shard))
+        // A holder that lags must catch up first: the writes before the recording began aren't here.
+        var lease = try await call(.capture, UInt64(shard), at: database.lastApplied)
         let id = lease.number
         let renewal = Task {
             while (try? await Task.sleep(for: ShardSender.leaseDuration / 3)) != nil {
-                _ = try? await call(.read, id, offset: .max)
+                _ = try? await call(.read, id, at: .max)
             }
         }
         defer {
@@ -73,7 +74,7 @@ struct ShardFetch: Sendable {
         progress(0, Int(clamping: byteCount))
         var bytes = ByteBuffer()
         while bytes.readableBytes < byteCount {
-            let part = try await call(.read, lease, offset: UInt64(bytes.readableBytes)).bytes
+            let part = try await call(.read, lease, at: UInt64(bytes.readableBytes)).bytes
             guard part.readableBytes > 0, bytes.readableBytes < 1 << 30 else {
                 throw ShardMessages.malformed
             }
@@ -85,11 +86,13 @@ struct ShardFetch: Sendable {
         return byteCount == 0 ? [] : try ShardMessages.items(in: bytes).map(\.bytes)
     }
 
-    private func call(_ action: ShardSender.Action, _ number: UInt64, offset: UInt64 = 0)
+    private func call(_ action: ShardSender.Action, _ number: UInt64, at position: UInt64 = 0)
         async throws
         -> ShardMessages.Item
     {
-        let body = ShardMessages.encode([(number, ByteBuffer(integer: offset, endianness: .little))]
+        let body = ShardMessages.encode([
+            (number, ByteBuffer(integer: position, endianness: .little))
+        ]
         )
         let results = try await router.directory.client(of: source).doAction(
             FlightAction(type: action.rawValue, body: body),

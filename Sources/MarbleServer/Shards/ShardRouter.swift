@@ -23,7 +23,8 @@ struct ShardRouter: Sendable {
         latch = LayoutLatch(barrier)
         checks = CheckedWrites(database, gate: gate, router: router)
         sender = ShardSender(
-            database, messageByteCountMax: router.configuration.messageByteCountMax)
+            database, barrier: barrier,
+            messageByteCountMax: router.configuration.messageByteCountMax)
         reports = ReportExchange(router)
     }
 

@@ -7,7 +7,7 @@ internal import NIOCore
 /// Captures shards for the nodes that fetch them, and keeps each capture, with its files, while its lease is renewed.
 final class ShardSender: Sendable {
     enum Action: String {
-        /// The shard → the lease, with the capture's index and size.
+        /// The shard, with the lowest acceptable index → the lease, with the capture's index and size.
         case capture = "marble.capture_shard"
         /// The lease, with an offset → the next bytes. It renews the lease, also at the end.
         case read = "marble.read_shard"
@@ -26,18 +26,22 @@ final class ShardSender: Sendable {
     private static let leaseCountMax = 64
 
     private let database: Database
+    private let barrier: ReadBarrier
     private let partByteCount: Int
     private let thread = BlockingThread(name: "marble-send")
     private let leases = NIOLockedValueBox<[UInt64: Lease]>([:])
 
-    init(_ database: Database, messageByteCountMax: Int) {
+    init(_ database: Database, barrier: ReadBarrier, messageByteCountMax: Int) {
         self.database = database
+        self.barrier = barrier
         partByteCount = min(1 << 20, messageByteCountMax / 2)
     }
 
     func answer(_ action: Action, _ item: ShardMessages.Item) async throws -> ShardMessages.Item {
         switch action {
-        case .capture: return try await capture(Int(clamping: item.number))
+        case .capture:
+            try await barrier.waitUntilApplied(Self.position(in: item))
+            return try await capture(Int(clamping: item.number))
         case .release:
             _ = leases.withLockedValue { $0.removeValue(forKey: item.number) }
             return (0, ByteBuffer())
@@ -49,15 +53,21 @@ final class ShardSender: Sendable {
             guard var bytes else {
                 throw FlightError(.notFound, "the capture of the shard has expired")
             }
-            var request = item.bytes
-            guard let offset = request.readInteger(endianness: .little, as: UInt64.self) else {
-                throw ShardMessages.malformed
-            }
+            let offset: UInt64 = try Self.position(in: item)
             bytes.moveReaderIndex(forwardBy: min(Int(clamping: offset), bytes.readableBytes))
             return (
                 0, bytes.readSlice(length: min(partByteCount, bytes.readableBytes)) ?? ByteBuffer()
             )
         }
+    }
+
+    /// The index or the offset that a request specifies.
+    private static func position(in item: ShardMessages.Item) throws -> UInt64 {
+        var bytes: ByteBuffer = item.bytes
+        guard let position = bytes.readInteger(endianness: .little, as: UInt64.self) else {
+            throw ShardMessages.malformed
+        }
+        return position
     }
 
     private func capture(_ shard: Int) async throws -> ShardMessages.Item {
