@@ -281,6 +281,22 @@ import Testing
         #expect(try missing(merged) == 0)
     }
 
+    @Test func `a snapshot that is written after its table was dropped is replaced`() throws {
+        var random = SeededGenerator(seed: 13)
+        let log = LoggedDatabase(Self.database(hasThreads: false))
+        try log.create(primaryKey: ["id"])
+        var model: [Int64: Row] = [:]
+        try change(log, &model, count: 20, &random)
+        while log.database.runFileJobs() {}
+        let (capture, index) = (try log.database.snapshot(), log.database.lastApplied)
+        try log.commit(log.database.dropTableCommand(name: "t"))
+        for _ in 0..<3 { #expect(!log.database.maintain()) }
+
+        try capture.write { _ in }
+        log.database.snapshotsKept([index])
+        #expect(log.database.maintain())
+    }
+
     @Test func `compacting leaves one run without dead rows, the same on all replicas`() throws {
         var random = SeededGenerator(seed: 10)
         let log = LoggedDatabase(Self.database())

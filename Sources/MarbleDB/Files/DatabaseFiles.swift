@@ -19,6 +19,7 @@ final class DatabaseFiles: Sendable {
 
     /// What each snapshot names, in the order in which they were made.
     private let snapshots = Mutex<[NamedFiles]>([])
+    private let namings = Atomic<Int>(0)
     /// Those that are being fetched from a peer.
     private let received = Mutex<Set<String>>([])
     /// Those of a snapshot that isn't restored yet.
@@ -27,6 +28,7 @@ final class DatabaseFiles: Sendable {
     private let incoming = Mutex<[Int: Set<String>]>([:])
 
     let jobs: FileJobs
+    let throttle = JobThrottle()
     private let sleep: @Sendable (Duration) -> Void
     /// For checks that take too long for the thread that applies; nil without threads.
     private let checks: DispatchQueue?
@@ -42,14 +44,18 @@ final class DatabaseFiles: Sendable {
         self.jobs = jobs
         self.sleep = sleep
         checks = hasThreads ? DispatchQueue(label: "marble-check") : nil
-        directory = TableDirectory(fileSystem: fileSystem, path: path) { [weak jobs] step in
+        directory = TableDirectory(fileSystem: fileSystem, path: path) {
+            [weak jobs, throttle] step in
             // The log has the disk for half of the time, unless writers would have to wait for the files.
-            if jobs?.isKeepingUp == true { sleep(step) }
+            guard hasThreads, let backlog = jobs?.backlog else { return }
+            if backlog <= 1 { sleep(step) }
+            throttle.pause(backlog: backlog)
         }
     }
 
     /// Slows down whoever writes faster than files are written.
     func slowDown(afterApplying byteCount: Int) {
+        if byteCount > 0 { throttle.noteWrite() }
         let pause = jobs.pause(afterApplying: byteCount)
         if pause > .zero { sleep(pause) }
     }
@@ -66,7 +72,11 @@ final class DatabaseFiles: Sendable {
     /// - Parameter index: the last command in it.
     func name(_ files: [TableFile], snapshot index: RaftIndex) {
         snapshots.withLock { $0.append(NamedFiles(appliedIndex: index, files: files)) }
+        namings.add(1, ordering: .releasing)
     }
+
+    /// How many snapshots have named their files.
+    var namingCount: Int { namings.load(ordering: .acquiring) }
 
     func keep(_ indices: [RaftIndex]) {
         snapshots.withLock { snapshots in

@@ -67,9 +67,9 @@ final class FileJobs: Sendable {
     /// How long writers have waited since the process started.
     var writePauses: Duration { pausedTime.withLock { $0 } }
 
-    /// Whether writers needn't wait.
-    var isKeepingUp: Bool {
-        pressingByteCount <= pace.withLock { $0.startByteCount }
+    /// How much waits for files: above 1, writers are throttled.
+    var backlog: Double {
+        Double(pressingByteCount) / Double(max(pace.withLock { $0.startByteCount }, 1))
     }
 
     /// How long the next write is to wait, after so many bytes were applied.

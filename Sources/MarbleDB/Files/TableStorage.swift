@@ -93,6 +93,12 @@ package final class TableStorage: Sendable {
         try table.partitioned?.changeCopies(change)
     }
 
+    /// Runs a change that waits for sealed rows to be in files. Those are written at full speed meanwhile.
+    func waitingForFiles(_ change: () throws(StoreError) -> Void) throws(StoreError) {
+        guard let files else { return try change() }
+        try files.throttle.suspended(change)
+    }
+
     /// Hands over the jobs that changes have made, and notes whether the table can still be used.
     private func handOverJobs(of table: Table) {
         guard let files else { return }
@@ -148,8 +154,11 @@ package final class TableStorage: Sendable {
         let hasJobs = !tablesWithJobs.withLock { $0.isEmpty }
         placeFiles()
         let hasEndedPins = pins.releaseExpired()
+        let namingCount: Int = files.namingCount
         let (count, isQuiet) = maintenance.withLock { maintenance in
-            if hasJobs { maintenance.tidyIndex = nil }
+            // A snapshot names its files when it is written, which may be long after a table of its capture was dropped.
+            if hasJobs || maintenance.namingCount != namingCount { maintenance.tidyIndex = nil }
+            maintenance.namingCount = namingCount
             let isQuiet =
                 !hasJobs && maintenance.appliedIndex == index && maintenance.tidyIndex != index
             maintenance.appliedIndex = index
@@ -223,6 +232,7 @@ private struct Maintenance: Sendable {
     var appliedIndex: RaftIndex = 0
     /// The state whose files all are needed.
     var tidyIndex: RaftIndex?
+    var namingCount: Int = 0
     /// About how many bytes a snapshot needs to record which rows of the files are live.
     var livenessByteCount = 0
 }

@@ -27,7 +27,9 @@ struct ShardStateMachine: Sendable {
             // Other nodes carry the command out, so this one can't continue without it.
             do throws(StoreError) {
                 try storage.changing(table) { () throws(StoreError) in
-                    try table.partitioned?.split()
+                    try storage.waitingForFiles { () throws(StoreError) in
+                        try table.partitioned?.split()
+                    }
                 }
             } catch {
                 return storage.fail(error)
@@ -103,7 +105,9 @@ struct ShardStateMachine: Sendable {
             writeID: table.writeID, formerColumns: table.formerColumns)
         do throws(StoreError) {
             try successor.partitioned?.changeCopies { copies throws(StoreError) in
-                try copies.fill(from: table.store)
+                try storage.waitingForFiles { () throws(StoreError) in
+                    try copies.fill(from: table.store)
+                }
             }
         } catch {
             return storage.fail(error)

@@ -273,7 +273,7 @@ final class RowStateMachine: Sendable {
         {
             return false
         }
-        guard storage.files?.jobs.isKeepingUp ?? true else { return false }
+        guard storage.files?.jobs.backlog ?? 0 <= 1 else { return false }
         var byteCount = 0
         var (batchCount, rowCount) = (0, 0)
         var tableIDs: [UInt64] = []
