@@ -4,6 +4,7 @@ import functools
 import itertools
 import json
 import threading
+import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -55,6 +56,8 @@ class Stream:
         self.sent = 0
         #: The result of each acknowledged batch, left unparsed while the client competes for the CPU.
         self.results: list[pa.Buffer] = []
+        #: When each result arrived.
+        self.result_times: list[float] = []
         self.errors: list[str] = []
 
     def run(self, stop: threading.Event) -> None:
@@ -81,6 +84,7 @@ class Stream:
             try:
                 while (result := reader.read()) is not None:
                     self.results.append(result)
+                    self.result_times.append(time.perf_counter())
                     window.release()
             finally:
                 window.release()

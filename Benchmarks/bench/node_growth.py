@@ -5,7 +5,7 @@ import itertools
 import sys
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
@@ -15,13 +15,16 @@ from rig.client import create_table
 from rig.cluster import Node
 from rig.shards import partitioned
 
-from .node_clients import Stream
+from .node_clients import BATCH_ROWS, Stream
 from .node_cluster import VOTERS, LimitedCluster, applied_indexes, limited_cluster
 
 TABLE = "growing"
 #: Throughput is computed over every window of this many samples, which are about a second apart.
 WINDOW_SAMPLES = 5
-WARM_UP_SAMPLES, BEFORE_SAMPLES = 3, 10
+#: The warm-up lasts until the table has files, because writes to a table that is still in memory are faster than any later ones.
+WARM_UP_ROWS = 1_500_000
+#: Long enough to include a flush.
+BEFORE_SAMPLES = 20
 THROUGHPUT_GOAL = 0.7
 #: The load stops after this time, even if the cluster isn't balanced.
 GROWTH_S_MAX = 150
@@ -56,12 +59,15 @@ class Load:
         for each in self.writing:
             each.result()
 
-    def progress(self, combine: Callable[[list[int]], int]) -> list[tuple[float, int]]:
-        """The time of each sample, and the number of rows up to the index that `combine` selects from it."""
-        acknowledged = sorted(itertools.chain.from_iterable(stream.acknowledged() for stream in self.streams))
-        indexes = [index for index, _ in acknowledged]
-        totals = [0, *itertools.accumulate(rows for _, rows in acknowledged)]
-        return [(at, totals[bisect.bisect_right(indexes, combine(applied))]) for at, applied in self.samples]
+    def acknowledged(self) -> list[tuple[float, int]]:
+        """The time of each sample, and the number of rows that the clients had results for by then."""
+        times = sorted(itertools.chain.from_iterable(stream.result_times for stream in self.streams))
+        return [(at, BATCH_ROWS * bisect.bisect_right(times, at)) for at, _ in self.samples]
+
+    def applied(self) -> list[tuple[float, int]]:
+        """The time of each sample, and the number of rows that all nodes had applied by then."""
+        indexes = sorted(index for stream in self.streams for index, _ in stream.acknowledged())
+        return [(at, BATCH_ROWS * bisect.bisect_right(indexes, min(applied))) for at, applied in self.samples]
 
 
 def rate(first: tuple[float, int], last: tuple[float, int]) -> float:
@@ -100,7 +106,12 @@ def measure(size: int, cores: float, batches: Sequence[pa.RecordBatch], in_fligh
             try:
                 for node in limited.cluster.nodes:
                     load.add(node)
-                for _ in range(WARM_UP_SAMPLES + BEFORE_SAMPLES):
+                while BATCH_ROWS * sum(len(stream.results) for stream in load.streams) < WARM_UP_ROWS:
+                    for each in load.writing:
+                        if each.done():
+                            each.result()
+                    time.sleep(0.2)
+                for _ in range(BEFORE_SAMPLES + 1):
                     load.sample()
                 began = time.perf_counter()
                 balance, is_settled = grow(limited, load, size)
@@ -112,8 +123,7 @@ def measure(size: int, cores: float, batches: Sequence[pa.RecordBatch], in_fligh
             load.finish()
         for stream in load.streams:
             stream.client.close()
-    start = WARM_UP_SAMPLES + BEFORE_SAMPLES - 1
-    samples = load.progress(min)
+    samples = load.acknowledged()
     errors = [error for stream in load.streams for error in stream.errors]
     for error in errors:
         print(f"  a stream failed: {error}", file=sys.stderr)
@@ -124,10 +134,11 @@ def measure(size: int, cores: float, batches: Sequence[pa.RecordBatch], in_fligh
         "balanced": is_settled,
         "failed_writes": sum(stream.sent - len(stream.results) for stream in load.streams),
         "errors": errors,
-        "rows_per_s_before": rate(samples[WARM_UP_SAMPLES - 1], samples[start]),
-        "rows_per_s_by_window": window_rates(samples[start:]),
-        # A dip that these lack comes from a node that lags, rather than from slower commits.
-        "committed_rows_per_s_by_window": window_rates(load.progress(max)[start:]),
+        "rows_per_s_before": rate(samples[0], samples[BEFORE_SAMPLES]),
+        "rows_per_s_before_by_window": window_rates(samples[: BEFORE_SAMPLES + 1]),
+        "rows_per_s_by_window": window_rates(samples[BEFORE_SAMPLES:]),
+        # These also fall when a node that has just joined is still catching up.
+        "applied_rows_per_s_by_window": window_rates(load.applied()[BEFORE_SAMPLES:]),
         "shard_count": balance["shard_count"],
         "replicas": [node["replicas"] for node in balance["nodes"]],
         "leaders": [node["leaders"] for node in balance["nodes"]],
@@ -145,10 +156,12 @@ def report(result: dict[str, Any]) -> None:
     print("|---|---|---|")
     row("failed writes", str(result["failed_writes"]), "0", not result["failed_writes"] and not result["errors"])
     row("rows/s before", f"{before:,.0f}")
+    steady = min(result["rows_per_s_before_by_window"])
+    row(f"rows/s in the slowest window of {WINDOW_SAMPLES} s before", f"{steady:,.0f} ({steady / before:.0%})")
     name = f"rows/s in the slowest window of {WINDOW_SAMPLES} s"
     row(name, f"{min(windows):,.0f} ({lowest:.0%})", f"≥ {THROUGHPUT_GOAL:.0%}", lowest >= THROUGHPUT_GOAL)
-    committed = min(result["committed_rows_per_s_by_window"])
-    row("the same for rows that any node has applied", f"{committed:,.0f} ({committed / before:.0%})")
+    applied = min(result["applied_rows_per_s_by_window"])
+    row("the same for rows that all nodes have applied", f"{applied:,.0f} ({applied / before:.0%})")
     row("rows/s in the last window", f"{windows[-1]:,.0f} ({windows[-1] / before:.0%})")
     row("seconds until balanced", f"{'' if result['balanced'] else 'more than '}{result['seconds']:.0f}")
     row("shards", str(result["shard_count"]))
