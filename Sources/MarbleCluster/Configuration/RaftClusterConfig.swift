@@ -228,6 +228,7 @@ extension MemberSettings {
         leaseReads = config.leaseReads
         leaderPriority = config.leaderPriority
         zone = config.zone
+        leaderZone = config.leaderZone
         addresses = config.network.addresses.map(\.description)
     }
 }

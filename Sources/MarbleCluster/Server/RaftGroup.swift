@@ -128,6 +128,9 @@ final class RaftGroup: @unchecked Sendable {
     /// Starts the driver with what the disk holds. On the loop.
     func start(_ configuration: RaftDriver.Configuration, recovered: RaftDriver.Recovered) {
         eventLoop.preconditionInEventLoop()
+        var configuration = configuration
+        // All shards share the control lane.
+        if isShard { configuration.core.controlByteCountMax /= 8 }
         driver = RaftDriver(
             configuration: configuration, recovered: recovered, ports: self, now: Self.now())
         loggedMembers = (driver.members.members, recovered.members.isEmpty)

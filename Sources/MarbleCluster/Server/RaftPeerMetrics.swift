@@ -9,6 +9,7 @@ final class RaftPeerMetrics: Sendable {
     private let messagesSent: Counter
     private let messagesReceived: Counter
     private let bytesSent: Counter
+    private let bulkBytesSent: Counter
     private let bytesReceived: Counter
     private let entriesSent: Counter
     private let entriesReceived: Counter
@@ -30,6 +31,7 @@ final class RaftPeerMetrics: Sendable {
         messagesSent = counter("messages_sent")
         messagesReceived = counter("messages_received")
         bytesSent = counter("bytes_sent")
+        bulkBytesSent = counter("bulk_bytes_sent")
         bytesReceived = counter("bytes_received")
         entriesSent = counter("entries_sent")
         entriesReceived = counter("entries_received")
@@ -49,6 +51,8 @@ final class RaftPeerMetrics: Sendable {
         entriesSent.increment(by: entryCount)
         bytesSent.increment(by: byteCount)
     }
+
+    func sentInBulk(byteCount: Int) { bulkBytesSent.increment(by: byteCount) }
 
     func received(messageCount: Int, entryCount: Int, byteCount: Int) {
         totals.messagesReceived.increment(by: messageCount)

@@ -7,7 +7,7 @@ internal import NIOCore
 
 /// A Raft server's peers: who they are and how they do, the links to them, and what comes from them.
 final class RaftPeers: @unchecked Sendable {
-    // Sendable: `group`, `shards` and `onFailure` are set once before anything starts, `state` and `peerMetrics` have locks, and
+    // Sendable: `group`, `shards` and `onFailure` are set once before anything starts, `state` has a lock, and
     // what else changes is touched on the event loop only.
 
     private let config: RaftClusterConfig
@@ -19,39 +19,28 @@ final class RaftPeers: @unchecked Sendable {
     private let logger: Logger
     /// Changed on the event loop only, by `update`.
     private let state: NIOLockedValueBox<PeerRecords>
-    private let peerMetrics = NIOLockedValueBox<[RaftNodeID: RaftPeerMetrics]>([:])
     /// Callers that wait for the answer to their greeting, by token.
     private var callers: [UInt64: CheckedContinuation<Result<RaftHello, FlightError>, Never>] = [:]
     private var lastToken: UInt64 = 0
-    private var links: [RaftNodeID: PeerLink] = [:]
-    /// The links' clients, by endpoint.
-    private var clients: [String: FlightClient] = [:]
+    private let links: PeerLinks
+    let fence = InboundFence()
     private var isStopped = false
     private var upkeep: RepeatedTask?
     private var areLeasesOn = false
     private static let upkeepInterval = TimeAmount.seconds(1)
-    /// When this leader may next hand over to a member with a higher priority.
-    private var mayMakeWayAt = RaftInstant(nanoseconds: 0)
+    private var handover: LeaderHandover
     /// Other nodes' endpoints as this node's settings have them.
     private let configured: Set<String>
     private var isGreeting = false
     /// The peers that are yet to hear that this node's greeting has changed.
     private var unawarePeers: Set<RaftNodeID> = []
     private var isInforming = false
+    /// The peers whose different leader zone has been logged.
+    private var warnedPeers: Set<RaftNodeID> = []
     private var group: RaftGroup!
     /// The server holds them.
     private(set) weak var shards: RaftShards?
     private var onFailure: @Sendable (RaftError) -> Void = { _ in }
-    /// The last entries that were encoded: peers mostly get the same ones.
-    private var encoded: (key: EncodedKey, header: ByteBuffer, body: ByteBuffer)?
-
-    private struct EncodedKey: Equatable {
-        var group: RaftGroupID
-        var first: RaftIndex
-        var last: RaftIndex
-        var firstTerm: RaftTerm
-        var lastTerm: RaftTerm
-    }
 
     init(
         config: RaftClusterConfig, joinedEndpoint: String?, records: PeerRecords,
@@ -69,10 +58,8 @@ final class RaftPeers: @unchecked Sendable {
         self.logger = logger
         nodeID = records.identity.nodeID
         state = NIOLockedValueBox(records)
-    }
-
-    private func metrics(of peer: RaftNodeID) -> RaftPeerMetrics? {
-        peerMetrics.withLockedValue { $0[peer] }
+        links = PeerLinks(clusterID: config.clusterID, transport: transport, eventLoop: eventLoop)
+        handover = LeaderHandover(electionTimeout: config.electionTimeout)
     }
 
     /// Whether a member has ever called this node.
@@ -108,6 +95,7 @@ final class RaftPeers: @unchecked Sendable {
         ) { _ in
             self.update { $0.retrySaving() }
             self.updateLeases()
+            self.updateLinks()
             self.makeWay()
             self.recordMoves()
             self.greetMoved()
@@ -140,30 +128,33 @@ final class RaftPeers: @unchecked Sendable {
         group.input { $0.setLeaseReads(areOn) }
     }
 
-    /// Hands leadership to a member that has a higher priority than this leader and is able to lead.
+    /// Passes the links' measurements to every group.
+    private func updateLinks() {
+        let estimates = links.estimates
+        guard !estimates.isEmpty else { return }
+        inputToAllGroups { driver in
+            for (peer, estimate) in estimates { driver.setLink(estimate, to: peer) }
+        }
+    }
+
+    /// Hands leadership to a member that outranks this leader and is able to lead.
     private func makeWay() {
         let now = RaftGroup.now()
-        guard let core = group.driver?.core, core.role == .leader, now >= mayMakeWayAt else {
-            return
+        guard let driver = group.driver, driver.core.role == .leader else { return }
+        let (own, preferences) = state.withLockedValue {
+            (LeaderPreference($0.hello), $0.preferences)
         }
-        let (priorities, ownPriority) = state.withLockedValue { ($0.priorities, $0.leaderPriority) }
-        let target = core.successors(now: now)
-            .filter { peer in
-                guard let progress = core.progress(of: peer) else { return false }
-                return priorities[peer] ?? 0 > ownPriority && progress.isImpaired == false
-                    && progress.matchIndex + Self.lagMax >= core.lastIndex
-            }
-            .max { priorities[$0] ?? 0 < priorities[$1] ?? 0 }
-        guard let target else { return }
-        // One that doesn't manage to lead isn't tried again and again.
-        mayMakeWayAt = now.advanced(by: config.electionTimeout * 10)
+        guard
+            let target = handover.target(
+                for: driver, own: own, peers: preferences, links: links.estimates, now: now)
+        else { return }
         logger.info(
-            "transferring leadership to a member with a higher priority",
+            preferences[target]?.isInLeaderZone != own.isInLeaderZone
+                ? "transferring leadership to a member in the leader zone"
+                : "transferring leadership to a member with a higher priority",
             metadata: ["node": "\(target)"])
         group.input { _ = $0.transferLeadership(to: target, now: now) }
     }
-
-    private static let lagMax: RaftIndex = 1000
 
     /// Has the members' list say where this leader, and those that it reaches, are. So nodes that have all moved find each other.
     private func recordMoves() {
@@ -203,7 +194,7 @@ final class RaftPeers: @unchecked Sendable {
         eventLoop.execute {
             guard self.ownHello.leaderPriority != priority else { return }
             self.update { $0.leaderPriority = priority }
-            self.unawarePeers = Set(self.links.keys)
+            self.unawarePeers = self.links.peers
             self.informPeers()
         }
     }
@@ -230,20 +221,18 @@ final class RaftPeers: @unchecked Sendable {
                     return self.informPeers()
                 }
                 self.unawarePeers.subtract(informed)
-                self.unawarePeers.formIntersection(self.links.keys)
+                self.unawarePeers.formIntersection(self.links.peers)
             }
         }
     }
 
     func stop() async {
-        await closePeerStreams()
-        let clients = try? await eventLoop.submit { () -> [FlightClient] in
+        try? await eventLoop.submit {
             self.isStopped = true
             self.upkeep?.cancel()
-            defer { self.clients = [:] }
-            return Array(self.clients.values)
+            self.links.closeStreams()
         }.get()
-        for client in clients ?? [] { await client.close() }
+        await links.stop()
     }
 
     /// Where a member is reached.
@@ -256,6 +245,21 @@ final class RaftPeers: @unchecked Sendable {
     func clientEndpoint(of peer: RaftNodeID) -> Endpoint? {
         let given = state.withLockedValue { $0.clientEndpoints[peer] } ?? ""
         return (try? Endpoint(given)) ?? (try? Endpoint(endpoint(of: peer)))
+    }
+
+    /// The zone settings of this node and of the members that have greeted it. From any thread.
+    var zoneSettings: [RaftNodeID: ZoneSettings] {
+        var settings = state.withLockedValue { state in
+            state.preferences.filter { state.endpoints[$0.key] != nil }.mapValues(\.zones)
+        }
+        settings[nodeID] = ZoneSettings(zone: config.zone, leaderZone: config.leaderZone)
+        return settings
+    }
+
+    private func distance(to peer: RaftNodeID) -> PeerDistance {
+        PeerDistance(
+            isInOwnZone: !config.zone.isEmpty && zoneSettings[peer]?.zone == config.zone,
+            roundTrip: transport.network.roundTrip(to: endpoint(of: peer)))
     }
 
     /// The peers that have a state.
@@ -348,16 +352,11 @@ final class RaftPeers: @unchecked Sendable {
             informPeers()
         case .connect(let peer, let endpoint):
             guard !isStopped else { return }
-            peerMetrics.withLockedValue { $0[peer] = $0[peer] ?? transport.metrics.peer(endpoint) }
-            let link = PeerLink(
-                peer: peer, endpoint: endpoint, eventLoop: eventLoop, clusterID: config.clusterID,
-                owner: self)
-            links[peer] = link
-            link.start()
+            links.connect(to: peer, at: endpoint, owner: self)
         case .peerIsUp(let peer, let endpoint): links[peer]?.peerIsUp(at: endpoint)
         case .peerMoved(let peer, let endpoint): links[peer]?.peerMoved(to: endpoint)
         case .disconnect(let peer):
-            links.removeValue(forKey: peer)?.close()
+            links.disconnect(from: peer)
             let notice = FlightError(state.withLockedValue { $0.removalNotice(for: peer) })
             transport.endStreams { $0 == peer ? notice : nil }
         case .halt:
@@ -406,32 +405,7 @@ extension FlightError {
 
 extension RaftPeers: RaftGroupLink {
     func send(_ batch: RaftBatch, group: RaftGroupID, to peer: RaftNodeID) -> Bool {
-        guard let link = links[peer] else { return false }
-        var data = FlightData(
-            appMetadata: RaftEnvelope(group: group, messages: batch.messages).encoded())
-        if let first = batch.entries.first, let last = batch.entries.last {
-            let key = EncodedKey(
-                group: group, first: first.index, last: last.index, firstTerm: first.term,
-                lastTerm: last.term)
-            if encoded?.key != key || UInt64(batch.entries.count) != last.index - first.index + 1 {
-                let (header, body) = RaftEntryBatch.encode(batch.entries, group: group)
-                encoded = (key, header, body)
-            }
-            if let encoded {
-                data.dataHeader = encoded.header
-                data.dataBody = encoded.body
-            }
-        }
-        let metrics = metrics(of: peer)
-        guard link.send(data) else {
-            metrics?.sendRefused()
-            return false
-        }
-        if group == RaftServer.groupID { metrics?.heartbeats(in: batch.messages, sent: true) }
-        metrics?.sent(
-            messageCount: batch.messages.count, entryCount: batch.entries.count,
-            byteCount: data.byteCount)
-        return true
+        links.send(batch, group: group, to: peer)
     }
 
     func flushed(_ group: RaftGroup) {}
@@ -459,7 +433,8 @@ extension RaftPeers: RaftGroupLink {
         }
         try await download.fetchSnapshot(
             name, into: snapshots, of: group.fileStateMachine, from: endpoint,
-            replicas: others.map(self.endpoint(of:)).shuffled()
+            replicas: NearestFirst.sorted(others.shuffled(), distance: distance).map(
+                self.endpoint(of:))
         ) { group.fetched(byteCount: $0) }
     }
 
@@ -481,20 +456,6 @@ extension RaftPeers: RaftGroupLink {
 }
 
 extension RaftPeers: PeerLinkOwner {
-    func client(for endpoint: String) -> FlightClient? {
-        eventLoop.preconditionInEventLoop()
-        if let client = clients[endpoint] { return client }
-        guard !isStopped, let parsed = try? Endpoint(endpoint) else { return nil }
-        var configuration = transport.clientConfiguration(parsed)
-        // The link itself pauses between attempts, and not when the peer has called.
-        configuration.connectFailuresToPause = .max
-        let client = FlightClient(
-            configuration: configuration, eventLoopGroup: transport.eventLoopGroup,
-            logger: transport.clientLogger)
-        clients[endpoint] = client
-        return client
-    }
-
     func hello(for link: PeerLink) -> RaftHello { ownHello }
 
     func linkOpened(_ link: PeerLink, _ hello: RaftHello) -> Bool {
@@ -507,15 +468,22 @@ extension RaftPeers: PeerLinkOwner {
                 "wrong peer", metadata: ["peer": "\(link.endpoint)", "reason": "\(reason)"])
         }
         guard outcome == .open else { return false }
-        metrics(of: peer)?.connected()
+        links.metrics(of: peer)?.connected()
         logger.info("connected", metadata: ["peer": "\(link.endpoint)"])
+        if hello.leaderZone != config.leaderZone, warnedPeers.insert(peer).inserted {
+            logger.warning(
+                "a peer has a different leader_zone; a node is preferred only if its own leader_zone is its zone, so set the same value on all nodes",
+                metadata: ["peer": "\(link.endpoint)", "leader_zone": "\(hello.leaderZone)"])
+        }
         inputToAllGroups { $0.peerReachable(peer, now: RaftGroup.now()) }
+        updateLinks()
+        learnAddresses(from: hello)
         return true
     }
 
     func linkBroke(_ link: PeerLink, _ error: FlightError) {
         let (peer, reason) = (link.peer, error.reasonForNode)
-        metrics(of: peer)?.connectionFailed()
+        links.metrics(of: peer)?.connectionFailed()
         guard error.code != FlightError.removedCode else { return update { $0.wasRemoved() } }
         if outage(of: peer) != reason {
             logger.warning(
@@ -530,6 +498,26 @@ extension RaftPeers: PeerLinkOwner {
         }
     }
 
+    func linkLostMessages(_ link: PeerLink) {
+        let peer = link.peer
+        inputToAllGroups { driver in
+            driver.peerUnreachable(peer, now: RaftGroup.now())
+            driver.peerReachable(peer, now: RaftGroup.now())
+        }
+    }
+
+    func bulkLaneFailed(_ link: PeerLink, _ error: FlightError) {
+        logger.info(
+            "the connection for large entries failed",
+            metadata: ["peer": "\(link.endpoint)", "reason": "\(error.reasonForNode)"])
+    }
+
+    /// Passes an accepted greeting or answer to the network, which may have new paths to that peer. From any thread.
+    private func learnAddresses(from hello: RaftHello) {
+        guard transport.network.learn(hello) else { return }
+        eventLoop.execute { self.links[hello.nodeID]?.reconnect() }
+    }
+
     private func outage(of peer: RaftNodeID) -> String? {
         state.withLockedValue { $0.outages[peer] }
     }
@@ -537,10 +525,10 @@ extension RaftPeers: PeerLinkOwner {
 
 // MARK: - From peers
 
-extension RaftPeers: RaftTransportReceiver {
+extension RaftPeers: FencedReceiver {
     func greet(_ hello: RaftHello) async throws(FlightError) -> RaftHello {
         let isCallable = (try? Endpoint(hello.endpoint)) != nil
-        return try await withCheckedContinuation { continuation in
+        let reply = try await withCheckedContinuation { continuation in
             eventLoop.execute { [self] in
                 lastToken += 1
                 callers[lastToken] = continuation
@@ -548,6 +536,8 @@ extension RaftPeers: RaftTransportReceiver {
                 updateLeases()
             }
         }.get()
+        learnAddresses(from: hello)
+        return reply
     }
 
     func received(
@@ -556,7 +546,7 @@ extension RaftPeers: RaftTransportReceiver {
         guard let group = group(groupID),
             batch.messages.allSatisfy({ $0.from == peer && $0.to == nodeID })
         else { return }
-        let metrics = metrics(of: peer)
+        let metrics = links.metrics(of: peer)
         if !group.isShard { metrics?.heartbeats(in: batch.messages, sent: false) }
         metrics?.received(
             messageCount: batch.messages.count, entryCount: batch.entries.count,
@@ -636,8 +626,6 @@ extension RaftPeers: RaftTransportReceiver {
     }
 
     func closePeerStreams() async {
-        try? await eventLoop.submit {
-            for link in self.links.values { link.close() }
-        }.get()
+        try? await eventLoop.submit { self.links.closeStreams() }.get()
     }
 }

@@ -17,10 +17,11 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
     private let stream: FlightStream
     private let transport: ArrowFlightTransport
     private var receiver: (any RaftTransportReceiver)?
+    private let fence: InboundFence?
     private var phase = Phase.waitingForHello
     private var early: [FlightData] = []
 
-    /// A leader's message carries all entries that are ready: its 16 MiB in flight, and one more entry of up to 60 MiB. The
+    /// A message of an older leader carries all entries that are ready: 16 MiB, and one more entry of up to 60 MiB. The
     /// limit for clients may be far lower.
     private static let messageByteCountMax = 96 << 20
 
@@ -28,6 +29,7 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
         self.stream = stream
         self.transport = transport
         receiver = transport.receiver
+        fence = (receiver as? any FencedReceiver)?.fence
     }
 
     /// The port is listened on before the node has read its data.
@@ -72,7 +74,9 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
         Task {
             let answer: Result<RaftHello, FlightError>
             do throws(FlightError) {
-                answer = .success(try await receiver.greet(hello))
+                let reply = try await receiver.greet(hello)
+                await fence?.admit(self, from: hello)
+                answer = .success(reply)
             } catch {
                 answer = .failure(error)
             }
@@ -81,7 +85,10 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
     }
 
     private func greeted(_ hello: RaftHello, _ answer: Result<RaftHello, FlightError>) {
-        guard case .greeting = phase else { return }
+        guard case .greeting = phase else {
+            fence?.remove(self)
+            return
+        }
         switch answer {
         case .failure(let error):
             refuse(error)
@@ -124,6 +131,16 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
         }
     }
 
+    /// Ends the stream because another process of its peer has connected.
+    func supersede() async {
+        try? await stream.eventLoop.submit {
+            if case .closed = self.phase { return }
+            self.phase = .closed
+            self.stream.finish(
+                FlightError(.unavailable, "another process has connected with this node's ID"))
+        }.get()
+    }
+
     func flightStreamInputEnded(_ stream: FlightStream) {
         phase = .closed
         stream.finish()
@@ -132,6 +149,7 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
     func flightStream(_ stream: FlightStream, closed error: FlightError?) {
         phase = .closed
         early = []
+        fence?.remove(self)
         transport.inboundStreamClosed(self)
     }
 }

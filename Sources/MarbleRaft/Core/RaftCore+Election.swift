@@ -47,6 +47,7 @@ extension RaftCore {
     ) {
         invariant(newTerm >= term, "terms never go back")
         if newTerm > term {
+            forgetFollowerReads()
             term = newTerm
             votedFor = nil
             verifiedIndex = commitIndex
@@ -74,6 +75,7 @@ extension RaftCore {
     mutating func becomeCandidate(isLeadershipTransfer: Bool, now: RaftInstant) {
         beginBallot(now: now)
         role = .candidate
+        forgetFollowerReads()
         term += 1
         votedFor = nodeID
         verifiedIndex = commitIndex

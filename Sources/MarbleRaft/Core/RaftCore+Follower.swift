@@ -41,7 +41,7 @@ extension RaftCore {
         let added = store(append, after: agreed)
         verifiedIndex = max(verifiedIndex, append.lastIndex)
         acknowledge(through: append.lastIndex, to: sender)
-        commit(through: min(append.commitIndex, verifiedIndex))
+        commit(through: min(max(append.commitIndex, announcedCommitIndex), verifiedIndex))
         return added
     }
 

@@ -84,13 +84,13 @@ extension RaftCore {
     }
 
     mutating func sendHeartbeat(to peer: Int) {
-        output.messages.append(
-            RaftMessage(
-                from: nodeID, to: peers[peer].id, term: term,
-                body: .heartbeat(
-                    commitIndex: min(peers[peer].matchIndex, commitIndex),
-                    readSequence: readSequence),
-                releasedIndex: peers[peer].isWitness ? releasedIndex : 0))
+        var message = RaftMessage(
+            from: nodeID, to: peers[peer].id, term: term,
+            body: .heartbeat(
+                commitIndex: min(peers[peer].matchIndex, commitIndex), readSequence: readSequence),
+            releasedIndex: peers[peer].isWitness ? releasedIndex : 0)
+        message.transitIndex = peers[peer].transitIndex
+        output.messages.append(message)
     }
 
     // MARK: What peers answer
@@ -103,6 +103,7 @@ extension RaftCore {
             note(countsForQuorum: response.countsForQuorum, of: peer)
             switch response.outcome {
             case .accepted(let matchIndex):
+                if matchIndex > peers[peer].matchIndex { postponeBulkProbe(of: peer, now: now) }
                 takeAccepted(matchIndex, from: peer, now: now)
             case .rejected(let previousIndex, let hintIndex, let hintTerm, _):
                 takeRejected(
@@ -111,7 +112,8 @@ extension RaftCore {
             }
         case .heartbeatResponse(let readSequence, let lastIndex, let countsForQuorum):
             note(countsForQuorum: countsForQuorum, of: peer)
-            takeHeartbeatResponse(readSequence: readSequence, lastIndex: lastIndex, from: peer)
+            takeHeartbeatResponse(
+                readSequence: readSequence, lastIndex: lastIndex, from: peer, now: now)
         case .snapshotResponse(let installed, let index):
             takeSnapshotResponse(from: peer, installed: installed, index: index)
         default:
@@ -178,7 +180,7 @@ extension RaftCore {
     }
 
     private mutating func takeHeartbeatResponse(
-        readSequence: UInt64, lastIndex peerLastIndex: RaftIndex, from peer: Int
+        readSequence: UInt64, lastIndex peerLastIndex: RaftIndex, from peer: Int, now: RaftInstant
     ) {
         peers[peer].isPaused = false
         sendsAreDue = true
@@ -207,7 +209,9 @@ extension RaftCore {
             let isUncounted =
                 peers[peer].countsForQuorum
                 && peers[peer].quorumMatchIndex < peers[peer].matchIndex
-            if peers[peer].matchIndex < sent || peerLastIndex < sent || isUncounted {
+            if peers[peer].matchIndex < sent || peerLastIndex < sent || isUncounted,
+                suspectsLoss(at: peer, now: now)
+            {
                 peers[peer].needsProbe = true
             }
         }

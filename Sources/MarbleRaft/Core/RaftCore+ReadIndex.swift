@@ -9,24 +9,31 @@ extension RaftCore {
         if role == .leader {
             enqueueRead(RaftReadQueue.Request(context: context, origin: nil), now: now)
         } else if let leader {
-            send(.readIndexRequest(context: context), to: leader)
+            requestReadIndex(context: context, from: leader)
         } else {
             output.readFailures.append(context)
         }
     }
 
     mutating func takeReadIndexRequest(
-        context: UInt64, from sender: RaftNodeID, now: RaftInstant
+        context: UInt64, _ evidence: RaftReadEvidence, from sender: RaftNodeID, now: RaftInstant
     ) {
-        guard role == .leader else {
-            send(.readIndexResponse(context: context, index: nil), to: sender)
-            return
+        let request = RaftReadQueue.Request(context: context, origin: sender)
+        if role == .leader, isConfirmed(by: sender, evidence) {
+            return answer(request, index: commitIndex)
         }
-        enqueueRead(RaftReadQueue.Request(context: context, origin: sender), now: now)
+        if evidence.isPoll { answerPoll(context: context, from: sender) }
+        if role == .leader {
+            enqueueRead(request, now: now)
+        } else if !evidence.isPoll {
+            answer(request, index: nil)
+        }
     }
 
     mutating func takeReadIndexResponse(context: UInt64, index: RaftIndex?) {
         if let index {
+            readPolls.end(context)
+            learnCommitted(index)
             output.readStates.append((context, index))
         } else {
             output.readFailures.append(context)

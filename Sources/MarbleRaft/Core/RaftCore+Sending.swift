@@ -81,6 +81,7 @@ extension RaftCore {
         }
         peers[position].isPaused = true
         peers[position].lastHeard = nil
+        peers[position].bulk = RaftPeer.BulkLane()
         // It won't take the leadership: proposals needn't be refused any longer.
         if transfer?.target == peer { transfer = nil }
     }
@@ -92,7 +93,7 @@ extension RaftCore {
         sendHeartbeat(to: position)
     }
 
-    private func outstanding(_ ticket: UInt64, to peer: RaftNodeID) -> Int? {
+    func outstanding(_ ticket: UInt64, to peer: RaftNodeID) -> Int? {
         guard role == .leader, ticket != 0, let position = position(of: peer),
             peers[position].ticket == ticket
         else { return nil }
@@ -116,8 +117,9 @@ extension RaftCore {
             return
         }
         let isFull =
-            peer.inFlight.count >= configuration.inFlightMessagesMax
-            || peer.inFlight.byteCount >= configuration.inFlightByteCountMax
+            peer.inFlight.count - peer.link.extraMessageCount >= configuration.inFlightMessagesMax
+            || peer.inFlight.byteCount - peer.link.extraByteCount
+                >= configuration.inFlightByteCountMax
         var last = previous
         if !isFull {
             last = min(lastIndex, previous + RaftIndex(configuration.entriesPerSendMax))

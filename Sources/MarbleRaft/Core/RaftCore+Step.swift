@@ -28,6 +28,9 @@ extension RaftCore {
             takeHeartbeat(
                 from: message.from, commitIndex: commitIndex, readSequence: readSequence,
                 releasedIndex: message.releasedIndex, now: now)
+            if leader == message.from, message.transitIndex > verifiedIndex {
+                lastTransitNotice = now
+            }
         case .snapshotOffer(let index, let term):
             takeSnapshotOffer(from: message.from, index: index, term: term, now: now)
         case .timeoutNow:
@@ -43,7 +46,10 @@ extension RaftCore {
             guard let sender else { return nil }
             takeVoteResponse(sender, granted: granted, now: now)
         case .readIndexRequest(let context):
-            takeReadIndexRequest(context: context, from: message.from, now: now)
+            takeReadIndexRequest(
+                context: context, message.readEvidence, from: message.from, now: now)
+        case .readIndexResponse(let context, nil) where message.readEvidence.isPoll:
+            takePollAnswer(context: context, message.readEvidence, from: message.from)
         case .readIndexResponse(let context, let index):
             takeReadIndexResponse(context: context, index: index)
         case .appendResponse, .heartbeatResponse, .snapshotResponse:
@@ -120,7 +126,7 @@ extension RaftCore {
         case .timeoutNow:
             return message.term > 0
         case .readIndexResponse(_, let index):
-            return (index ?? 0) <= limit
+            return (index ?? 0) <= limit && message.readEvidence.commitIndex <= limit
         case .preVoteResponse, .voteResponse, .readIndexRequest:
             return true
         }

@@ -65,6 +65,11 @@ public struct RaftCore: Sendable {
     /// only if a member has lost data that it acknowledged. The node must then stop, because it may
     /// hold the only copy of the committed entry.
     public internal(set) var contradictedIndex: RaftIndex?
+    /// The highest read index that the term's leader has returned. It is committed, but may be beyond `verifiedIndex`.
+    var announcedCommitIndex: RaftIndex = 0
+    var readPolls = RaftReadPolls()
+    /// When a heartbeat last reported entries in transit that this node lacks.
+    var lastTransitNotice: RaftInstant?
     /// The snapshot that the driver is installing.
     var installing: (index: RaftIndex, term: RaftTerm)?
     /// Whether the vote requests of this candidacy have been drained: there can be no answers before.

@@ -41,6 +41,9 @@ public struct RaftCoreConfiguration: Sendable {
     /// acknowledged. Such a member replicates the log, but never campaigns, grants a vote or counts
     /// toward a quorum. See `RaftCore.allowVoting()`.
     public var mayVote: Bool
+    /// The unacknowledged bytes of entries that may delay heartbeats to one peer. Further appends
+    /// use `RaftLane.bulk`. The default takes 100 ms at 10 Mbit/s.
+    package var controlByteCountMax: Int = 128 << 10
     /// A defect that tests of the simulator ask for, to see that it is found.
     package var plantedBug: RaftPlantedBug?
 

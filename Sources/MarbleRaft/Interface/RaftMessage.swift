@@ -16,6 +16,10 @@ public struct RaftMessage: Equatable, Sendable {
     /// The index through which enough full replicas have the log that a witness may discard it. Set
     /// only in heartbeats to witnesses.
     public var releasedIndex: RaftIndex
+    /// The last unacknowledged entry on the bulk lane to the receiver; 0 for none. Set only in heartbeats.
+    package var transitIndex: RaftIndex = 0
+    /// Set only in read index requests and responses.
+    package var readEvidence: RaftReadEvidence = RaftReadEvidence()
 
     /// Creates a message.
     public init(
@@ -70,5 +74,22 @@ public struct RaftMessage: Equatable, Sendable {
         /// Answers a read index request. A nil index means that the request was rejected and can be
         /// retried.
         case readIndexResponse(context: UInt64, index: RaftIndex?)
+    }
+}
+
+/// What a read index request or response contributes to a quorum. Without it, a follower's read
+/// is still correct, but takes two round trips.
+package struct RaftReadEvidence: Equatable, Sendable {
+    /// Whether the sender may vote, so that the message's term counts toward a quorum.
+    package var isCounted: Bool
+    /// Whether the requester collects the quorum itself.
+    package var isPoll: Bool
+    /// In a leader's answer to a poll, its commit index, which no quorum has confirmed yet; otherwise 0.
+    package var commitIndex: RaftIndex
+
+    package init(isCounted: Bool = false, isPoll: Bool = false, commitIndex: RaftIndex = 0) {
+        self.isCounted = isCounted
+        self.isPoll = isPoll
+        self.commitIndex = commitIndex
     }
 }

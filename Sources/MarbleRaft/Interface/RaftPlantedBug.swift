@@ -6,4 +6,6 @@ package enum RaftPlantedBug: Equatable, Sendable {
     case commitsOlderTermByCount
     /// Changes the voters at once, without a joint membership (breaks section 6).
     case changesVotersAtOnce
+    /// Takes a follower and its leader for a quorum of any membership (breaks thesis, section 6.4).
+    case readsWithoutQuorum
 }

@@ -39,10 +39,27 @@ struct RaftPeer: Sendable {
     /// Whether an append without entries is worth sending for what it says of the commit index.
     var owesCommitNotice = false
     var inFlight = RaftByteWindow()
+    var link = RaftPeerLink()
+    var bulk = BulkLane()
     /// The snapshot that the peer was offered, and how often it has failed to install it.
     var offeredSnapshot: (index: RaftIndex, term: RaftTerm, failureCount: Int)?
 
+    /// This leader's use of `RaftLane.bulk`.
+    struct BulkLane: Sendable {
+        /// The last entry that was routed to the lane. Appends follow it there until it is acknowledged.
+        var lastIndex: RaftIndex = 0
+        /// Until then, small appends use the lane too.
+        var keptUntil = RaftInstant(nanoseconds: 0)
+        /// From then on, entries that are still unacknowledged may have been lost.
+        var probeAt = RaftInstant(nanoseconds: 0)
+    }
+
     var isElector: Bool { isVoter || isOutgoingVoter }
+
+    /// The last unacknowledged entry that heartbeats can overtake; 0 for none.
+    var transitIndex: RaftIndex {
+        state == .replicate && matchIndex < bulk.lastIndex ? bulk.lastIndex : 0
+    }
 
     /// Whether the peer needs a snapshot, and hasn't been offered one.
     var awaitsSnapshot: Bool { state == .snapshot && offeredSnapshot == nil }
@@ -63,6 +80,7 @@ struct RaftPeer: Sendable {
         offeredCommitIndex = 0
         sentCommitIndex = 0
         owesCommitNotice = false
+        bulk = BulkLane()
         becomeProbe(nextIndex: nextIndex)
     }
 

@@ -39,9 +39,21 @@ struct PendingReads {
     }
 
     var nextDeadline: RaftInstant? {
-        let next = rounds.lazy.map { min($0.retryAt, $0.deadline) }.min()
+        var next = rounds.lazy.map { min($0.retryAt, $0.deadline) }.min()
+        if !gathered.isEmpty { next = next.map { min($0, nextIssue) } }
         return confirmed.isEmpty ? next : min(next ?? applyDeadline, applyDeadline)
     }
+
+    /// When a follower may add a request to those that are unanswered. The pause grows with their
+    /// number, so that a silent leader doesn't get hundreds.
+    private var nextIssue: RaftInstant {
+        let pause = rounds.count < Self.promptRoundCountMax ? Self.issueInterval : retryInterval
+        return rounds.last?.issuedAt.advanced(by: pause) ?? RaftInstant(nanoseconds: 0)
+    }
+
+    private static let issueInterval: Duration = .milliseconds(5)
+    /// Enough for a round trip of 400 ms.
+    private static let promptRoundCountMax: Int = 80
 
     mutating func add(_ completion: @escaping Completion) {
         gathered.append(completion)
@@ -50,11 +62,8 @@ struct PendingReads {
     /// Asks once for all reads that have gathered.
     mutating func issue(now: RaftInstant, core: inout RaftCore) {
         guard !gathered.isEmpty else { return }
-        // A busy leader gets fewer requests, each for more reads. Requests that may be lost hold nothing up.
-        guard
-            core.role == .leader || rounds.count < 2
-                || rounds[0].issuedAt.advanced(by: retryInterval) <= now
-        else { return }
+        // A busy leader gets fewer requests, each for more reads. A distant one delays them only briefly.
+        guard core.role == .leader || rounds.count < 2 || nextIssue <= now else { return }
         let context = nextContext
         nextContext &+= 1
         rounds.append(
@@ -79,8 +88,8 @@ struct PendingReads {
         }
     }
 
-    /// - Parameter isApplying: the state machine is at work: however long that takes, it gets further.
-    mutating func expire(now: RaftInstant, isApplying: Bool, core: inout RaftCore) {
+    /// - Parameter isProgressing: entries are being received or applied, which may take any time.
+    mutating func expire(now: RaftInstant, isProgressing: Bool, core: inout RaftCore) {
         var position = 0
         while position < rounds.count {
             if rounds[position].deadline <= now {
@@ -94,7 +103,7 @@ struct PendingReads {
             }
             position += 1
         }
-        if isApplying { applyDeadline = now.advanced(by: timeout) }
+        if isProgressing { applyDeadline = now.advanced(by: timeout) }
         guard applyDeadline <= now, !confirmed.isEmpty else { return }
         let late = confirmed
         confirmed = []

@@ -49,6 +49,7 @@ extension RaftDriver {
 
     /// A node that hangs shouldn't lead.
     func noteStall() {
+        if applying == nil, applyWaitsSince != nil, isReceivingLinkedEntry { applyWaitsSince = now }
         let waits = [writeWaitsSince, applyWaitsSince].compactMap(\.self)
         let hasStalled = waits.contains { $0.advanced(by: stallLimit) <= now }
         guard hasStalled != isStalled else { return }
@@ -103,11 +104,45 @@ extension RaftDriver {
     }
 
     private func ship(_ entries: [RaftEntry], for send: RaftSend, through last: RaftIndex) {
-        guard let message = core.appendMessage(for: send, through: last) else { return }
-        outboxes[send.to]?.messages.append(message)
-        outboxes[send.to]?.entries.append(contentsOf: entries)
         let byteCount = entries.reduce(0) { $0 + $1.payload.readableBytes }
+        guard let route = core.route(send, through: last, byteCount: byteCount, now: now) else {
+            return
+        }
+        if route.omitsEntries { return ship([], for: send, through: send.previousIndex) }
+        guard let message = core.appendMessage(for: send, through: last) else { return }
+        switch route.lane {
+        case .control:
+            outboxes[send.to]?.messages.append(message)
+            outboxes[send.to]?.entries.append(contentsOf: entries)
+        case .bulk:
+            if let repeated = route.repeated { repeatOnBulkLane(repeated) }
+            // One message per append, so that the peer stores each while the next is in transit.
+            let batch = RaftBatch(messages: [message], entries: entries, lane: .bulk)
+            guard ports.send(batch, to: send.to) else {
+                return core.sendFailed(to: send.to, ticket: send.ticket)
+            }
+        }
         core.didSend(to: send.to, ticket: send.ticket, through: last, byteCount: byteCount)
+    }
+
+    /// Entries that have left memory aren't repeated. At worst, the peer then rejects the next append.
+    private func repeatOnBulkLane(_ send: RaftSend) {
+        var entries: [RaftEntry] = []
+        guard tail.copy(send.first, through: send.last, byteCountMax: .max, into: &entries) != nil,
+            let message = core.appendMessage(for: send, through: send.last)
+        else { return }
+        _ = ports.send(RaftBatch(messages: [message], entries: entries, lane: .bulk), to: send.to)
+    }
+
+    /// Whether entries that this node lacks are on their way, and it can store them.
+    func isReceivingEntries(now: RaftInstant) -> Bool {
+        core.isReceivingEntries(now: now) && isDiskKeepingUp && !isSpaceLow
+    }
+
+    /// Whether the next entry to apply waits for a shard whose entries are on their way.
+    var isReceivingLinkedEntry: Bool {
+        guard let shard = awaitedLink?.shard, shards.indices.contains(shard) else { return false }
+        return shards[shard].isReceivingEntries(now: now)
     }
 
     // MARK: Apply
@@ -188,9 +223,10 @@ extension RaftDriver {
         {
             return true
         }
-        guard let log = shard?.core else { return false }
-        return link.index < log.firstIndex
-            || custody.hasGivenUp(on: link.shard, lastIndex: log.lastIndex)
+        guard let shard else { return false }
+        return link.index < shard.core.firstIndex
+            || custody.hasGivenUp(on: link.shard, lastIndex: shard.core.lastIndex)
+                && !shard.isReceivingEntries(now: now)
     }
 
     /// Whether this shard's log has an entry.

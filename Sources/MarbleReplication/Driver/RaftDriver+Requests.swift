@@ -164,6 +164,16 @@ extension RaftDriver {
         core.peerReachable(peer)
     }
 
+    /// The link to a peer has been measured.
+    package func setLink(_ estimate: RaftLinkEstimate, to peer: RaftNodeID) {
+        core.setLink(estimate, to: peer)
+    }
+
+    /// About how many bytes of this leader's log a member has yet to acknowledge.
+    package func unacknowledgedByteCount(of member: RaftNodeID) -> Int {
+        tail.byteCount(after: core.progress(of: member)?.matchIndex ?? 0)
+    }
+
     /// Every other member knows this node by its data directory, or not at all: it may vote.
     package func allowVoting(hastensElection: Bool = true, now: RaftInstant) {
         self.now = now

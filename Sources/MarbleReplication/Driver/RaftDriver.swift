@@ -260,7 +260,9 @@ package final class RaftDriver {
         if let deadline = proposals.deadline, deadline <= now {
             proposals.failAll(Self.lostLeadership)
         }
-        reads.expire(now: now, isApplying: applying != nil, core: &core)
+        let isProgressing =
+            applying != nil || isReceivingEntries(now: now) || isReceivingLinkedEntry
+        reads.expire(now: now, isProgressing: isProgressing, core: &core)
         if let retryAt = readRetryAt, retryAt <= now { readRetryAt = nil }
         noteStall()
         noteCommitWait()

@@ -34,7 +34,13 @@ package struct RaftBatch: Sendable {
     package var messages: [RaftMessage]
     /// The entries of all append requests of the batch, one after the other.
     package var entries: [RaftEntry]
-    package init(messages: [RaftMessage] = [], entries: [RaftEntry] = []) {
+    /// The connection that should carry the batch. With only one connection, all batches use it in order.
+    package var lane: RaftLane
+
+    package init(
+        messages: [RaftMessage] = [], entries: [RaftEntry] = [], lane: RaftLane = .control
+    ) {
+        self.lane = lane
         self.messages = messages
         self.entries = entries
     }

@@ -19,6 +19,8 @@ package struct MemberSettings: Sendable {
     package var leaderPriority: UInt64 = 0
     /// The node's zone; empty for none.
     package var zone: String = ""
+    /// The zone in which leaders are preferred; empty for none.
+    package var leaderZone: String = ""
     /// Further addresses at which peers reach the node.
     package var addresses: [String] = []
 

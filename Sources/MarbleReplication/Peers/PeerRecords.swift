@@ -66,7 +66,8 @@ package struct PeerRecords: Sendable {
     package private(set) var secondClusterPeers: Set<RaftNodeID> = []
     /// Where clients reach each peer, as it says; empty where that is its endpoint.
     package private(set) var clientEndpoints: [RaftNodeID: String] = [:]
-    package private(set) var priorities: [RaftNodeID: UInt64] = [:]
+    /// Each peer's zone and leader settings, from its latest greeting.
+    package private(set) var preferences: [RaftNodeID: LeaderPreference] = [:]
     /// This node's own.
     package var leaderPriority: UInt64
     /// The features that all members have; those that weren't heard of yet count as having none.
@@ -366,6 +367,7 @@ package struct PeerRecords: Sendable {
         hello.earlierStarts = identity.starts.filter { $0 != start }
         hello.clientEndpoint = settings.clientEndpoint
         hello.zone = settings.zone
+        hello.leaderZone = settings.leaderZone
         hello.addresses = settings.addresses
         return hello
     }
@@ -417,7 +419,7 @@ package struct PeerRecords: Sendable {
         if answer.hasTakenPart { hasMetCluster = true }
         endpoints[peer] = endpoint
         clientEndpoints[peer] = answer.clientEndpoint
-        priorities[peer] = answer.leaderPriority
+        preferences[peer] = LeaderPreference(answer)
         identity.peerRecords[String(peer), default: .init()].features = answer.features
         let own = VotingEligibility.Own(hello: hello, term: core.term, lastIndex: core.lastIndex)
         eligibility.answered(by: peer, answer, own: own)
@@ -497,7 +499,7 @@ package struct PeerRecords: Sendable {
             }
         }
         record.features = caller.features
-        priorities[peer] = caller.leaderPriority
+        preferences[peer] = LeaderPreference(caller)
         identity.peerRecords[String(peer)] = record
         return reply
     }

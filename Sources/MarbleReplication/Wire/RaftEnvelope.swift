@@ -57,6 +57,7 @@ package struct RaftEnvelope: Sendable {
         writer.flag(20, hello.hasTakenPart)
         writer.string(21, hello.zone)
         for address in hello.addresses { writer.element(22, address) }
+        writer.string(23, hello.leaderZone)
         return writer.buffer
     }
 
@@ -84,6 +85,10 @@ package struct RaftEnvelope: Sendable {
         }
         writer.unsigned(15, message.isImpaired ? 1 : 0)
         writer.unsigned(16, message.releasedIndex)
+        writer.unsigned(17, message.transitIndex)
+        writer.unsigned(18, message.readEvidence.isCounted ? 1 : 0)
+        writer.unsigned(19, message.readEvidence.isPoll ? 1 : 0)
+        writer.unsigned(20, message.readEvidence.commitIndex)
         return writer.buffer
     }
 
@@ -150,6 +155,7 @@ package struct RaftEnvelope: Sendable {
             case 20: hello.hasTakenPart = try reader.unsigned(type) != 0
             case 21: hello.zone = try reader.string(type)
             case 22: hello.addresses.append(try reader.string(type))
+            case 23: hello.leaderZone = try reader.string(type)
             default: try reader.skip(type)
             }
         }
@@ -204,6 +210,10 @@ package struct RaftEnvelope: Sendable {
             case 14: fields.termRuns.append(try decodeRun(memory, try reader.range(type)))
             case 15: message.isImpaired = try reader.unsigned(type) != 0
             case 16: message.releasedIndex = try reader.unsigned(type)
+            case 17: message.transitIndex = try reader.unsigned(type)
+            case 18: message.readEvidence.isCounted = try reader.unsigned(type) != 0
+            case 19: message.readEvidence.isPoll = try reader.unsigned(type) != 0
+            case 20: message.readEvidence.commitIndex = try reader.unsigned(type)
             default: try reader.skip(type)
             }
         }

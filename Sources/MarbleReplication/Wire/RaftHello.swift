@@ -40,6 +40,8 @@ package struct RaftHello: Sendable, Equatable {
     package var zone: String = ""
     /// Further addresses at which the sender is reached, besides its endpoint.
     package var addresses: [String] = []
+    /// The zone in which the sender's settings prefer leaders; empty for none.
+    package var leaderZone: String = ""
 
     package init(clusterID: String, nodeID: RaftNodeID, endpoint: String, incarnation: UInt64) {
         self.clusterID = clusterID

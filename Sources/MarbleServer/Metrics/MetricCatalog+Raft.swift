@@ -9,6 +9,9 @@ extension MetricCatalog {
             "raft_bytes_sent", by: "peer",
             meaning: "Bytes of Raft messages and entries sent to a peer."),
         counter(
+            "raft_bulk_bytes_sent", by: "peer",
+            meaning: "The part of `raft_bytes_sent` that used the connection for large entries."),
+        counter(
             "raft_bytes_received", by: "peer",
             meaning: "Bytes of Raft messages and entries received from a peer."),
         counter(

@@ -12,6 +12,7 @@ final class DriverFixture {
         var writes: [RaftLogWrite] = []
         var reads: [RaftLogRead] = []
         var sent: [(message: RaftMessage, entries: [RaftEntry])] = []
+        var batches: [RaftBatch] = []
         var applying: [RaftEntry]?
         var snapshots: [RaftIndex] = []
         var checkpoints: [RaftIndex] = []
@@ -21,6 +22,7 @@ final class DriverFixture {
         func read(_ read: RaftLogRead) { reads.append(read) }
         func send(_ batch: RaftBatch, to peer: RaftNodeID) -> Bool {
             for message in batch.messages { sent.append((message, batch.entries)) }
+            batches.append(batch)
             return true
         }
         func apply(_ entries: [RaftEntry], through: RaftIndex) { applying = entries }
