@@ -56,6 +56,12 @@ struct MarbleSim: AsyncParsableCommand {
     )
     var stale = false
 
+    @Flag(
+        help:
+            "Write large entries over slow links instead of injecting faults, in every run instead of one run in 16."
+    )
+    var load = false
+
     @Flag(help: "Simulate the validation of concurrent transactions instead of a cluster.")
     var commits = false
 
@@ -99,6 +105,9 @@ struct MarbleSim: AsyncParsableCommand {
         }
         guard !commits || plant == nil && !outcomesOnly && !database && !stale && !verbose else {
             throw ValidationError("--commits accepts only --seed, --seeds, --steps and --duration")
+        }
+        guard !load || !commits && !shards && !database else {
+            throw ValidationError("--load can't be combined with --commits, --shards or --database")
         }
         try validatePlacementOptions()
         guard !shards || !outcomesOnly && !database && !stale && !commits else {
@@ -147,6 +156,7 @@ struct MarbleSim: AsyncParsableCommand {
             jobCount: verbose ? 1 : jobs)
         batch.hasDatabase = database
         batch.readsStale = stale
+        batch.isLoadOnly = load
         let isVerbose = verbose
         if let duration {
             batch.deadline = .now + .seconds(duration)

@@ -21,6 +21,7 @@ package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
         case linearizableHistory = "the client history is linearizable"
         case wholeMessagesAreRead = "intact messages are decoded"
         case progress = "progress after healing"
+        case loadIsHarmless = "load causes no election, retransmission or failed call"
         case callsAreAnswered = "every call is answered"
         case recovery = "a node restarts from the contents of its disk"
         case wholeBatches = "a batch is visible whole or not at all"

@@ -8,4 +8,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case commitsOlderTermByCount = "commits-older-term-by-count"
     /// Voters change at once, though majorities before and after needn't overlap.
     case changesVotersAtOnce = "changes-voters-at-once"
+    /// A follower and its leader confirm a read, whether or not they are a quorum.
+    case readsWithoutQuorum = "reads-without-quorum"
+    /// Heartbeats queue behind large entries.
+    case singleLane = "single-lane"
 }

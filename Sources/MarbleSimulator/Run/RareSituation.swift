@@ -17,6 +17,11 @@ package enum RareSituation: String, CaseIterable, Sendable {
     case snapshotOnDemand = "a durable state machine's snapshot created for a peer"
     case messageRefused = "a truncated message refused"
     case readForwarded = "a follower's read"
+    case readPolled = "a leader answers a follower that polls the voters"
+    case heartbeatOvertakes = "a heartbeat overtakes entries"
+    case entryOutlastsTimeout = "an entry in transit for longer than any election timeout"
+    case pathFailover = "a message waits because a path went silent"
+    case pathHealed = "a message uses a path that has healed"
     case changeInherited = "a leader finds a joint membership"
     case changeRolledBack = "a membership change rolled back"
     case leaderRemoved = "a leader removes itself"
@@ -42,6 +47,7 @@ extension Simulation {
         case .timeoutNow:
             if node(message.from).process?.driver.core.isImpaired == true { meet(.impairedLeader) }
         case .readIndexRequest: meet(.readForwarded)
+        case .readIndexResponse: if message.readEvidence.commitIndex > 0 { meet(.readPolled) }
         default: break
         }
     }

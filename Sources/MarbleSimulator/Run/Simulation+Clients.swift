@@ -69,9 +69,7 @@ extension Simulation {
         clients[client].openCount = count
         clients[client].tokens = firstToken..<firstToken + UInt64(count)
         let payloads = (0..<UInt64(count)).map { offset in
-            CommandPayload.make(
-                token: firstToken + offset,
-                fillByteCount: Int(clientRandom.next(below: profile.payloadByteCountMax + 1)))
+            CommandPayload.make(token: firstToken + offset, fillByteCount: drawFillByteCount())
         }
         process.driver.propose(
             payloads, owner: inbox, firstToken: firstToken, now: instant(on: node))
@@ -93,6 +91,7 @@ extension Simulation {
                     }
                 case .failed(let tokens, let code):
                     checker.failed(tokens, code)
+                    report(disruption: load?.disruption(failing: tokens, code))
                     for token in tokens where checker.proposals[token] == .refused {
                         history.refused(token)
                     }
@@ -116,6 +115,9 @@ extension Simulation {
 
     private func readEnded(_ read: ReadOperation, _ result: Result<RaftIndex, RaftError>) {
         openCalls.end(.read(client: read.client, operation: read.operation))
+        if case .failure(let error) = result {
+            report(disruption: load?.disruption(failing: read, error))
+        }
         if case .success(let index) = result, let process = node(read.node).process {
             counts.answeredReads += 1
             let appliedIndex = process.appliedThrough

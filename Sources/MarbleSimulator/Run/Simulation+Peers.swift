@@ -191,6 +191,8 @@ extension Simulation {
             process.links[peer]?.pause = SimulatedLink.shortestPause
             process.ports.reachable.insert(peer)
             process.driver.peerReachable(peer, now: instant(on: node))
+            if let estimate = links.estimate { process.driver.setLink(estimate, to: peer) }
+            linkQueues.reset(from: node.id, to: peer)
             settleWithPeers(node)
         }
     }

@@ -62,8 +62,11 @@ extension Simulation {
         case .votesTwice: core.plantedBug = .votesTwice
         case .commitsOlderTermByCount: core.plantedBug = .commitsOlderTermByCount
         case .changesVotersAtOnce: core.plantedBug = .changesVotersAtOnce
-        case .acknowledgesBeforeSync, nil: break
+        case .readsWithoutQuorum: core.plantedBug = .readsWithoutQuorum
+        case .acknowledgesBeforeSync, .singleLane, nil: break
         }
+        core.controlByteCountMax = links.controlByteCountMax
+        if links.isLoadOnly { core.inFlightByteCountMax = 16 << 10 }
         var driver = RaftDriver.Configuration(
             core: core, snapshotDistance: profile.snapshotDistance,
             trailingEntryCount: profile.trailingEntryCount)
@@ -158,6 +161,7 @@ extension Simulation {
                 checker.sends(message, term: process.driver.core.term)
                 countRare(message)
             }
+            report(disruption: load?.disruption(in: batch, to: peer))
             send(batch, over: process.links[peer])
         case .apply(let entries, let through):
             observeCommit(node, process)
@@ -182,6 +186,7 @@ extension Simulation {
         case .roleChanged(let role, let term, let leader):
             note("node \(node.id) is \(role) in term \(term), leader \(leader ?? 0)")
             countRare(node, process.driver.core)
+            if load != nil { report(disruption: "node \(node.id) becomes \(role) in term \(term)") }
             guard role == .leader else { return checker.doesNotLead(node.id) }
             counts.elections += 1
             lastLeader = node.id
@@ -195,8 +200,9 @@ extension Simulation {
             let delay = network.delay(from: attempt.node, to: attempt.peer)
         else { return }
         let message = WireMessage(batch)
+        let queued = queueDelay(of: batch, from: attempt.node, to: attempt.peer)
         func deliver(_ message: WireMessage, in delay: VirtualNanoseconds) {
-            schedule(.deliver(message, attempt, incarnation: incarnation), in: delay)
+            schedule(.deliver(message, attempt, incarnation: incarnation), in: queued + delay)
         }
         deliver(network.cut(message) ?? message, in: delay)
         guard network.doubles(), let second = network.delay(from: attempt.node, to: attempt.peer)

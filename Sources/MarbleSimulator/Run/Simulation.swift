@@ -13,6 +13,10 @@ package final class Simulation {
 
     let configuration: SimulationConfiguration
     let profile: FaultProfile
+    let links: LinkProfile
+    var linkQueues: LinkQueues
+    /// Set while a run without faults is under load.
+    var load: LoadChecker?
     var now: VirtualNanoseconds = 0
     var step = 0
     var queue = EventQueue<SimulationEvent>()
@@ -59,8 +63,10 @@ package final class Simulation {
         self.configuration = configuration
         var random = SplitMix64(seed: configuration.seed)
         var profileRandom = random.split()
-        profile = FaultProfile(
-            random: &profileRandom, hasDatabase: configuration.hasDatabase)
+        var profile = FaultProfile(random: &profileRandom, hasDatabase: configuration.hasDatabase)
+        links = LinkProfile(random: &profileRandom, configuration: configuration, faults: &profile)
+        linkQueues = LinkQueues(links, roundTrip: 2 * profile.delayMin)
+        self.profile = profile
         network = VirtualNetwork(
             nodeCount: configuration.nodeCount + Self.joinCountMax, profile: profile,
             random: random.split())
@@ -103,8 +109,12 @@ package final class Simulation {
         for client in clients.indices {
             schedule(.clientStart(client: client), in: .milliseconds(50))
         }
-        schedule(.fault, in: .milliseconds(100))
-        while step < configuration.stepCount, checker.violation == nil { runStep() }
+        if !links.isLoadOnly { schedule(.fault, in: .milliseconds(100)) }
+        while step < configuration.stepCount, checker.violation == nil {
+            runStep()
+            beginLoadIfDue()
+        }
+        load = nil
         if checker.violation == nil { heal() }
         return report()
     }

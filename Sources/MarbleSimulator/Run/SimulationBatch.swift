@@ -8,6 +8,7 @@ package struct SimulationBatch: Sendable {
     package var checksOutcomesOnly: Bool
     package var hasDatabase = false
     package var readsStale = false
+    package var isLoadOnly = false
     package var jobCount: Int
     /// No further run is begun after it.
     package var deadline: ContinuousClock.Instant?
@@ -57,12 +58,13 @@ package struct SimulationBatch: Sendable {
                 guard begun < seedCount, result.failures.count < failureCountMax,
                     deadline.map({ .now < $0 }) ?? true
                 else { return }
-                let configuration = SimulationConfiguration(
+                var configuration = SimulationConfiguration(
                     seed: firstSeed &+ UInt64(begun), stepCount: stepCount, nodeCount: nodeCount,
                     plantedBug: plantedBug, checksOutcomesOnly: checksOutcomesOnly,
                     hasDatabase: hasDatabase, readsStale: readsStale)
+                configuration.isLoadOnly = isLoadOnly
                 begun += 1
-                group.addTask { simulate(configuration) }
+                group.addTask { [configuration] in simulate(configuration) }
             }
             for _ in 0..<jobCount { begin() }
             for await report in group {

@@ -14,6 +14,8 @@ package struct SimulationConfiguration: Sendable {
     package var hasDatabase: Bool
     /// Answers reads from whatever the asked node has applied, so that clients see the past.
     package var readsStale: Bool
+    /// Whether the run has large entries on slow links instead of faults in any case; else one of 16 runs does.
+    package var isLoadOnly: Bool = false
 
     package init(
         seed: UInt64, stepCount: Int, nodeCount: Int = 5, plantedBug: PlantedBug? = nil,
@@ -37,6 +39,7 @@ package struct SimulationConfiguration: Sendable {
         if checksOutcomesOnly { line += " --outcomes-only" }
         if hasDatabase { line += " --database" }
         if readsStale { line += " --stale" }
+        if isLoadOnly { line += " --load" }
         return line
     }
 }

@@ -18,6 +18,8 @@ import Testing
             case .acknowledgesBeforeSync: [.termNeverGoesBack, .acknowledgedIsDurable]
             case .commitsOlderTermByCount: [.commitOfOwnTerm]
             case .changesVotersAtOnce: [.oneLeaderATerm, .stateMachineSafety, .leaderCompleteness]
+            case .readsWithoutQuorum: [.linearizableReads, .linearizableHistory]
+            case .singleLane: [.loadIsHarmless]
             }
         let failure = try #require(
             result.failures.first { failure in

@@ -44,6 +44,18 @@ import Testing
         #expect(counts.rare[.startFromCheckpoint] != nil)
     }
 
+    @Test(arguments: [3, 5])
+    func `large entries on slow links disrupt nothing`(nodeCount: Int) async {
+        var batch = SimulationBatch(seedCount: 10, stepCount: 2000, nodeCount: nodeCount)
+        batch.isLoadOnly = true
+        let result = await batch.run()
+        #expect(result.failures.map(\.line) == [])
+        let expected: [RareSituation] = [
+            .heartbeatOvertakes, .entryOutlastsTimeout, .pathFailover, .pathHealed,
+        ]
+        #expect(expected.filter { result.counts.rare[$0] == nil } == [])
+    }
+
     @Test func `databases hold what their models say, whatever fails`() async {
         var batch = SimulationBatch(seedCount: 24, stepCount: 1500)
         batch.hasDatabase = true
