@@ -26,15 +26,22 @@ struct MissingStateFiles: Sendable {
             "files are missing or damaged; requesting them from the other nodes before starting",
             metadata: ["count": "\(files.count)", "first": "\(files.first?.name ?? "")"])
         let deadline = ContinuousClock.now + PeerDownload.patience
-        for file in files { await fetch(file, until: deadline) }
+        let peers = await download.nearestFirst(peers)
+        // Only cancellation ends this early, and the caller finds the files missing.
+        try? await ParallelFiles.run(files, window: download.window) { file, _ in
+            await fetch(file, from: peers, until: deadline)
+        }
     }
 
-    /// Fetches a file from the first node that has it.
+    /// Fetches a file from the nearest node that has it.
     func fetch(_ file: RaftStateFile) async {
-        await fetch(file, until: ContinuousClock.now + PeerDownload.patience)
+        let peers = await download.nearestFirst(peers.shuffled())
+        await fetch(file, from: peers, until: ContinuousClock.now + PeerDownload.patience)
     }
 
-    private func fetch(_ file: RaftStateFile, until deadline: ContinuousClock.Instant) async {
+    private func fetch(
+        _ file: RaftStateFile, from peers: [String], until deadline: ContinuousClock.Instant
+    ) async {
         do {
             let peer = try await PeerDownload.firstThatGives(of: peers, until: deadline) { peer in
                 try await download.fetch(file, of: stateMachine, from: peer)

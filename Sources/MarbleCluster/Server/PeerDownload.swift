@@ -11,11 +11,36 @@ struct PeerDownload: Sendable {
     /// Returns how long to wait after so many bytes have come.
     var pause: @Sendable (Int) -> Duration = { _ in .zero }
 
-    private static let partTimeMin = Duration.seconds(3)
+    private static let answerTimeMin = Duration.seconds(3)
+    /// A part of 1 MiB may share a slow link with other files and with entries.
+    private static let partTimeMin = Duration.seconds(60)
 
     /// How long other nodes are asked, which may just be starting.
     static let patience = Duration.seconds(30)
     private static let retryPause = Duration.milliseconds(500)
+
+    private var distances: PeerDistances { PeerDistances(zone: config.zone, transport: transport) }
+
+    /// How long a peer may take to answer a call that transfers no data.
+    private var answerTime: Duration { max(config.electionTimeout * 2, Self.answerTimeMin) }
+
+    /// How long a transfer may go without a complete part.
+    ///
+    /// On sockets, keepalive detects a peer that is gone within a few election timeouts, and counts every byte as progress; this
+    /// limit is only for a peer that runs but does not send. Other transports have no keepalive.
+    private var partTime: Duration {
+        transport.usesSockets ? max(answerTime, Self.partTimeMin) : answerTime
+    }
+
+    /// How many files are fetched at a time. Parts that share the link must each arrive within `partTime`.
+    var window: ParallelFiles.Window {
+        transport.usesSockets ? ParallelFiles.Window() : ParallelFiles.Window(partCountMax: 1)
+    }
+
+    /// The peers in the order in which they should be asked.
+    func nearestFirst(_ peers: [String]) async -> [String] {
+        await distances.nearestFirst(peers, within: answerTime)
+    }
 
     /// Asks peers in turn until `fetch` succeeds with one, which is returned. One that says `notFound` isn't asked again.
     static func firstThatGives(
@@ -52,7 +77,7 @@ struct PeerDownload: Sendable {
     ) async throws {
         let client = try transport.client(endpoint)
         let options = FlightCallOptions(metadata: FlightMetadata(clusterHeader: config.clusterID))
-        let limit = max(config.electionTimeout * 2, Self.partTimeMin)
+        let limit = partTime
         let (thread, pause) = (thread, pause)
         try await withProgress(every: limit, from: endpoint) { advanced in
             for try await part in try await client.doGet(ticket, options: options) {
@@ -94,7 +119,7 @@ struct PeerDownload: Sendable {
     /// Fetches a snapshot, from where an earlier try broke off, and the files that it names; then it counts.
     ///
     /// - Parameters:
-    ///   - replicas: other nodes that may have the files. They are asked first, as a leader has most to do.
+    ///   - replicas: other nodes that may have the files.
     ///   - received: is told the byte count of each part.
     func fetchSnapshot(
         _ name: SnapshotStore.Name, into snapshots: SnapshotStore,
@@ -114,27 +139,46 @@ struct PeerDownload: Sendable {
                 let files = try await thread.run {
                     try stateMachine.missingFiles(for: receiver.value.checkedSource())
                 }
-                var replicas = replicas
-                files: for file in files {
-                    for replica in replicas {
-                        do {
-                            try await fetch(
-                                file, of: stateMachine, from: replica, received: received)
-                            continue files
-                        } catch {
-                            // One that doesn't answer isn't waited for with each file.
-                            let answers = (error as? FlightError)?.code == .notFound
-                            if !answers { replicas.removeAll { $0 == replica } }
-                        }
-                    }
-                    try await fetch(file, of: stateMachine, from: endpoint, received: received)
-                }
+                try await fetch(
+                    files, of: stateMachine, from: endpoint, replicas: replicas, received: received)
             }
         } catch {
             try? await thread.run { receiver.value.close() }
             throw error
         }
         try await thread.run { try receiver.value.adopt() }
+    }
+
+    /// Fetches the files of a snapshot, each from the nearest node that has it. Equally near replicas take turns, and precede the
+    /// snapshot's sender, because a leader has the most work. If no node provides a file, the sender's error is thrown.
+    private func fetch(
+        _ files: [RaftStateFile], of stateMachine: any RaftFileStateMachine, from sender: String,
+        replicas: [String], received: @escaping @Sendable (Int) -> Void
+    ) async throws {
+        let tiers: [[String]] = NearestFirst.tiers(
+            replicas + [sender], distance: distances.distance(to:)
+        ).flatMap { tier in [tier.filter { $0 != sender }, tier.filter { $0 == sender }] }
+        // A replica that doesn't answer isn't waited for with each file.
+        let failed = NIOLockedValueBox<Set<String>>([])
+        try await ParallelFiles.run(files, window: window) { file, position in
+            var failure: (any Error)?
+            for peer in NearestFirst.rotated(tiers, turn: position)
+            where !failed.withLockedValue({ $0.contains(peer) }) {
+                do {
+                    return try await fetch(file, of: stateMachine, from: peer, received: received)
+                } catch {
+                    try Task.checkCancellation()
+                    let lacksFile: Bool = (error as? FlightError)?.code == .notFound
+                    if peer == sender {
+                        guard lacksFile else { throw error }
+                        failure = error
+                    } else if !lacksFile {
+                        failed.withLockedValue { _ = $0.insert(peer) }
+                    }
+                }
+            }
+            if let failure { throw failure }
+        }
     }
 
     /// Fetches a file that the state machine lacks, from where an earlier try broke off. Throws `notFound` if the peer
@@ -172,7 +216,7 @@ private struct SnapshotReceiving: @unchecked Sendable {
 }
 
 /// Runs `body`, and cancels it when it hasn't reported progress for `limit`. While a node fetches a
-/// snapshot it takes no entries and doesn't campaign, so it mustn't wait long for a machine that is gone.
+/// snapshot it takes no entries and doesn't campaign, so it mustn't wait forever.
 private func withProgress(
     every limit: Duration, from endpoint: String,
     _ body: @escaping @Sendable (_ advanced: @Sendable () -> Void) async throws -> Void

@@ -5,6 +5,8 @@ internal import NIOCore
 extension RaftServer {
     /// How long a proposal waits for a leader at least: a cluster's first election takes a while.
     private static let patienceMin = Duration.seconds(10)
+    /// A share of the slowest supported link, 10 Mbit/s.
+    private static let linkBytesPerSecondMin: Int = 256 << 10
     private static let pause = Duration.milliseconds(20)
 
     /// Proposes a command to whoever leads, and again while it certainly has had no effect. All nodes need a
@@ -72,7 +74,10 @@ extension RaftServer {
     ) async throws(RaftError) -> ByteBuffer {
         let client = try transport.client(endpoint)
         var options = FlightCallOptions(metadata: FlightMetadata(clusterHeader: config.clusterID))
-        options.timeout = max(config.electionTimeout * 3, .seconds(3))
+        // The payload crosses a link twice: to the leader, and from there to its followers.
+        options.timeout =
+            max(config.electionTimeout * 3, .seconds(3))
+            + .seconds(2 * payload.readableBytes / Self.linkBytesPerSecondMin)
         do throws(FlightError) {
             let results = try await client.doAction(
                 FlightAction(type: ForwardedProposal.action, body: payload), options: options)

@@ -300,9 +300,6 @@ public final class RaftServer: Sendable {
     /// Cheap and thread-safe.
     public var isWitness: Bool { group?.isWitness ?? false }
 
-    /// Where clients reach the other members that have a state, in the order of their IDs, as far as this node knows.
-    package var peerClientEndpoints: [Endpoint] { peers?.allClientEndpoints ?? [] }
-
     /// This node's ID; nil while the node isn't running. Cheap and thread-safe.
     public var nodeID: RaftNodeID? { peers?.nodeID }
 

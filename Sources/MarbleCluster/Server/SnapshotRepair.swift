@@ -31,6 +31,7 @@ struct SnapshotRepair: Sendable {
             """,
             metadata: ["error": "\(damage.message)"])
         let base = try await download.thread.run(logBase)
+        let peers = await download.nearestFirst(peers)
         do {
             let peer = try await PeerDownload.firstThatGives(of: peers) { peer in
                 try await fetch(from: peer, covering: base)

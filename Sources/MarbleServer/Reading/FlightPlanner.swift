@@ -54,14 +54,12 @@ struct FlightPlanner: Sendable {
         let parts = try database.parts(of: pinned, count: request.endpointCountMax)
         var info = try info(
             pinned, descriptor, at: locations, rowCount: await cluster.rowCount(of: pinned))
+        let (own, tiers) = (locations.filter { $0 == .reuseConnection }, locationTiers())
         info.endpoints = parts.enumerated().map { number, part in
-            // Each begins with another node, so that clients which take the first place use all of them.
-            let own = locations.filter { $0 == .reuseConnection }
-            let places = locations.filter { $0 != .reuseConnection }
-            let first = number % max(places.count, 1)
-            return FlightEndpoint(
+            // Each begins with another near node, so that clients which take the first place use all of them.
+            FlightEndpoint(
                 ticket: FlightTicket(part.json),
-                locations: own + places[first...] + places[..<first],
+                locations: own + NearestFirst.rotated(tiers, turn: number),
                 expiration: expiration)
         }
         return info
@@ -122,11 +120,19 @@ struct FlightPlanner: Sendable {
         }
         let (view, pool) = (router.directory.view, router.directory.pool)
         let everywhere = locations(for: context)
-        return ShardEndpoints.groups(of: demand.needed, countMax: request.endpointCountMax) {
-            let holders = view?.holders(of: $0) ?? []
+        func holders(of shard: Int) -> [RaftNodeID] {
+            let holders = view?.holders(of: shard) ?? []
             guard holders.isEmpty, let placements = pool?.placements else { return holders }
-            return placements[$0 % placements.count].replicas
-        }.map { shards, nodes in
+            return placements[shard % placements.count].replicas
+        }
+        return ShardEndpoints.groups(of: demand.needed, countMax: request.endpointCountMax) {
+            tiers(of: holders(of: $0)).first ?? []
+        }.map { shards, nearest in
+            let all = shards.shards.map(holders(of:))
+            let farther = (all.first ?? []).filter { node in
+                !nearest.contains(node) && all.allSatisfy { $0.contains(node) }
+            }
+            let nodes = nearest + tiers(of: farther).joined()
             let places = nodes.compactMap(location(of:))
             let own = everywhere.filter { $0 == .reuseConnection }
             return (restricted(to: shards), places.isEmpty ? everywhere : own + places, expiration)
@@ -172,19 +178,36 @@ struct FlightPlanner: Sendable {
             isOrdered: !request.isUnordered)
     }
 
-    /// Where a table can be read: at this node first, as every node answers any ticket.
+    /// Where a table can be read: at this node first, as every node answers any ticket, and then at the others, nearest first.
     ///
     /// A client that connected by another address than this node's (through NAT, a container's port, a
     /// forwarded one) may not be able to reach any node's address, so it is offered to reuse its connection
     /// before them.
     func locations(for context: FlightCallContext) -> [FlightLocation] {
         let own = configuration.advertisedEndpoint ?? configuration.endpoint
-        let raft = try? router.raft()
-        let others = raft?.peerClientEndpoints ?? []
-        let locations = ([own] + others).map(location(at:))
+        let locations = Array(locationTiers().joined())
         let authority = context.metadata.first(":authority") ?? ""
         let isKnownAddress = (try? Endpoint(authority))?.isSamePlace(as: own) ?? false
         return isKnownAddress ? locations : [.reuseConnection] + locations
+    }
+
+    /// The locations of the data nodes in groups of equal distance, beginning with this node's.
+    private func locationTiers() -> [[FlightLocation]] {
+        let others = (try? router.raft())?.otherReplicas ?? []
+        return tiers(of: [router.nodeID] + others).map { $0.compactMap(location(of:)) }
+    }
+
+    /// Groups nodes by their distance from this node, which stands in for the client that chose it.
+    private func tiers(of nodes: [RaftNodeID]) -> [[RaftNodeID]] {
+        guard let raft = try? router.raft() else { return [nodes] }
+        return NearestFirst.tiers(nodes) { node in
+            var distance: PeerDistance =
+                node == router.nodeID
+                ? PeerDistance(isInOwnZone: !configuration.zone.isEmpty) : raft.distance(to: node)
+            // Nodes of earlier releases are never measured, and still take their share of reads.
+            distance.roundTrip = distance.roundTrip ?? .zero
+            return distance
+        }
     }
 
     private func location(of node: RaftNodeID) -> FlightLocation? {
