@@ -87,7 +87,12 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
 
     func inputEnded() {
         hasInputEnded = true
-        if ending == nil { upstream?.endInput() }
+        guard ending == nil, let upstream else { return }
+        upstream.endInput()
+        // The leader's status can only be OK now, and waiting for it would cost a round trip.
+        guard resultCount > 0, replay.isAnswered, !isClientClosed, !isLeaderPaused else { return }
+        isClientClosed = true
+        client.finish(nil)
     }
 
     /// Passes nothing more on, and ends the stream with the error once the leader has answered what it was
@@ -105,6 +110,8 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
     }
 
     func clientClosed() {
+        // After a complete stream, the leader's call ends by itself.
+        guard !isClientClosed else { return }
         isClientClosed = true
         upstream?.cancel()
     }

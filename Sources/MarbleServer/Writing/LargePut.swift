@@ -14,7 +14,7 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
 
     /// Smaller batches are one entry.
     static let byteCountMin = 16 << 20
-    /// At most about so many bytes of it are proposed and not yet answered.
+    /// At most about so many bytes of it are proposed and not yet answered, in addition to the stream's `PutWindow`.
     private static let inFlightByteCountMax = 8 << 20
 
     static let noMemory = FlightError(
@@ -103,7 +103,8 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
     /// Makes the next part, unless too many bytes are proposed and not yet answered.
     private func cut() {
         guard !isCutting, let parts else { return }
-        guard inFlightByteCount < (budget.isSpent ? 1 : Self.inFlightByteCountMax) else { return }
+        let byteCountMax = Self.inFlightByteCountMax + put.window.allowanceByteCount
+        guard inFlightByteCount < (budget.isSpent ? 1 : byteCountMax) else { return }
         isCutting = true
         onThread {
             var parts = parts
@@ -153,6 +154,7 @@ final class LargePut: RaftProposalOwner, @unchecked Sendable {
     }
 
     private func applied(_ result: RaftProposalResult) {
+        put.committed(inFlight[result.token] ?? 0)
         answered(result.token)
         guard !isFailed, let batch else { return }
         if result.token == lastPart {

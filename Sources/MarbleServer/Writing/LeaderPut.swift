@@ -11,7 +11,7 @@ internal import NIOCore
 final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     // Sendable because Raft holds it as the proposals' owner; the state is only touched on the loop.
 
-    /// Reading pauses when so many bytes of one stream are proposed and not yet answered.
+    /// Reading pauses when so many bytes of one stream are proposed and not yet answered, in addition to its `PutWindow`.
     static let inFlightByteCountMax = 16 << 20
     static let inFlightCountMax = 8192
     /// The same number of bytes while the node's `WriteBudget` is spent.
@@ -51,6 +51,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     private var firstInFlight: UInt64
     private var inFlightCount = 0
     private var inFlightByteCount = 0
+    private(set) var window = PutWindow(now: .now())
     private var failure: (batch: UInt64, error: FlightError)?
     private var hasInputEnded = false
     private var isClosed = false
@@ -169,6 +170,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
         var text = ByteBuffer()
         var ends: [Int] = []
         if !isClosed { ends.reserveCapacity(results.count) }
+        let byteCountBefore = inFlightByteCount
         for result in results {
             answered(result.token)
             // A result behind a batch that failed has no PutResult: the stream ends before it.
@@ -186,10 +188,16 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
                 fail(result.token, FlightError(error))
             }
         }
+        committed(byteCountBefore - inFlightByteCount)
         replay?.answered(ends.count)
         send(text, ends: ends)
         if inFlightCount == 0, !isWritingLarge { writeHeld() }
         proceed()
+    }
+
+    /// Records bytes of the stream that have been committed.
+    func committed(_ byteCount: Int) {
+        window.committed(byteCount, now: .now(), roundTrip: raft.longestRoundTrip)
     }
 
     /// Sends the PutResults that lie behind each other in `text`.
@@ -244,14 +252,11 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
             isClosed = true
             return stream.finish(nil)
         }
-        let byteCountMax =
-            budget.isSpent ? Self.inFlightByteCountShare : Self.inFlightByteCountMax
+        let marks = window.watermarks(isBudgetSpent: budget.isSpent)
         let isFull =
-            isHolding || inFlightByteCount >= byteCountMax
-            || inFlightCount >= Self.inFlightCountMax
+            isHolding || inFlightByteCount >= marks.high || inFlightCount >= Self.inFlightCountMax
         let hasRoom =
-            !isHolding && inFlightByteCount < byteCountMax / 2
-            && inFlightCount < Self.inFlightCountMax / 2
+            !isHolding && inFlightByteCount < marks.low && inFlightCount < Self.inFlightCountMax / 2
         if !isPaused, isFull || failure != nil {
             isPaused = true
             stream.pauseReading()

@@ -16,6 +16,8 @@ struct LeaderWrites: Sendable {
 
     /// How long the leader reserves a read set for a commit that it has already received.
     private static let commitReservationDuration = Duration.seconds(60)
+    /// About `LeaderPut.inFlightByteCountMax`.
+    private static let partsInFlightMax: Int = 8
 
     /// Proposes a command that depends on no read, and waits for its outcome. Throws the error of a refused command.
     @discardableResult
@@ -51,16 +53,47 @@ struct LeaderWrites: Sendable {
                 reservation = try await reserve(commit.reads, for: Self.commitReservationDuration)
             }
             try database.checkApplied(against: commit.reads)
+            var earlier: [ByteBuffer] = []
             while true {
                 let part = try parts.next()
+                if !parts.isComplete { earlier.append(part) }
+                if parts.isComplete || earlier.count == Self.partsInFlightMax {
+                    try await propose(parts: earlier, in: sequence)
+                    earlier = []
+                }
                 if parts.isComplete {
                     return try await propose(
                         part, reading: commit.reads, &reservation, in: sequence)
                 }
-                try await propose(part, in: sequence)
             }
         }
     }
+
+    /// Proposes parts of a commit together, so that they share a round trip, and waits for all of them.
+    private func propose(parts: [ByteBuffer], in sequence: RaftProposalSequence) async throws {
+        let hasShards = hasShards
+        if hasShards { _ = try await shards.latch.enter(raft) }
+        defer { if hasShards { shards.latch.leave() } }
+        var unanswered: [GatedProposal] = []
+        var failure: (any Error)?
+        for (position, part) in parts.enumerated() where failure == nil {
+            let proposal = GatedProposal(part, gate: gate, raft: raft, sequence: sequence)
+            let request = CheckedWrites.Request(
+                payloads: [part], reads: nil, owner: proposal, sequence: sequence)
+            let awaitsVerdict: Bool = shards.checks.submit(request, to: raft)
+            if !awaitsVerdict { gate.submit(proposal.entry) }
+            unanswered.append(proposal)
+            // The next part could overtake one that waits for a verdict.
+            guard awaitsVerdict || position == parts.count - 1 else { continue }
+            for proposal in unanswered {
+                do { _ = try await proposal.receipt } catch { failure = failure ?? error }
+            }
+            unanswered = []
+        }
+        if let failure { throw failure }
+    }
+
+    private var hasShards: Bool { database.isDistributed || raft.shards?.pool != nil }
 
     private func commands(for commit: Commit) async throws -> CommitCommands {
         var spareIndexes: [UInt64] = []
@@ -100,7 +133,7 @@ struct LeaderWrites: Sendable {
         _ reservation: inout WriteGate.ReservationID?,
         in sequence: RaftProposalSequence
     ) async throws -> WriteReceipt {
-        let hasShards = database.isDistributed || raft.shards?.pool != nil
+        let hasShards = hasShards
         if hasShards { _ = try await shards.latch.enter(raft) }
         defer { if hasShards { shards.latch.leave() } }
         let proposal = GatedProposal(command, gate: gate, raft: raft, sequence: sequence)

@@ -41,6 +41,9 @@ final class PutReplay {
     /// Whether every message so far has been answered.
     var isCaughtUp: Bool { pending.isEmpty }
 
+    /// Whether the leader has answered the last message so far.
+    var isAnswered: Bool { pending.isEmpty && releasedCount == answeredCount }
+
     /// A stream that continues after the last answered batch; nil if messages that it needs have been released.
     var messages: [FlightData]? {
         guard releasedCount == answeredCount, let dictionaries else { return nil }
