@@ -37,8 +37,12 @@ package struct BackupJob: Sendable {
         try await outage.wait {
             try await LogFollower.check(LogArchive(directory), against: source, status)
         }
+        let endpoints = await source.nearestFirst(status.endpoints)
+        if let nearest = endpoints.first, nearest != status.endpoint {
+            notice("copying from \(nearest), which is nearer than \(status.endpoint)")
+        }
         let (name, manifest, newByteCount) = try await BackupTransfer(
-            directory: directory, endpoints: status.endpoints, source: source, byteRate: byteRate,
+            directory: directory, endpoints: endpoints, source: source, byteRate: byteRate,
             progress: progress
         ).run()
         await record(at: status.endpoints, notice)

@@ -25,7 +25,7 @@ package struct BackupSource: Sendable {
     private let configuration: FlightClientConfiguration
 
     /// A node that takes longer to connect, or to answer a call that needs no other node, counts as unreachable.
-    private static let timeLimit = Duration.seconds(3)
+    static let timeLimit = Duration.seconds(3)
 
     static let misunderstood = FlightError(
         .unimplemented,
@@ -46,6 +46,8 @@ package struct BackupSource: Sendable {
         (configuration.host, configuration.port) = (address.host, address.port)
         configuration.connectTimeout = Self.timeLimit
         configuration.setKeepalive(electionTimeout: .seconds(5))
+        // Sizes the windows by the link, and lets the node compress on a slow one.
+        configuration.link = FlightLinkOptions()
         return try await FlightClient.with(configuration, body)
     }
 

@@ -171,10 +171,12 @@ struct BackupTransfer {
         _ thread: BlockingThread, _ pace: inout TransferPace
     ) async throws {
         var last: Task<Void, any Error>?
+        var requests = FileRequests(files, from: client)
+        defer { requests.cancel() }
         do {
-            for file in files {
+            while let (file, parts) = try await requests.next() {
                 let received = ReceivedTableFile(file)
-                for try await part in try await client.doGet(.stateFile(file, at: 0)) {
+                for try await part in parts {
                     try received.append(part.dataBody)
                     try await pace.received(part.dataBody.readableBytes)
                 }
