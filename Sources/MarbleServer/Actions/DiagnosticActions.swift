@@ -29,6 +29,8 @@ struct DiagnosticActions: Sendable {
             shards[$0]
         }
         let settings = self.settings.current
+        let network = NetworkStatus(
+            zone: router.configuration.zone, root: groups[0], network: raft.transport.network)
         return JSONWriter.object { writer in
             writer.member("cluster_id", router.configuration.clusterID)
             writer.member("node_id", router.nodeID)
@@ -42,6 +44,8 @@ struct DiagnosticActions: Sendable {
                     writer.member(setting.rawValue, settings.value(of: setting))
                 }
             }
+            writer.key("network")
+            network.write(to: &writer)
             writer.key("groups")
             writer.array(groups) { Self.write($1, to: &$0) }
         }

@@ -33,7 +33,7 @@ struct ClusterExamination: Sendable {
     }
 
     var findings: [Finding] {
-        var findings = members + agreement
+        var findings = members + agreement + NetworkExamination(overview).findings
         if let shards = overview.shards {
             findings +=
                 ShardExamination(overview: overview, shards: shards, metrics: metrics).findings
@@ -98,7 +98,8 @@ struct ClusterExamination: Sendable {
             let values = statuses.compactMap { nodeID, status in value(status).map { (nodeID, $0) }
             }
             guard Set(values.map(\.1)).count > 1 else { return }
-            let list = values.map { "\($1) on node \($0)" }.joined(separator: ", ")
+            let list = values.map { "\($1.isEmpty ? "unset" : $1) on node \($0)" }
+                .joined(separator: ", ")
             findings.append(.warning("settings", "\(name) differs: \(list)", remedy))
         }
         compare("the version", "finish the upgrade, one node at a time") { $0.version }
@@ -108,6 +109,8 @@ struct ClusterExamination: Sendable {
                 case .shardReplicaCount:
                     "set the same value on all nodes; the cluster uses the highest among its live nodes, and drops replicas while those nodes are down"
                 case .repairDelay: "set the same value on all nodes; the cluster uses the leader's"
+                case .leaderZone:
+                    "set the same value on all nodes, and restart them one at a time; until then, leaders may be in any zone"
                 default: "set the same value on all nodes, and restart them one at a time"
                 }
             compare(setting, remedy) { $0.settings[setting] }

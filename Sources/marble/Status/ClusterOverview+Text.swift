@@ -33,7 +33,8 @@ extension ClusterOverview {
         }
         let lines = TextTable(rows: addingShardColumns(to: rows, after: "LAG")).lines
         let summaries = [spareText, shards?.summary, shards?.balance?.summary].compactMap(\.self)
-        return (["cluster \(clusterID)"] + lines + summaries + problems).joined(separator: "\n")
+        return [["cluster \(clusterID)"], lines, networkLines, summaries, problems].joined()
+            .joined(separator: "\n")
     }
 
     /// Inserts each node's number of shard leaders and its shard lag, if the cluster has shards, and its number of
@@ -114,6 +115,10 @@ extension ClusterOverview {
                 writer.member("last_index", status.lastIndex)
                 writer.member("lag", lag(status))
                 if isOwn(status, node.member) { shards?.writeMembers(of: status, to: &writer) }
+                if let network = status.network {
+                    writer.key("network")
+                    network.write(to: &writer)
+                }
                 writer.member("ready", status.isReady)
                 writer.key("reasons")
                 writer.object { writer in

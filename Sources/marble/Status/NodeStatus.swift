@@ -55,8 +55,10 @@ struct NodeStatus: Sendable {
     var version: String?
     /// Nil for nodes of earlier releases, which don't say the time.
     var clock: ClockOffset?
-    /// Those settings that should be the same on all nodes, as JSON has them.
+    /// Those settings that should be the same on all nodes, as JSON has them; empty if not set.
     var settings: [String: String] = [:]
+    /// Nil for nodes of releases that don't measure their links.
+    var network: NetworkStatus?
     var role: String
     var term: Int64
     var leader: Leader?
@@ -182,12 +184,14 @@ struct NodeStatus: Sendable {
         self.clusterID = clusterID
         self.nodeID = nodeID
         version = text["version"]?.stringValue
+        network = text["network"].map(NetworkStatus.init)
         isDistributed = text["distributed"]?.booleanValue == true
         for setting in text["settings"]?.members ?? [] {
             settings[setting.key] =
                 switch setting.value {
                 case .bool(let value): "\(value)"
                 case .integer(let value): "\(value)"
+                case .null: ""
                 default: setting.value.stringValue
                 }
         }
