@@ -1,7 +1,7 @@
 # What a person types here; each target installs what it needs (Scripts/setup.sh says what).
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build test test-all test-unit test-e2e test-partitioned package upgrade simulate mutants model sanitize fuzz chaos bench docs reference format clean
+.PHONY: help demo build test test-all test-unit test-e2e test-partitioned test-rdma package upgrade simulate mutants model sanitize fuzz chaos bench docs reference format clean
 
 help: ## show this
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1	/p' Makefile | expand -t 25
@@ -28,6 +28,9 @@ test-e2e: ## build, and run the end-to-end tests that ARGS='test_identity.py -k 
 TABLE_TESTS := tables writing reading streams changes types backups archived_log restarts leader_changes sql_transactions
 test-partitioned: ## build, and run the end-to-end tests of tables with their tables partitioned (ARGS=test_witness.py: those instead)
 	@MARBLE_TEST_PARTITIONED=1 Scripts/test.sh e2e -m 'not slow' --numprocesses 3 --dist loadfile $(or $(ARGS),$(TABLE_TESTS:%=test_%.py))
+
+test-rdma: ## build, and run three nodes over Soft-RoCE in emulated machines (Debian on x86-64; MARBLE_BIN=DIR: that build instead)
+	@Scripts/rdma.sh $(ARGS)
 
 package: ## build a Debian package and an archive for other Linux in .build/packages, and test them in a fresh Debian (DUCKDB=PATH: DuckDB's release library)
 	@Scripts/setup.sh package
@@ -64,13 +67,13 @@ fuzz: ## feed hostile bytes to all that takes bytes from outside, DURATION=60 se
 	@Scripts/setup.sh build
 	@DURATION=$(or $(DURATION),60) Scripts/fuzz.sh $(NAME)
 
-chaos: ## kill, freeze, cut off, replace, add and remove real nodes for DURATION=60 seconds, and check what clients saw (NODES=3 or 5 voters; GROW_TO=7 nodes, or 0; SEED: the same faults again); needs root
+chaos: ## kill, freeze, cut off, slow down, replace, add and remove real nodes for DURATION=60 seconds, and check what clients saw (NODES=3 or 5 voters; GROW_TO=7 nodes, or 0; PATHS=2 network paths, or 1; SEED: the same faults again); needs root
 	@Scripts/setup.sh chaos
 	swift build -c release --product marble
 	swift build -c release --product marble-bench
-	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) --grow-to $(or $(GROW_TO),7) $(if $(SEED),--seed $(SEED))
+	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) --grow-to $(or $(GROW_TO),7) --paths $(or $(PATHS),2) $(if $(SEED),--seed $(SEED))
 
-bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, partitions, sql, import, transactions, commit, latency or failover: only that; NAME=nodes: throughput by cluster size, needs root; ARGS=--help: options)
+bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, partitions, sql, import, transactions, commit, latency or failover: only that; NAME=wan: slow links and several paths; NAME=nodes: throughput by cluster size, needs root; ARGS=--help: options)
 	@Scripts/setup.sh bench
 	swift build -c release
 	@.venv/bin/python Benchmarks/run.py $(NAME) $(ARGS)

@@ -8,7 +8,8 @@
 #   Scripts/setup.sh test     all that, and the tools that tests call: curl, nghttp2, Prometheus, Chromium
 #   Scripts/setup.sh eslint   ESLint
 #   Scripts/setup.sh package  as for the demo, and what makes and checks Debian packages
-#   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2, nftables
+#   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2
+#   Scripts/setup.sh rdma     qemu, rdma-core, and Debian's kernel unpacked in .build/rdma
 #   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, PostgreSQL, g++
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -67,6 +68,7 @@ test_peers() {
     need curl command -v curl
     need nghttp2-client command -v h2load
     need prometheus command -v promtool
+    need iproute2 command -v ip
     need libedit2 header "/usr/lib/*/libedit.so.2"
     need chromium command -v chromium
     need chromium-driver command -v chromedriver
@@ -151,8 +153,47 @@ package_tools() {
 chaos_tools() {
     [ "$(uname)" = Linux ] || fail "nodes get networks of their own only on Linux"
     need iproute2 command -v ip
-    need nftables command -v nft
     install_missing
+}
+
+rdma_tools() {
+    [ "$(dpkg --print-architecture 2>/dev/null)" = amd64 ] || fail \
+        "the emulated machines run Debian's x86-64 kernel and this machine's programs: run this on Debian for x86-64"
+    need qemu-system-x86 command -v qemu-system-x86_64
+    need busybox command -v busybox
+    need kmod test -x /sbin/depmod
+    need iproute2 command -v rdma
+    need openssl command -v openssl
+    need libibverbs-dev test -e /usr/include/infiniband/verbs.h
+    need librdmacm-dev test -e /usr/include/rdma/rdma_cma.h
+    need ibverbs-providers test -e /etc/libibverbs.d/rxe.driver
+    install_missing
+}
+
+# The kernel is unpacked, not installed.
+rdma_kernel() {
+    local folder=.build/rdma/kernel
+    [ ! -e $folder/complete ] || return 0
+    rm -rf $folder
+    mkdir -p $folder
+    if ! download_kernel $folder 2>/dev/null; then
+        # The package lists are absent, or name a kernel that has been replaced.
+        if [ "$(id -u)" -eq 0 ]; then apt-get update -qq; else sudo apt-get update -qq; fi
+        download_kernel $folder || fail "can't download the kernel that Debian's linux-image-amd64 depends on"
+    fi
+    dpkg-deb --extract $folder/*.deb $folder
+    rm $folder/*.deb
+    [ -e $folder/lib ] || ln -s usr/lib $folder/lib
+    /sbin/depmod --basedir $folder "$(basename $folder/lib/modules/*)"
+    touch $folder/complete
+}
+
+download_kernel() {
+    local package
+    package=$(LC_ALL=C apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: \(linux-image-.*\)/\1/p')
+    [ -n "$package" ] || return 1
+    say "downloading $package"
+    (cd "$1" && apt-get download -qq "$package")
 }
 
 case "${1:-}" in
@@ -191,6 +232,10 @@ chaos)
     Scripts/duckdb.sh
     chaos_tools
     ;;
+rdma)
+    rdma_tools
+    rdma_kernel
+    ;;
 bench)
     build_tools
     python_environment demo test bench
@@ -198,7 +243,7 @@ bench)
     peers
     ;;
 *)
-    sed -n '2,12s/^# \{0,1\}//p' "$0"
+    sed -n '2,13s/^# \{0,1\}//p' "$0"
     exit 2
     ;;
 esac

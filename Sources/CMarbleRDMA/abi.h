@@ -1,5 +1,5 @@
 // The part of the stable ABI of libibverbs.so.1 and librdmacm.so.1 that the shim uses, so that building requires no RDMA
-// headers. Each name is that of rdma-core with the prefix `abi_`. Scripts/rdma/abi_check.c compares every declaration with
+// headers. Each name is that of rdma-core with the prefix `abi_`. Tests/RDMA/abi_check.c compares every declaration with
 // rdma-core's headers.
 //
 // A structure that the libraries allocate is declared only up to the last member in use.
