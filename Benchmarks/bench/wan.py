@@ -119,12 +119,12 @@ class Scenarios:
         self._tcp = TCPSettings(options.congestion_control)
 
     @contextlib.contextmanager
-    def _cluster(self, kind: type[Side], paths: int = 1, tcp: TCPSettings | None = None) -> Iterator[Side]:
+    def _cluster(self, kind: type[Side], link: Link, paths: int = 1, tcp: TCPSettings | None = None) -> Iterator[Side]:
         folder = ROOT / "bench-results"
         folder.mkdir(exist_ok=True)
         with (
             tempfile.TemporaryDirectory(dir=folder) as directory,
-            running(kind, Path(directory) / "data", paths, tcp or self._tcp) as side,
+            running(kind, Path(directory) / "data", link, paths, tcp or self._tcp) as side,
         ):
             yield side
 
@@ -133,8 +133,7 @@ class Scenarios:
         round_trip = plain_tcp(link, self._tcp, "round-trip")
         results = {}
         for kind in self._sides:
-            with self._cluster(kind) as side:
-                side.network.shape(link)
+            with self._cluster(kind, link) as side:
                 leader = side.leader()
                 follower = (leader + 1) % 3
                 operations = {
@@ -167,8 +166,7 @@ class Scenarios:
         reference = plain_tcp(link, tcp, "stream")
         results = {}
         for kind in self._sides:
-            with self._cluster(kind, tcp=tcp) as side:
-                side.network.shape(link)
+            with self._cluster(kind, link, tcp=tcp) as side:
                 results[side.name] = self._load(side, batch, reference)
         return Table(f"{title} (plain TCP: {reference / 1e6:.1f} MB/s)", goals | UNDISTURBED, results)
 
@@ -212,8 +210,7 @@ class Scenarios:
     def silent_path(self) -> Table:
         results = {}
         for kind in self._sides:
-            with self._cluster(kind, paths=2) as side, ThreadPoolExecutor(1) as pool:
-                side.network.shape(SLOW)
+            with self._cluster(kind, SLOW, paths=2) as side, ThreadPoolExecutor(1) as pool:
                 leader, term = side.leader(), side.term()
                 paths = (0, 1, 0)
                 turns = for_seconds(WARM_UP_S + len(paths) * (SILENCE_S + HEALED_S), WRITE_INTERVAL_S)
@@ -251,7 +248,7 @@ class Scenarios:
 
     def _catch_up(self, kind: type[Side], paths: int, batch: pa.RecordBatch) -> tuple[float, int]:
         """The bytes per second from the follower's start until it has applied everything, and the elections."""
-        with self._cluster(kind, paths) as side:
+        with self._cluster(kind, Link(), paths) as side:
             follower = (side.leader() + 1) % 3
             side.process(follower).kill()
             writes = side.stream(side.leader(), batch, 0, itertools.repeat(True, CATCH_UP_BATCHES))
@@ -259,7 +256,7 @@ class Scenarios:
                 raise RuntimeError(f"{side.name} failed to store the rows: {writes.errors[0]}")
             index, term = side.applied_index(side.leader()), side.term()
             assert index is not None
-            side.network.shape(SLOW)
+            side.network.shape(SLOW, follower + 1)
             began = time.perf_counter()
             side.restart(follower)
             wait_until(lambda: (side.applied_index(follower) or 0) >= index, 120, "the follower has caught up")
@@ -282,7 +279,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--scenarios", nargs="+", choices=names, default=names, metavar="NAME", help=", ".join(names))
     group.add_argument("--systems", nargs="+", choices=SIDES, default=list(SIDES), help="measure only these")
     group.add_argument("--seconds", type=float, default=8, help="how long batches are written")
-    group.add_argument("--congestion-control", default="cubic", help="TCP's algorithm; cubic is Linux's default")
+    group.add_argument("--congestion-control", help="TCP's algorithm, such as cubic or bbr; default: the machine's")
 
 
 def report(table: Table) -> dict[str, Any]:
@@ -305,6 +302,8 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
         sys.exit(f"wan: {reason}")
     # Stops the nodes, as Ctrl-C does.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    algorithm = options.congestion_control or Path("/proc/sys/net/ipv4/tcp_congestion_control").read_text().strip()
+    print(f"Round trip: {ROUND_TRIP_MS} ms. TCP congestion control: {algorithm}.\n", flush=True)
     scenarios = Scenarios(options)
     tables = {name: report(SCENARIOS[name](scenarios)) for name in options.scenarios}
-    return {"congestion_control": options.congestion_control, "scenarios": tables}
+    return {"congestion_control": algorithm, "scenarios": tables}

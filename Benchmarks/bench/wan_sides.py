@@ -79,7 +79,7 @@ class Side(Protocol):
     name: str
     network: Network
 
-    def __init__(self, directory: Path, paths: int, tcp: TCPSettings) -> None: ...
+    def __init__(self, directory: Path, link: Link, paths: int, tcp: TCPSettings) -> None: ...
     def start(self) -> None: ...
     def stop(self) -> None: ...
     def leader(self) -> int: ...
@@ -103,8 +103,8 @@ class Marble:
 
     name = "MarbleDB"
 
-    def __init__(self, directory: Path, paths: int, tcp: TCPSettings) -> None:
-        self._cluster = WanCluster(directory, Link(), paths=paths, tcp=tcp)
+    def __init__(self, directory: Path, link: Link, paths: int, tcp: TCPSettings) -> None:
+        self._cluster = WanCluster(directory, link, paths=paths, tcp=tcp)
         self.network = self._cluster.network
         self._nodes = self._cluster.nodes
         self._clients = [flight.FlightClient(node.location, generic_options=OPTIONS) for node in self._nodes]
@@ -197,8 +197,8 @@ class Etcd:
 
     name = "etcd"
 
-    def __init__(self, directory: Path, paths: int, tcp: TCPSettings) -> None:
-        self.network = Network(Link(), paths, tcp)
+    def __init__(self, directory: Path, link: Link, paths: int, tcp: TCPSettings) -> None:
+        self.network = Network(link, paths, tcp)
         self._cluster = EtcdCluster(directory, flags=ETCD_FLAGS, network=self.network)
         self._channels = [self._connect(member) for member in range(3)]
         self._keys = itertools.count()
@@ -281,9 +281,9 @@ class Etcd:
 
 
 @contextlib.contextmanager
-def running(kind: type[Side], directory: Path, paths: int, tcp: TCPSettings) -> Iterator[Side]:
-    """A started cluster that holds the small row, on links without delay or limit."""
-    side = kind(directory, paths, tcp)
+def running(kind: type[Side], directory: Path, link: Link, paths: int, tcp: TCPSettings) -> Iterator[Side]:
+    """A started cluster that holds the small row."""
+    side = kind(directory, link, paths, tcp)
     try:
         side.start()
         side.write(side.leader())

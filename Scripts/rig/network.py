@@ -120,7 +120,10 @@ class Network:
     def shape(
         self, link: Link, a: int | None = None, b: int | None = None, path: int | None = None, one_way: bool = False
     ) -> Shape:
-        """Changes the selected links, including those of hosts that are added later."""
+        """Changes the selected links, including those of hosts that are added later.
+
+        Open TCP connections remember their shortest round trip, and take many seconds to fill a link that got longer.
+        """
         shape = Shape(Selection(a, b, path, one_way), link)
         with self._lock:
             self._shapes.append(shape)
