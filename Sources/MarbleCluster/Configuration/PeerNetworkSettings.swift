@@ -41,6 +41,12 @@ public struct PeerNetworkSettings: Sendable, Equatable {
         guard addresses.count <= Self.addressCountMax else {
             throw refuse("lists more than \(Self.addressCountMax) addresses")
         }
+        for address in addresses
+        where address.port == 0 || ["0.0.0.0", "::"].contains(address.host) {
+            throw refuse(
+                "lists \(address), which other nodes can't connect to; specify this node's own address and a port"
+            )
+        }
         var seen: Set<Endpoint> = [endpoint]
         for address in addresses where !seen.insert(address).inserted {
             throw refuse(

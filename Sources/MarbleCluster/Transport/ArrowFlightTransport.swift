@@ -145,13 +145,26 @@ public final class ArrowFlightTransport: RaftTransport {
         if let carrier {
             carrier.start(server, on: eventLoopGroup)
         } else {
-            do {
-                try await server.start()
-            } catch {
-                throw RaftError(.transport, error.message, cause: error)
-            }
+            try await listen(with: server)
         }
         state.withLockedValue { $0.server = server }
+    }
+
+    /// Starts a server and the network. If either fails, nothing is left listening.
+    package func listen(with server: FlightServer) async throws(RaftError) {
+        do {
+            try await server.start()
+        } catch {
+            throw RaftError(.transport, error.message, cause: error)
+        }
+        do {
+            try await network.start(
+                accepting: server, endpoint: localEndpoint, metricsFactory: metricsFactory)
+        } catch {
+            await server.stop()
+            await network.stop()
+            throw error
+        }
     }
 
     /// Has peers call by a server that the node has started itself, with a ``NodePortService``. It is stopped with the
@@ -178,6 +191,7 @@ public final class ArrowFlightTransport: RaftTransport {
         for stream in state.withLockedValue({ Array($0.inbound.values) }) { stream.end() }
         _ = await isClosed
         await clients?.close()
+        await network.stop()
         await carrier?.stop()
         inbox.close()
         state.withLockedValue { $0.receiver = nil }
@@ -324,6 +338,13 @@ public final class ArrowFlightTransport: RaftTransport {
             : .unhealthy(
                 reason: "the transport isn't listening on \(localEndpoint); start the transport")
         return health
+    }
+
+    /// The network paths to the members that have further addresses.
+    package var paths: [PeerPathReport] {
+        let reports = network.pathReports
+        guard !reports.isEmpty, let peers = receiver?.health else { return [] }
+        return reports.filter { peers[.peer($0.peer)] != nil }
     }
 
     /// The connections to the endpoint: how many are open, how many may be, and how many were refused

@@ -1,18 +1,23 @@
+internal import CoreMetrics
 package import Logging
 package import MarbleFlight
+internal import MarbleNetwork
 internal import NIOConcurrencyHelpers
 package import NIOCore
 
 /// The network below a node's calls to other nodes: it selects the byte stream of each connection, and knows each peer's zone
 /// and link. Safe to use from any thread.
-package final class PeerNetwork: Sendable {
+package final class PeerNetwork: FlightConnector {
     private struct State {
         var settings: PeerNetworkSettings
         /// The zones from the peers' greetings, by endpoint.
         var zones: [String: String] = [:]
+        /// Set when the network starts, unless `rdma` is off.
+        var rdma: PeerRDMA?
     }
 
     private let links = FlightLinkRegistry()
+    private let paths: PeerPaths
     private let state: NIOLockedValueBox<State>
     private let eventLoopGroup: any EventLoopGroup
     private let logger: Logger
@@ -22,6 +27,7 @@ package final class PeerNetwork: Sendable {
         settings: PeerNetworkSettings, eventLoopGroup: any EventLoopGroup, logger: Logger
     ) {
         state = NIOLockedValueBox(State(settings: settings))
+        paths = PeerPaths(logger: logger)
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger
     }
@@ -46,6 +52,7 @@ package final class PeerNetwork: Sendable {
     /// Makes a client connect to peers through this network.
     package func apply(to configuration: inout FlightClientConfiguration) {
         configuration.link = linkOptions
+        configuration.connector = self
     }
 
     /// Makes the node's server negotiate links with peers.
@@ -53,12 +60,46 @@ package final class PeerNetwork: Sendable {
         configuration.link = linkOptions
     }
 
+    /// Accepts connections on the further addresses and over RDMA, as the settings require, for a server that has just started.
+    func start(
+        accepting server: FlightServer, endpoint name: String, metricsFactory: any MetricsFactory
+    ) async throws(RaftError) {
+        let endpoint = try Endpoint(name)
+        let settings = state.withLockedValue { $0.settings }
+        if !settings.addresses.isEmpty {
+            try await paths.listen(
+                on: settings.addresses, of: endpoint, named: name, server: server)
+        }
+        guard settings.rdma != .off else { return }
+        let rdma = PeerRDMA(
+            mode: settings.rdma, endpoint: endpoint, eventLoopGroup: eventLoopGroup,
+            metricsFactory: metricsFactory, logger: logger)
+        state.withLockedValue { $0.rdma = rdma }
+        try await rdma.start(accepting: server)
+    }
+
+    /// Ends the RDMA connections. The server closes the listeners on the further addresses.
+    func stop() async {
+        await state.withLockedValue { $0.rdma }?.stop()
+    }
+
+    package func connect(_ request: FlightConnectRequest) -> EventLoopFuture<any Channel> {
+        guard let rdma = state.withLockedValue({ $0.rdma }) else { return paths.connect(request) }
+        return rdma.connect(request) { [paths] in paths.connect(request) }
+    }
+
+    /// The health of RDMA; `nil` if `rdma` is off.
+    package var rdmaHealth: HealthStatus? { state.withLockedValue { $0.rdma }?.health }
+
+    /// The paths to the peers that have further addresses, including peers that have left the cluster.
+    var pathReports: [PeerPathReport] { paths.monitor.statuses.map(PeerPathReport.init) }
+
     /// Records an accepted greeting or answer of a peer.
     ///
     /// - Returns: Whether the streams to that peer should be opened again, because their connections are being replaced.
     func learn(_ hello: RaftHello) -> Bool {
         state.withLockedValue { $0.zones[hello.endpoint] = hello.zone.isEmpty ? nil : hello.zone }
-        return false
+        return paths.learn(hello)
     }
 
     /// The zone of the peer at an endpoint; `nil` if it has none or hasn't greeted this node.

@@ -21,4 +21,17 @@ package struct FlightConnectRequest: Sendable {
     package let initialize: @Sendable (any Channel) throws -> Void
     /// Connects with a TCP socket, as a client without a connector does. It calls ``initialize`` itself.
     package let connectOverTCP: @Sendable () -> EventLoopFuture<any Channel>
+
+    /// Makes a client use a new connection for its next calls, and close this one after its last call. Call it on the channel's
+    /// event loop.
+    ///
+    /// - Returns: `false`, without any effect, if the connection isn't established.
+    package static func drain(_ channel: any Channel) -> Bool {
+        let pipeline = channel.pipeline.syncOperations
+        guard let state = try? pipeline.handler(type: FlightClientChannelHandler.self).state,
+            state.wasReady
+        else { return false }
+        state.drain()
+        return true
+    }
 }

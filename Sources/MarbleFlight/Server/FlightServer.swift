@@ -23,6 +23,7 @@ public final class FlightServer: Sendable {
     private struct State {
         var phase = Phase.idle
         var listeners: [any Channel] = []
+        var diversion: ConnectionDiversion?
     }
 
     private let configuration: FlightServerConfiguration
@@ -134,6 +135,39 @@ public final class FlightServer: Sendable {
         }
     }
 
+    /// The host that the server listens on.
+    package var host: String { configuration.host }
+
+    /// The time that a new connection has for its first request.
+    package var handshakeTimeout: TimeAmount { TimeAmount(configuration.handshakeTimeout) }
+
+    /// Makes a running server listen on a further address.
+    package func listen(host: String, port: Int) async throws(FlightError) {
+        let listeners = try await ServerListeners(bootstrap: bootstrap(), host: host, port: port)
+            .bind()
+        let isRunning = state.withLockedValue { state in
+            if state.phase == .running { state.listeners += listeners }
+            return state.phase == .running
+        }
+        guard !isRunning else { return }
+        for listener in listeners { try? await listener.close() }
+    }
+
+    /// Makes the server's sockets accept another protocol as well.
+    package func divert(_ diversion: ConnectionDiversion) {
+        state.withLockedValue { $0.diversion = diversion }
+    }
+
+    /// Whether a connection has completed TLS and authenticated a call, as far as the server requires these. Call it on the
+    /// channel's event loop.
+    package func isAuthenticated(_ channel: any Channel) -> Bool {
+        let pipeline = channel.pipeline.syncOperations
+        guard let connection = try? pipeline.handler(type: FlightConnectionHandler.self) else {
+            return false
+        }
+        return configuration.authenticator == nil || connection.authentication == nil
+    }
+
     /// Limits the connections to what the process's limit of open files allows.
     private func fitConnections() {
         let fileLimit = OpenFiles.limit
@@ -211,12 +245,18 @@ public final class FlightServer: Sendable {
             )
             .childChannelOption(.writeBufferWaterMark, value: FlightSocket.writeWatermark)
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try self.accept(channel) }
+                channel.eventLoop.makeCompletedFuture {
+                    try self.accept(channel, self.state.withLockedValue { $0.diversion })
+                }
             }
     }
 
     /// Serves a connection. Call it on the channel's event loop, before the channel becomes active.
     package func accept(_ channel: any Channel) throws {
+        try accept(channel, nil)
+    }
+
+    private func accept(_ channel: any Channel, _ diversion: ConnectionDiversion?) throws {
         let reserved: ReservedConnection?
         switch connections.admit(channel) {
         case .refused:
@@ -238,6 +278,13 @@ public final class FlightServer: Sendable {
             self.connections.remove(channel)
         }
         try pipeline.begin(channel, reserved)
+        guard let diversion else { return }
+        let detector = try channel.pipeline.syncOperations.handler(type: ProtocolDetector.self)
+        detector.diversion = ConnectionDiversion(preface: diversion.preface) { channel in
+            // It carries a connection that is admitted separately, and that is closed unless a peer uses it.
+            reserved?.keepForPeer()
+            try diversion.accept(channel)
+        }
     }
 
     private func refuse() {

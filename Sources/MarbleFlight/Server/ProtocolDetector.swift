@@ -1,6 +1,19 @@
 import Logging
 import NIOConcurrencyHelpers
-import NIOCore
+package import NIOCore
+
+/// Hands the connections that begin with a preface to another protocol, before TLS.
+package struct ConnectionDiversion: Sendable {
+    let preface: [UInt8]
+    let accept: @Sendable (any Channel) throws -> Void
+
+    /// - Parameter accept: Adds the protocol's handlers, which then receive the connection's bytes from the first one. They
+    ///   must close a connection that stays idle; the server only counts it, and closes it when it stops.
+    package init(preface: [UInt8], accept: @escaping @Sendable (any Channel) throws -> Void) {
+        self.preface = preface
+        self.accept = accept
+    }
+}
 
 /// Detects a connection's protocol by its first bytes, and adds the handlers for it.
 ///
@@ -24,6 +37,9 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler {
         "GET ", "HEAD ", "POST ", "PUT ", "DELETE ", "CONNECT ", "OPTIONS ", "TRACE ", "PATCH ",
     ].map { Array($0.utf8) }
     private static let preface = Array(HTTP2Preface.text.utf8)
+
+    /// Another protocol that the connection may speak.
+    var diversion: ConnectionDiversion?
 
     private let logger: Logger
     private let metrics: FlightMetrics
@@ -71,6 +87,10 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler {
         if let tls, !isEncrypted, bytes.readableBytesView.first == TLSRecord.handshake {
             return startTLS(tls, bytes, context)
         }
+        if let diversion, !isEncrypted, Self.agree(bytes, diversion.preface) {
+            guard bytes.readableBytes >= diversion.preface.count else { return }
+            return handOver(context) { try diversion.accept(context.channel) }
+        }
         let candidates = ([Self.preface] + Self.methods).filter { Self.agree(bytes, $0) }
         guard let candidate = candidates.first else {
             return refuse(context, "its first bytes are neither HTTP/2's preface nor HTTP/1.1's")
@@ -84,9 +104,13 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler {
             if found == .http1 { return refusePlaintextHTTP1(context) }
             found = .refusedHTTP2
         }
+        handOver(context) { try configure(found, context.channel) }
+    }
+
+    private func handOver(_ context: ChannelHandlerContext, addHandlers: () throws -> Void) {
         isFound = true
         do {
-            try configure(found, context.channel)
+            try addHandlers()
         } catch {
             return refuse(context, "\(error)")
         }

@@ -15,6 +15,38 @@ extension MetricCatalog {
             meaning: "Open file descriptors, including connections."),
         gauge("process_max_fds", meaning: "Maximum number of open file descriptors."),
         gauge(
+            "peer_path_up", by: "peer", "address",
+            meaning: "1 if a network path to a peer responds, otherwise 0.",
+            details:
+                "Path metrics exist for peers with `peer_addresses`, and cover the connections that this node has opened"
+        ),
+        gauge(
+            "peer_path_round_trip_seconds", by: "peer", "address",
+            meaning: "Smoothed round-trip time of a network path.",
+            details: "Absent while the path is down"),
+        counter(
+            "peer_path_sent_bytes", by: "peer", "address",
+            meaning: "Bytes sent on a network path, including framing and duplicates."),
+        counter(
+            "peer_path_received_bytes", by: "peer", "address",
+            meaning: "Bytes received on a network path, including framing and duplicates."),
+        counter(
+            "peer_path_failovers", by: "peer", "address",
+            meaning: "Times that a connection moved its traffic from a network path to another."),
+        gauge(
+            "rdma_listening", meaning: "1 if the node accepts RDMA connections, otherwise 0.",
+            details: "Only if `rdma` is not `off`"),
+        gauge(
+            "rdma_connections", meaning: "Open RDMA connections to and from other nodes.",
+            details: "Only if `rdma` is not `off`"),
+        gauge(
+            "rdma_failing_peers", by: "reason",
+            meaning:
+                "Peers that this node can't reach over RDMA; with `auto`, it uses TCP for them.",
+            details:
+                "The reasons are `library_missing`, `no_device`, `locked_memory`, `peer_not_listening`, `unreachable` and `other`"
+        ),
+        gauge(
             "shards",
             meaning: "Number of shards; 0 until the first partitioned table is created."),
         gauge("shard_leaders", meaning: "Shards that this node leads."),

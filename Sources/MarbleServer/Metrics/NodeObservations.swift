@@ -27,8 +27,9 @@ struct NodeObservations: Sendable {
             Self.observeSystem(dataDirectory: directory) + backups.observations()
         }
         let shards = try? await shardReport()
+        let paths = (try? router.raft())?.transport.paths.flatMap(\.observations) ?? []
         return metrics.families(
-            adding: (ofSystem ?? []) + observeTables() + observeStorage()
+            adding: (ofSystem ?? []) + observeTables() + observeStorage() + paths
                 + (await observeGroup()) + (shards?.observations ?? []))
     }
 

@@ -79,7 +79,11 @@ public final class MarbleNode: Service {
         serverConfiguration.messageByteCountMax = configuration.messageByteCountMax
         serverConfiguration.partialMessagesByteCountMax = configuration.partialMessagesByteCountMax
         // Each peer has a few connections to this node, and this node a few to each peer.
-        let peerConnectionCount = 8 * max(configuration.nodeCount - 1, Self.peerCountExpected)
+        // A multi-path connection counts once itself, and once for each path.
+        let addressCount = configuration.network.addresses.count
+        let peerConnectionCount =
+            8 * max(configuration.nodeCount - 1, Self.peerCountExpected)
+            * (addressCount == 0 ? 1 : addressCount + 2)
         serverConfiguration.connectionsReserved += peerConnectionCount
         serverConfiguration.filesReserved += peerConnectionCount
         serverConfiguration.resources = services.resources.pages
@@ -148,7 +152,7 @@ public final class MarbleNode: Service {
         try checkDataDirectory()
         if listens {
             do {
-                try await server.start()
+                try await raft.transport.listen(with: server)
             } catch {
                 throw ServerError(.endpoint, error.message, cause: error)
             }

@@ -55,6 +55,13 @@ struct NodeHealth {
                     name: "connections", status: Self.connections(open: open, max: max),
                     isNeeded: false))
         }
+        for path in raft.transport.paths {
+            components.append(
+                Component(name: "path \(path.address)", status: path.health, isNeeded: false))
+        }
+        if let rdma = raft.transport.network.rdmaHealth {
+            components.append(Component(name: "rdma", status: rdma, isNeeded: false))
+        }
         let files =
             filesFailure.map { failure in
                 HealthStatus.unhealthy(
