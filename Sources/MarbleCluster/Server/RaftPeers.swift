@@ -270,9 +270,6 @@ final class RaftPeers: @unchecked Sendable {
     /// Where the peers that have a state are reached.
     var replicaEndpoints: [String] { replicas.map(endpoint(of:)) }
 
-    /// Where clients reach them.
-    var allClientEndpoints: [Endpoint] { replicas.compactMap(clientEndpoint(of:)) }
-
     /// Whether a member keeps no state.
     func isWitness(_ member: RaftNodeID) -> Bool {
         state.withLockedValue { $0.identity.membership?[member]?.isWitness == true }

@@ -128,6 +128,7 @@ package final class RaftShards: @unchecked Sendable {
 
     private func tick() {
         guard !root.isStopped else { return stop() }
+        coordinator?.zones = peers.zoneSettings
         coordinator?.tick(now: RaftGroup.now())
         for group in groupsOnLoop {
             group.followDormancy()

@@ -25,14 +25,20 @@ package struct PlacementPlanner {
     private let view: ClusterView
     private let roster: NodeRoster
     private let evidence: ShardEvidence
+    private let layout: TargetLayout
 
     /// If the members have no pool, there are no shards to plan for.
-    package init(members: RaftMembers, view: ClusterView, repairDelay: Duration) {
+    ///
+    /// - Parameter leaderZone: the setting `leader_zone`; empty for none.
+    package init(
+        members: RaftMembers, view: ClusterView, repairDelay: Duration, leaderZone: String = ""
+    ) {
         root = members.membership
         pool = members.shardPool ?? ShardPool(count: 0, founders: root)
         self.view = view
         roster = NodeRoster(members: members, view: view, repairDelay: repairDelay)
         evidence = ShardEvidence(view: view, roster: roster, shardCount: pool.count)
+        layout = TargetLayout(roster: roster, leaderZone: leaderZone)
     }
 
     /// A balanced layout for a new pool.
@@ -98,7 +104,7 @@ package struct PlacementPlanner {
                 $0.isSettled && $0.replicas.allSatisfy { roster[$0].isStaying }
             }
             && remainingMoves(placements).isEmpty
-            && TargetLayout(roster: roster).leaders(of: placements, keepsLeaders: false)
+            && layout.leaders(of: placements, keepsLeaders: false)
                 == placements.map(\.leader)
     }
 
@@ -125,7 +131,7 @@ package struct PlacementPlanner {
 
     /// The moves that remain once the running ones have finished.
     private func remainingMoves(_ placements: [ShardPlacement]) -> [PlannedMove] {
-        TargetLayout(roster: roster).moves(from: placements.map(\.futureReplicas)).filter {
+        layout.moves(from: placements.map(\.futureReplicas)).filter {
             !LostShard.isLost($0.shard, placements[$0.shard], roster: roster, evidence: evidence)
         }
     }
@@ -150,8 +156,7 @@ package struct PlacementPlanner {
         let keepsLeaders =
             pool.isPaused || roster.isAnyHostDown || !placements.allSatisfy(\.isSettled)
             || placements != pool.placements && !remainingMoves(placements).isEmpty
-        let leaders = TargetLayout(roster: roster).leaders(
-            of: placements, keepsLeaders: keepsLeaders)
+        let leaders = layout.leaders(of: placements, keepsLeaders: keepsLeaders)
         for shard in placements.indices { placements[shard].leader = leaders[shard] }
         next.placements = placements
         return next

@@ -3,6 +3,8 @@ import MarbleRaft
 /// Where replicas and leaders should be, regardless of which steps are safe now.
 struct TargetLayout {
     let roster: NodeRoster
+    /// The zone whose replicas are preferred as leaders; empty for none.
+    var leaderZone: String = ""
 
     /// The data replicas of each shard in the balanced layout that is nearest to `replicas`.
     func hosts(startingFrom replicas: [[RaftNodeID]]) -> [[RaftNodeID]] {
@@ -78,18 +80,25 @@ struct TargetLayout {
         return changes
     }
 
-    /// A leader for each shard, from among its replicas.
+    /// A leader for each shard, from among its replicas, and in the leader zone if the shard has a live replica there.
     ///
     /// - Parameter keepsLeaders: whether to replace only the leaders that are draining, dead or no longer replicas.
     func leaders(of placements: [ShardPlacement], keepsLeaders: Bool) -> [RaftNodeID] {
         let replicas = Self.shardsByNode(placements.map(\.replicas))
         let led = Self.shardsByNode(placements.map { [$0.leader] })
+        let preferred: [RaftNodeID] = roster.hosts.filter {
+            !leaderZone.isEmpty && roster[$0].zone == leaderZone
+        }
+        let reserved: ShardSet = preferred.filter { roster[$0].health == .live }
+            .reduce([]) { $0.union(replicas[$1] ?? []) }
         var assignment = BalancedAssignment(
             roster.hosts.enumerated().map { position, id in
                 let own = replicas[id] ?? []
+                let eligible: ShardSet = preferred.contains(id) ? own : own.subtracting(reserved)
                 return BalancedAssignment.Node(
-                    zone: position, original: own.intersection(led[id] ?? []),
-                    allowed: roster[id].health == .live ? own : [])
+                    zone: position,
+                    original: (keepsLeaders ? own : eligible).intersection(led[id] ?? []),
+                    allowed: roster[id].health == .live ? eligible : [])
             })
         assignment.solve(shardCount: placements.count, size: 1, keepsOriginals: keepsLeaders)
         return zip(placements, assignment.nodesByShard(count: placements.count)).map { old, nodes in

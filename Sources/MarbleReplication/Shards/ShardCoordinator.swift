@@ -15,6 +15,8 @@ package final class ShardCoordinator {
 
     package let root: RaftDriver
     package private(set) var shards: [RaftDriver] = []
+    /// The zone settings of this node and its peers, as far as they are known.
+    package var zones: [RaftNodeID: ZoneSettings] = [:]
     private var schedule: ReleaseSchedule
     private var leaderships: [Leadership?] = []
     /// By shard, from the cluster's view.
@@ -241,11 +243,11 @@ package final class ShardCoordinator {
                 ? successor : nil
         }
         let home = LeaderPlacement.home(ofShard: number, in: core.membership)
-        guard home != core.nodeID else { return nil }
+        guard home != core.nodeID || zones[home]?.leaderZone.isEmpty == false else { return nil }
         var available = Set(ableSuccessors(in: shards[number], now: now))
         if !core.isImpaired { available.insert(core.nodeID) }
         let target = LeaderPlacement.leader(
-            ofShard: number, in: core.membership, available: available)
+            ofShard: number, in: core.membership, available: available, zones: zones)
         // A new leader hasn't heard from all members yet.
         return target == home || since.advanced(by: electionTimeout) <= now ? target : nil
     }

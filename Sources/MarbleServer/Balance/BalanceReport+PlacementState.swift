@@ -10,7 +10,8 @@ extension BalanceReport {
         clientEndpoint: (RaftNodeID) -> Endpoint?
     ) {
         let planner = PlacementPlanner(
-            members: state.members, view: state.view, repairDelay: settings.repairDelay)
+            members: state.members, view: state.view, repairDelay: settings.repairDelay,
+            leaderZone: settings.leaderZone)
         let nodes = state.members.members.map { member in
             let id = member.nodeID
             let seen = state.view.nodes[id]

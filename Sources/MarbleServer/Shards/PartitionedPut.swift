@@ -11,6 +11,8 @@ final class PartitionedPut: @unchecked Sendable {
     private let stream: FlightStream
     private let budget: WriteBudget
     private let splitter: StreamSplitter
+    private let raft: RaftServer
+    private var window = PutWindow(now: .now())
     /// Nil once the stream has ended.
     private var committer: StreamCommitter?
     /// Takes over a forwarded stream that this node can't continue. No batch after the last answered one has had an effect.
@@ -38,6 +40,7 @@ final class PartitionedPut: @unchecked Sendable {
         firstBatch: UInt64, seed: UInt64, handOver: ((FlightError) -> Void)?
     ) {
         self.stream = stream
+        self.raft = raft
         self.handOver = handOver
         budget = writes.budget
         nextResult = firstBatch
@@ -121,12 +124,15 @@ final class PartitionedPut: @unchecked Sendable {
             return finish(failure)
         }
         let byteCount = splitter.byteCount + committer.byteCount
+        if byteCount < budgetedByteCount {
+            window.committed(
+                budgetedByteCount - byteCount, now: .now(), roundTrip: raft.longestRoundTrip)
+        }
         account(for: byteCount)
-        let byteCountMax =
-            budget.isSpent ? LeaderPut.inFlightByteCountShare : LeaderPut.inFlightByteCountMax
-        let isFull = byteCount >= byteCountMax || committer.count >= LeaderPut.inFlightCountMax
+        let marks = window.watermarks(isBudgetSpent: budget.isSpent)
+        let isFull = byteCount >= marks.high || committer.count >= LeaderPut.inFlightCountMax
         let hasRoom =
-            byteCount < byteCountMax / 2 && committer.count < LeaderPut.inFlightCountMax / 2
+            byteCount < marks.low && committer.count < LeaderPut.inFlightCountMax / 2
         if !isPaused, isFull || failure != nil {
             isPaused = true
             stream.pauseReading()

@@ -31,7 +31,8 @@ struct ShardBalancer: Sendable {
             return logger.notice("split the shards", metadata: ["count": "\(pool.count)"])
         }
         let planner = PlacementPlanner(
-            members: members, view: view, repairDelay: settings.read(\.repairDelay))
+            members: members, view: view, repairDelay: settings.read(\.repairDelay),
+            leaderZone: settings.read(\.leaderZone))
         var next = pool
         if case let lost = planner.lostShards, !lost.isEmpty {
             try await recover(lost, in: &next, raft)

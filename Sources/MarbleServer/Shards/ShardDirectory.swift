@@ -46,7 +46,7 @@ struct ShardDirectory: Sendable {
             !holders.contains(replica) && latest?.view.nodes[replica]?.isLive != false
         }
         let members = shards?.members
-        return (holders.shuffled() + replicas).filter {
+        return (nearestFirst(holders.shuffled()) + nearestFirst(replicas)).filter {
             $0 != router.nodeID && members?[$0]?.isWitness == false
         }
     }
@@ -60,10 +60,10 @@ struct ShardDirectory: Sendable {
         }
         let others = (shards?.members?.members ?? []).filter { !$0.isWitness }.map(\.nodeID)
             .filter { $0 != router.nodeID && !likely.contains($0) }
-        return likely + others.sorted { rank($0) < rank($1) }
+        return likely + nearestFirst(others).sorted { rank($0) < rank($1) }
     }
 
-    /// Covers shards with few other nodes.
+    /// Covers shards with few other nodes, each shard with one of its nearest holders.
     ///
     /// - Returns: the shards to ask each node for, and those for which no node is left.
     func assign(_ wanted: ShardSet, excluding excluded: Set<RaftNodeID>) -> (
@@ -74,7 +74,9 @@ struct ShardDirectory: Sendable {
         for shard in wanted.shards {
             let likely = likelyHolders(of: shard).filter { !excluded.contains($0) }
             let known = likely.filter((holders.dropFirst(shard).first ?? []).contains)
-            for node in known.isEmpty ? likely : known { offers[node, default: []][shard] = true }
+            for node in tiers(of: known.isEmpty ? likely : known).first ?? [] {
+                offers[node, default: []][shard] = true
+            }
         }
         var (nodes, left): ([RaftNodeID: ShardSet], ShardSet) = ([:], wanted)
         // Shuffled, so that equally good nodes share the load.
@@ -88,6 +90,14 @@ struct ShardDirectory: Sendable {
             left.subtract(best.value)
         }
         return (nodes, left)
+    }
+
+    /// Equally near nodes keep their order.
+    func nearestFirst(_ nodes: [RaftNodeID]) -> [RaftNodeID] { Array(tiers(of: nodes).joined()) }
+
+    private func tiers(of nodes: [RaftNodeID]) -> [[RaftNodeID]] {
+        guard nodes.count > 1, let raft = try? router.raft() else { return [nodes] }
+        return NearestFirst.tiers(nodes, distance: raft.distance(to:))
     }
 
     /// A client of another member, with this node's credentials.

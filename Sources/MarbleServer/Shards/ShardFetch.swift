@@ -61,7 +61,7 @@ struct ShardFetch: Sendable {
         let sections = try await read(id, byteCount: byteCount)
         let files = try await thread.run { try local.missingFiles(of: shard, in: sections) }
         progress(0, files.reduce(0) { $0 &+ Int(clamping: $1.byteCount) })
-        for file in files {
+        try await ParallelFiles.run(files) { file, _ in
             try await custodian.fetch(file, from: source, bytesPerSecond: bytesPerSecond) {
                 progress($0, 0)
             }

@@ -119,7 +119,8 @@ final class ShardKeeper: Sendable {
         let holders = router.directory.view?.holders(of: shard).filter { $0 != router.nodeID } ?? []
         // A leader has more to do than a follower.
         let leader = shards.leaders.dropFirst(shard).first ?? nil
-        let sources = holders.shuffled().sorted { $0 != leader && $1 == leader }
+        let sources = router.directory.nearestFirst(
+            holders.shuffled().sorted { $0 != leader && $1 == leader })
         state.withLockedValue { state in
             let failures = state.failures[shard] ?? (0, .now)
             guard !sources.isEmpty, state.fetches[shard] == nil, failures.retryTime <= .now,

@@ -99,10 +99,11 @@ struct VerdictCollector: Sendable {
         if body.readableBytes + 1024 > router.configuration.messageByteCountMax {
             body = try encode(request, shards: shards, widensReads: true)
         }
+        // A second for each 256 KiB suffices on a shared link of 10 Mbit/s.
         let results = try await router.directory.client(of: node).doAction(
             FlightAction(type: Self.action, body: body),
             options: FlightCallOptions(
-                timeout: patience + .seconds(body.readableBytes >> 20) + rewriteTime(request)))
+                timeout: patience + .seconds(body.readableBytes >> 18) + rewriteTime(request)))
         return try ShardMessages.items(in: results.first?.body ?? ByteBuffer()).map {
             $0.number == 0 ? nil : try Verdict(decoding: $0.bytes)
         }

@@ -20,6 +20,7 @@ struct PlacementModel {
     var replicaCount: Int
     var shardByteCount: UInt64 = 1 << 20
     var splits = false
+    var leaderZone = ""
     var random: SplitMix64
     /// The committed voters of each shard.
     var voters: [[RaftNodeID]]
@@ -65,7 +66,8 @@ struct PlacementModel {
     var planner: PlacementPlanner { planner(view) }
 
     func planner(_ view: ClusterView) -> PlacementPlanner {
-        PlacementPlanner(members: members, view: view, repairDelay: Self.repairDelay)
+        PlacementPlanner(
+            members: members, view: view, repairDelay: Self.repairDelay, leaderZone: leaderZone)
     }
 
     var view: ClusterView {

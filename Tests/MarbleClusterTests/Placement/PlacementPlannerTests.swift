@@ -9,6 +9,23 @@ import Testing
     // MARK: Properties
 
     @Test(arguments: seeds)
+    func `leaders move to the leader zone once, and spread evenly over its nodes`(seed: UInt64) {
+        var model = PlacementModel(zones: ["a", "b", "c", "a", "b", "c", "a"], seed: seed)
+        model.leaderZone = "a"
+        func leaderCounts() -> [Int] {
+            [1, 4, 7].map { id in model.placements.count { $0.leader == id } }
+        }
+        #expect(!model.planner.isBalanced)
+        model.step()
+        #expect(leaderCounts() == [4, 4, 4])
+        #expect(model.planner.isBalanced && model.planner.next() == model.pool)
+        model.nodes[4]?.silence = PlacementModel.repairDelay
+        for _ in 0..<100 { model.step() }
+        #expect(leaderCounts() == [6, 0, 6])
+        #expect(model.planner.next() == model.pool)
+    }
+
+    @Test(arguments: seeds)
     func `any history of joins, drains and failures ends in balance`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let zones = [[""], ["a", "b"], ["a", "b", "c"], ["a", "a", "b", "c", "d", ""]][
