@@ -14,6 +14,7 @@ final class PeerRDMA: Sendable {
         var lostManager: RDMAConnectionManager?
         var fallback = RDMAFallback<Endpoint, ObjectIdentifier>()
         var tcpChannels: [ObjectIdentifier: any Channel] = [:]
+        var drainedPeers: Set<Endpoint> = []
         /// The failures that the log, health and metrics show.
         var reported: [Endpoint: RDMAError] = [:]
         var maintenance: Task<Void, Never>?
@@ -22,8 +23,7 @@ final class PeerRDMA: Sendable {
     private static let maintenanceInterval: Duration = .seconds(1)
     private static let listenRetryInterval: TimeAmount = .seconds(10)
     private static let probeTimeout: TimeAmount = .seconds(5)
-    /// How long the calls on a TCP connection may continue after RDMA has become available.
-    private static let retirementPeriod: TimeAmount = .seconds(10)
+    private static let drainRetryDelay: TimeAmount = .seconds(1)
 
     private let isRequired: Bool
     private let endpoint: Endpoint
@@ -214,13 +214,27 @@ final class PeerRDMA: Sendable {
         if wasReported {
             logger.notice("RDMA to a peer works again", metadata: ["peer": "\(peer)"])
         }
-        for channel in retired {
-            // New calls use a new connection. Raft's streams never finish, and reconnect when this one is closed.
-            channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
-            let timer = channel.eventLoop.scheduleTask(in: Self.retirementPeriod) {
-                channel.close(promise: nil)
+        for channel in retired { channel.eventLoop.execute { self.drain(channel, to: peer) } }
+    }
+
+    /// Makes new calls use a new connection. The calls on this one continue until they finish.
+    private func drain(_ channel: any Channel, to peer: Endpoint) {
+        if FlightConnectRequest.drain(channel) {
+            state.withLockedValue { _ = $0.drainedPeers.insert(peer) }
+        } else if channel.isActive {
+            // The handshake is still running.
+            channel.eventLoop.scheduleTask(in: Self.drainRetryDelay) {
+                self.drain(channel, to: peer)
             }
-            channel.closeFuture.whenComplete { _ in timer.cancel() }
+        }
+    }
+
+    /// Returns the peers whose TCP connections were drained since the last call. Streams that never finish, such as Raft's,
+    /// must be opened again to use RDMA.
+    func takeDrainedPeers() -> Set<Endpoint> {
+        state.withLockedValue { state in
+            defer { state.drainedPeers = [] }
+            return state.drainedPeers
         }
     }
 
