@@ -511,8 +511,9 @@ extension RaftPeers: PeerLinkOwner {
 
     /// Passes an accepted greeting or answer to the network, which may have new paths to that peer. From any thread.
     private func learnAddresses(from hello: RaftHello) {
-        guard transport.network.learn(hello) else { return }
-        eventLoop.execute { self.links[hello.nodeID]?.reconnect() }
+        eventLoop.execute { [self] in
+            if transport.network.learn(hello) { links[hello.nodeID]?.reconnect() }
+        }
     }
 
     private func outage(of peer: RaftNodeID) -> String? {

@@ -61,6 +61,22 @@ import Testing
         #expect(root.ports.applying?.first?.attachments == [link.placeholder])
     }
 
+    @Test func `a piece in transit is neither given up nor taken for a stall`() {
+        commitRecord()
+        var heartbeat = RaftMessage(
+            from: 2, to: 1, term: 1, body: .heartbeat(commitIndex: 0, readSequence: 0))
+        heartbeat.transitIndex = 1
+        for _ in 0..<30 {
+            shard.driver.receive(RaftBatch(messages: [heartbeat]), now: root.now)
+            root.driver.tick(now: root.now)
+            wait(seconds: 0)
+        }
+        #expect(root.ports.applying == nil)
+        #expect(!root.driver.core.isImpaired)
+        wait(seconds: 0)
+        #expect(root.ports.applying?.first?.attachments == [link.placeholder])
+    }
+
     @Test func `a database that isn't distributed never goes on without a piece`() {
         root.ports.skippedShards = nil
         commitRecord()

@@ -47,15 +47,21 @@ struct RaftEnvelopeTests {
     ]
 
     static let messages = bodies.enumerated().map { position, body in
-        RaftMessage(
+        var message = RaftMessage(
             from: 1 + UInt64(position), to: 200, term: .max - UInt64(position), body: body,
             isImpaired: position % 2 == 1, releasedIndex: 3 * UInt64(position))
+        message.transitIndex = 5 * UInt64(position)
+        message.readEvidence = RaftReadEvidence(
+            isCounted: position % 3 == 1, isPoll: position % 3 == 2,
+            commitIndex: 7 * UInt64(position))
+        return message
     }
 
     private static let hello = {
         var hello = RaftHello(
             clusterID: "orders", nodeID: 3, endpoint: "[::1]:5001", incarnation: 6)
         hello.versionMax = 4
+        hello.leaderZone = "east"
         hello.features = RaftFeatures(rawValue: 5)
         hello.knownIncarnation = .max
         hello.members = ["[::1]:5001", "", "b:1"]

@@ -166,6 +166,28 @@ struct RaftMessageActionTests {
         }
     }
 
+    @Test func `the streams of one process coexist until its next process connects`() async throws {
+        try await with { server, client, hello in
+            var hello = hello
+            hello.start = RaftStart(number: 1, id: 11)
+            let first = try await openStream(client, envelope(hello))
+            var responses = first.responses.makeAsyncIterator()
+            _ = try await responses.next()
+            let second = try await openStream(client, envelope(hello))
+            var answers = second.responses.makeAsyncIterator()
+            _ = try await answers.next()
+            try await first.write(FlightData(appMetadata: envelope(nil, [heartbeat(term: 6)])))
+            try await term(server, reaches: 6)
+
+            (hello.earlierStarts, hello.start) = ([hello.start], RaftStart(number: 2, id: 12))
+            let restarted = try await openStream(client, envelope(hello))
+            let error = await #expect(throws: FlightError.self) { _ = try await responses.next() }
+            #expect(error?.message.contains("another process has connected") == true)
+            second.cancel()
+            restarted.cancel()
+        }
+    }
+
     @Test(arguments: Way.allCases)
     func `a speaker that isn't a peer is refused with the reason`(_ way: Way) async throws {
         try await with { server, client, hello in
