@@ -96,6 +96,8 @@ extension RDMAError {
             RDMAError(
                 .noDevice, "this process may not use the RDMA device or port (\(text(code)))",
                 remedy: "give the node's user access to /dev/infiniband, and use a port above 1023")
+        case ENETUNREACH, EHOSTUNREACH:
+            unreachable("there is no route to \(address.ipAddress ?? "")")
         case EADDRINUSE:
             RDMAError(
                 .other, "the RDMA port \(address.port ?? 0) is already in use",
