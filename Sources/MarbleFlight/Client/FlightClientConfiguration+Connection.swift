@@ -18,6 +18,9 @@ extension FlightClientConfiguration {
             streamResetsMax: 1_000_000, pingsPerMinuteMax: 10_000,
             keepalive: HTTP2Keepalive(
                 interval: keepaliveInterval.map { TimeAmount($0) },
-                timeout: TimeAmount(keepaliveTimeout)))
+                timeout: TimeAmount(keepaliveTimeout)),
+            link: link.map {
+                LinkConfiguration(options: $0, endpoint: peerName, metricsFactory: metricsFactory)
+            })
     }
 }

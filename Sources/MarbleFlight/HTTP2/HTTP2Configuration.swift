@@ -11,6 +11,8 @@ struct HTTP2Configuration: Sendable {
     /// How many PINGs the peer may send in a minute in which no headers or data are sent.
     var pingsPerMinuteMax: Int
     var keepalive: HTTP2Keepalive
+    /// `nil`: the link extension is not announced.
+    var link: LinkConfiguration?
 
     /// How many SETTINGS, PRIORITY and PING acknowledgements the peer may send in half a minute.
     static let controlFramesMax = 10_000
@@ -31,7 +33,7 @@ struct HTTP2Configuration: Sendable {
             HTTP2SettingValue(.initialWindowSize, windowByteCount),
             HTTP2SettingValue(.maxFrameSize, frameByteCountMax),
             HTTP2SettingValue(.enablePush, 0),
-        ]
+        ] + (link == nil ? [] : [HTTP2SettingValue(.link, 1)])
     }
 }
 

@@ -9,32 +9,65 @@ extension HTTP2Connection {
     private static let turnByteCountMax = HTTP2FrameReader.partByteCountMax
 
     func take(_ part: HTTP2DataPart) throws(HTTP2ConnectionError) {
-        try limits.dataCame(part)
-        guard window.received(part.windowByteCount) else {
+        guard
+            let stream = try admitData(
+                part.byteCount, windowByteCount: part.windowByteCount, on: part.streamID,
+                isEnd: part.isEnd)
+        else { return }
+        stream.received(part.bytes, isEnd: part.isEnd)
+        inputTaken(stream, isEnd: part.isEnd)
+    }
+
+    func take(
+        _ block: CompressedBlock, on id: HTTP2StreamID, isEnd: Bool
+    ) throws(HTTP2ConnectionError) {
+        guard
+            let stream = try admitData(
+                block.byteCount, windowByteCount: block.byteCount, on: id, isEnd: isEnd)
+        else { return }
+        guard !stream.isPlainHTTP else {
+            return try fail(
+                stream, HTTP2StreamError(.protocolError, "received compressed data outside a call"))
+        }
+        stream.received(block, isEnd: isEnd)
+        // Corrupt data ends its stream, and must count against the limit for failed streams.
+        if stream.hasCorruptData { try limits.streamErrorCame() }
+        inputTaken(stream, isEnd: isEnd)
+    }
+
+    /// Counts data against the limits and the windows.
+    ///
+    /// - Returns: the stream that receives the data; `nil` if the data is dropped.
+    private func admitData(
+        _ byteCount: Int, windowByteCount: Int, on id: HTTP2StreamID, isEnd: Bool
+    ) throws(HTTP2ConnectionError) -> HTTP2Stream? {
+        try limits.dataCame(byteCount, isEnd: isEnd)
+        guard window.received(windowByteCount) else {
             throw HTTP2ConnectionError(
                 .flowControlError, "received more data than the connection's window allows")
         }
         if let increment = window.takeIncrement() { openWindow(of: .rootStream, by: increment) }
-        let id = part.streamID
         guard let stream = find(id) else {
             guard !isIdle(id) else {
                 throw HTTP2ConnectionError(
                     .protocolError, "received data on an idle stream")
             }
-            return try checkClosed(id, isHeaders: false)
+            try checkClosed(id, isHeaders: false)
+            return nil
         }
-        guard stream.countReceived(part.windowByteCount) else {
-            return try fail(
+        guard stream.countReceived(windowByteCount) else {
+            try fail(
                 stream,
                 HTTP2StreamError(
                     .flowControlError, "received more data than the stream's window allows"))
+            return nil
         }
-        if let error = stream.state.receivedData(part.byteCount, isEnd: part.isEnd) {
-            return try fail(stream, error)
+        if let error = stream.state.receivedData(byteCount, isEnd: isEnd) {
+            try fail(stream, error)
+            return nil
         }
         note(stream)
-        stream.received(part.bytes, isEnd: part.isEnd)
-        inputTaken(stream, isEnd: part.isEnd)
+        return stream
     }
 
     /// Has a stream read more of its large message from the socket directly into the message's buffer.

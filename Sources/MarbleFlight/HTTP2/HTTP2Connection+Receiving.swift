@@ -51,6 +51,11 @@ extension HTTP2Connection {
         case .data(let part):
             turnByteCount += part.byteCount
             try take(part)
+        case .compressedData(let id, let block, let isEnd):
+            turnByteCount += block.byteCount
+            try take(block, on: id, isEnd: isEnd)
+        case .mark(let windowByteCount): try takeMark(windowByteCount: windowByteCount)
+        case .receipt: try takeReceipt()
         case .headers(let block): try take(block)
         case .windowUpdate(let id, let increment): try takeWindowUpdate(id, increment)
         case .reset(let id, let code):

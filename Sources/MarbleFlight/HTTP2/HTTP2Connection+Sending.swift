@@ -72,22 +72,37 @@ extension HTTP2Connection {
             byteCount = min(byteCount, outboundWindow.byteCount, stream.outboundWindow.byteCount)
             guard byteCount > 0 else { return false }
             byteCount = min(byteCount, peer.frameByteCountMax)
+            if let link {
+                guard link.allows(bytes.readableBytes) else { return false }
+                byteCount = min(byteCount, link.frameByteCountMax)
+            }
         }
+        let readyByteCount = bytes.readableBytes
         guard let part = bytes.readSlice(length: byteCount) else { return false }
         limits.workWasSent()
         outboundWindow.sent(byteCount)
         stream.outboundWindow.sent(byteCount)
         let isLast = bytes.readableBytes == 0
-        let isCopied = byteCount <= Self.copiedByteCountMax
-        let header = HTTP2FrameHeader(
-            .data, isEnd && isLast ? .endStream : [], on: id, byteCount: byteCount)
+        let block = link?.prepare(part, of: readyByteCount, &output)
+        let payload = block?.bytes ?? part
+        let isCopied = payload.readableBytes <= Self.copiedByteCountMax
         output.write(isLast && isCopied ? promise : nil) { output in
-            header.write(to: &output)
-            if isCopied { output.writeImmutableBuffer(part) }
+            if let block {
+                output.writeHeader(of: block, on: id, isEnd: isEnd && isLast)
+            } else {
+                HTTP2FrameHeader(
+                    .data, isEnd && isLast ? .endStream : [], on: id, byteCount: byteCount
+                ).write(to: &output)
+            }
+            if isCopied { output.writeImmutableBuffer(payload) }
         }
         if !isCopied {
             takeOutput()
-            writeToChannel(part, isLast ? promise : nil)
+            writeToChannel(payload, isLast ? promise : nil)
+        }
+        if let link {
+            link.frameWritten(&output)
+            link.pauseIfLong(self)
         }
         if isEnd, isLast { outputEnded(stream) }
         return true
@@ -103,14 +118,16 @@ extension HTTP2Connection {
         flush()
     }
 
-    /// Sends data of the streams that wait for the connection's window or for the socket, one frame of each
-    /// in turn.
+    /// Sends data of the streams that wait for the connection's window, the link or the socket, one frame of
+    /// each in turn.
     func sendWaiting() {
         guard !isSendingWaiting else { return }
         isSendingWaiting = true
         defer { isSendingWaiting = false }
         var hasSent = false
-        while isWritable, outboundWindow.byteCount > 0, let stream = waiting.popFirst() {
+        while isWritable, outboundWindow.byteCount > 0, link?.isOpen != false,
+            let stream = waiting.popFirst()
+        {
             stream.isWaiting = false
             hasSent = true
             if case .more = stream.sendWaiting() { wait(stream) }
@@ -146,6 +163,7 @@ extension HTTP2Connection {
         try? encoder.setDynamicTableSize(
             min(peer.headerTableByteCount, Self.headerTableByteCountMax))
         output.write { $0.writeSettingsAcknowledgement() }
+        negotiateLink()
         flush()
         let delta = peer.streamWindowByteCount - windowBefore
         if delta != 0 {

@@ -81,6 +81,11 @@ final class HTTP2Connection: ChannelDuplexHandler {
     var keepalive: HTTP2Keepalive
     var keepaliveTimer: Scheduled<Void>?
 
+    // The link extension: see `HTTP2Connection+Link.swift`.
+    /// `nil` unless both ends have announced the extension.
+    var link: LinkSender?
+    var linkWindows: LinkWindows
+
     private init(
         _ role: Role, on channel: any Channel, _ configuration: HTTP2Configuration,
         handler: FlightConnectionHandler, opener: (any HTTP2StreamOpener)?,
@@ -104,6 +109,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
         streamWindowByteCount = max(configuration.windowByteCount, InboundWindow.initialByteCount)
         limits = HTTP2PeerLimits(configuration)
         keepalive = configuration.keepalive
+        linkWindows = LinkWindows(configuredByteCount: configuration.windowByteCount)
         window = InboundWindow(
             InboundWindow.initialByteCount, target: configuration.windowByteCount)
     }
@@ -171,6 +177,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
     func endAll() {
         hasFailed = true
         keepaliveTimer?.cancel()
+        link?.end()
         let ended = Array(streams.values)
         streams.removeAll()
         lastFound = nil

@@ -11,6 +11,8 @@ struct HTTP2PeerLimits {
     private var emptyDataFrameCount = 0
     /// Whether headers or data have gone, or data has come, since the last PING.
     private var isWorkDone = false
+    /// How many marks the data that has come still justifies: one after it, and one before the next.
+    private var markCredit = 0
 
     init(_ configuration: HTTP2Configuration) {
         resets = HTTP2RateLimit(countMax: configuration.streamResetsMax)
@@ -57,8 +59,15 @@ struct HTTP2PeerLimits {
         }
     }
 
-    mutating func dataCame(_ part: HTTP2DataPart) throws(HTTP2ConnectionError) {
-        guard part.byteCount == 0, !part.isEnd else {
+    /// A mark came. Marks without data count as control frames.
+    mutating func markCame() throws(HTTP2ConnectionError) {
+        guard markCredit > 0 else { return try controlFrameCame() }
+        markCredit -= 1
+    }
+
+    mutating func dataCame(_ byteCount: Int, isEnd: Bool) throws(HTTP2ConnectionError) {
+        guard byteCount == 0, !isEnd else {
+            markCredit = 2
             emptyDataFrameCount = 0
             isWorkDone = true
             return

@@ -8,6 +8,7 @@ struct HTTP2PeerSettings {
     private(set) var frameByteCountMax = frameByteCounts.lowerBound
     private(set) var concurrentStreamsMax = Int.max
     private(set) var headerTableByteCount = 4096
+    private(set) var supportsLink = false
 
     /// - Parameter isServer: Whether the peer is a server.
     mutating func take(
@@ -32,6 +33,7 @@ struct HTTP2PeerSettings {
                         .protocolError, "MAX_FRAME_SIZE is out of range")
                 }
                 frameByteCountMax = setting.value
+            case .link: supportsLink = setting.value & 1 == 1
             case .maxHeaderListSize, nil: break
             }
         }

@@ -18,6 +18,8 @@ final class HTTP2Stream: StreamTransport {
     private enum Incoming {
         case headers(HPACKHeaders, isEnd: Bool)
         case data(ByteBuffer, isEnd: Bool)
+        /// Stays compressed until it is read, so that a paused stream holds no more than was sent.
+        case compressed(CompressedBlock, isEnd: Bool)
     }
 
     /// Data that waits to be read is joined in buffers of about this size.
@@ -33,11 +35,18 @@ final class HTTP2Stream: StreamTransport {
     private var window: InboundWindow
     /// What has arrived while reading was paused.
     private var held: Deque<Incoming> = []
+    /// The budget that pays for what is held beyond the configured window, once the window has grown.
+    private var budget: BufferBudget?
+    private var reservedByteCount = 0
+    /// Whether a compressed block could not be decompressed.
+    private(set) var hasCorruptData = false
     private var isReading = true
     private var isTakingHeld = false
     private var phase = Phase.open
     /// Whether frames of it have come in this read of the connection.
     var isRead = false
+    /// The body of a plain HTTP request is read before authentication, and must not be compressed.
+    var isPlainHTTP = false
 
     // Outgoing: see `HTTP2Stream+Sending.swift`.
     var outboundWindow: OutboundWindow
@@ -113,8 +122,60 @@ final class HTTP2Stream: StreamTransport {
         } else {
             window.held(bytes.readableBytes)
             hold(bytes, isEnd: isEnd)
+            payForHeld()
         }
         openWindow()
+    }
+
+    func received(_ block: CompressedBlock, isEnd: Bool) {
+        if isEnd { window.isClosed = true }
+        if isReading, held.isEmpty {
+            deliver(block, isEnd: isEnd)
+        } else {
+            window.held(block.byteCount)
+            held.append(.compressed(block.copy, isEnd: isEnd))
+            payForHeld()
+        }
+        openWindow()
+    }
+
+    private func deliver(_ block: CompressedBlock, isEnd: Bool) {
+        guard user?.acceptsData == true else { return }
+        guard let bytes = block.decompressed() else {
+            hasCorruptData = true
+            return discard(HTTP2StreamError(.protocolError, "received corrupt compressed data"))
+        }
+        user?.dataReceived(bytes, endStream: isEnd)
+    }
+
+    /// Ends the stream without delivering what is held.
+    private func discard(_ error: HTTP2StreamError) {
+        held.removeAll()
+        failed(error)
+    }
+
+    /// Adjusts the reservation to what is held beyond the configured window.
+    private func payForHeld() {
+        guard let budget else { return }
+        let missing = window.excessByteCount - reservedByteCount
+        if missing < 0 { budget.release(-missing) }
+        guard missing <= 0 || budget.reserve(missing) else {
+            return discard(
+                HTTP2StreamError(
+                    .enhanceYourCalm,
+                    "unread messages would take more than \(budget.byteCountMax) bytes of memory"))
+        }
+        reservedByteCount += missing
+    }
+
+    /// Grows the window as the link requires, but only while the user reads: a call that waits for
+    /// authentication is paused.
+    private func growWindow() {
+        guard connection.linkWindows.requestedGrowth > window.growth, isReading, held.isEmpty,
+            let budget = user?.windowBudget
+        else { return }
+        self.budget = budget
+        window.grow(by: connection.linkWindows.grant(beyond: window.growth))
     }
 
     /// Keeps a copy: a slice of one byte may keep a buffer of a megabyte alive.
@@ -164,12 +225,20 @@ final class HTTP2Stream: StreamTransport {
                 user?.headersReceived(headers, endStream: isEnd)
             case .data(let bytes, let isEnd):
                 user?.dataReceived(bytes, endStream: isEnd)
-                window.taken(bytes.readableBytes)
-                openWindow()
+                heldTaken(bytes.readableBytes)
+            case .compressed(let block, let isEnd):
+                deliver(block, isEnd: isEnd)
+                heldTaken(block.byteCount)
             }
         }
         isTakingHeld = false
         finish()
+    }
+
+    private func heldTaken(_ byteCount: Int) {
+        window.taken(byteCount)
+        payForHeld()
+        openWindow()
     }
 
     /// The peer has acknowledged settings with another window.
@@ -179,7 +248,9 @@ final class HTTP2Stream: StreamTransport {
     }
 
     private func openWindow() {
-        guard let id, isOpen, let increment = window.takeIncrement() else { return }
+        guard let id, isOpen else { return }
+        growWindow()
+        guard let increment = window.takeIncrement() else { return }
         connection.openWindow(of: id, by: increment)
     }
 
@@ -211,6 +282,8 @@ final class HTTP2Stream: StreamTransport {
     private func finish() {
         guard case .ending(let reason) = phase else { return }
         phase = .ended
+        connection.linkWindows.release(window.growth)
+        budget?.release(reservedByteCount)
         guard let user else { return }
         self.user = nil
         if let reason {
@@ -223,6 +296,10 @@ final class HTTP2Stream: StreamTransport {
 
 /// Who uses an ``HTTP2Stream``; called on its event loop.
 protocol HTTP2StreamUser: AnyObject {
+    /// The budget for unread data beyond the configured window; `nil` if the window must not grow.
+    var windowBudget: BufferBudget? { get }
+    /// Whether compressed data is worth decompressing: `false` once the user ignores its input.
+    var acceptsData: Bool { get }
     /// Headers, or trailers.
     func headersReceived(_ headers: HPACKHeaders, endStream: Bool)
     /// A part of the data.
@@ -243,6 +320,9 @@ protocol HTTP2StreamUser: AnyObject {
 }
 
 extension HTTP2StreamUser {
+    var windowBudget: BufferBudget? { nil }
+    var acceptsData: Bool { true }
+
     func fill(
         _ byteCounts: ClosedRange<Int>, by read: (UnsafeMutableRawBufferPointer) -> Int
     ) -> Int { 0 }

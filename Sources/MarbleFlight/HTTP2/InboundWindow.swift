@@ -9,6 +9,8 @@ struct InboundWindow {
     private(set) var byteCount: Int
     /// What has arrived and waits to be read: the window isn't reopened for it before then.
     private var heldByteCount = 0
+    /// How much larger than the target the window is, for a long link.
+    private(set) var growth = 0
     /// The peer sends nothing more.
     var isClosed = false
 
@@ -32,6 +34,13 @@ struct InboundWindow {
         heldByteCount -= byteCount
     }
 
+    /// What is held beyond the target, which only growth allows.
+    var excessByteCount: Int { growth == 0 ? 0 : max(0, heldByteCount - target) }
+
+    mutating func grow(by byteCount: Int) {
+        growth += byteCount
+    }
+
     /// The peer has acknowledged new settings, which make the window larger or smaller.
     mutating func changed(by delta: Int) {
         byteCount += delta
@@ -41,8 +50,9 @@ struct InboundWindow {
     mutating func takeIncrement() -> Int? {
         guard !isClosed else { return nil }
         let room = byteCount + heldByteCount
-        guard room <= target / 2 else { return nil }
-        let increment = min(target - room, Int(Int32.max))
+        let size = min(target + growth, Int(Int32.max))
+        guard size - room >= target - target / 2 else { return nil }
+        let increment = min(size - room, Int(Int32.max))
         byteCount += increment
         return increment
     }

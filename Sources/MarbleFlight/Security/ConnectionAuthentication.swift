@@ -27,6 +27,9 @@ final class ConnectionAuthentication {
         self.eventLoop = eventLoop
     }
 
+    /// Whether a call on the connection has been authenticated.
+    var hasIdentity: Bool { known != nil }
+
     /// The remembered identity, if it is of the same header and still valid; else `nil`.
     func knownIdentity(
         _ authorization: String?, _ authenticator: any FlightAuthenticator

@@ -65,6 +65,7 @@ private struct ServerStreams: HTTP2StreamOpener {
         }
         let exchange = HTTP2Exchange(
             stream, routes: pipeline.routes, connection: connection, logger: pipeline.logger)
+        stream.isPlainHTTP = true
         stream.attach(exchange)
         exchange.headersReceived(headers, endStream: endStream)
         if connection.isOverLimit { connection.closeGracefully() }
@@ -80,6 +81,9 @@ extension FlightServerConfiguration {
             pingsPerMinuteMax: pingsPerMinuteMax,
             keepalive: HTTP2Keepalive(
                 interval: keepaliveInterval.map { TimeAmount($0) },
-                timeout: TimeAmount(keepaliveTimeout)))
+                timeout: TimeAmount(keepaliveTimeout)),
+            link: link.map {
+                LinkConfiguration(options: $0, endpoint: nil, metricsFactory: metricsFactory)
+            })
     }
 }

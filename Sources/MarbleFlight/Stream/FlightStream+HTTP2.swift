@@ -2,6 +2,13 @@ import NIOCore
 
 /// A call on an HTTP/2 stream.
 extension FlightStream: HTTP2StreamUser {
+    /// Handshakes and built-in methods are open to callers that are not authenticated.
+    var windowBudget: BufferBudget? {
+        method == .handshake || !acceptsData ? nil : limits.budget
+    }
+
+    var acceptsData: Bool { phase == .open && closeReason == nil }
+
     func readCompleted() {
         deliver()
         watchProgress()

@@ -10,6 +10,7 @@ extension FlightStream {
         self.connection = connection
         phase = .open
         remoteAddress = transport.remoteAddress
+        if let link = connection.http2?.link { linkReporter = link.reporter }
         if isReadingPaused {
             isReadingPaused = false
             pauseReading()

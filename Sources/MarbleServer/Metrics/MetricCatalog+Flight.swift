@@ -100,5 +100,26 @@ extension MetricCatalog {
         counter(
             "flight_client_connect_failures", by: "peer",
             meaning: "Failed outgoing connection attempts."),
+        counter(
+            "flight_client_link_bytes_before_compression", by: "peer",
+            meaning: "Message bytes sent on connections to another node, before compression."),
+        counter(
+            "flight_client_link_bytes_after_compression", by: "peer",
+            meaning: "Message bytes sent on connections to another node, after compression.",
+            details: "Includes data that was sent uncompressed"),
+        counter(
+            "flight_server_link_bytes_before_compression",
+            meaning: "Message bytes sent in responses to other nodes, before compression."),
+        counter(
+            "flight_server_link_bytes_after_compression",
+            meaning: "Message bytes sent in responses to other nodes, after compression.",
+            details: "Includes data that was sent uncompressed"),
+        gauge(
+            "flight_client_link_round_trip_seconds", by: "peer",
+            meaning: "Recent minimum round-trip time to another node."),
+        gauge(
+            "flight_client_link_bytes_per_second", by: "peer",
+            meaning: "Measured delivery rate to another node, after compression.",
+            details: "A lower bound of the link's capacity; 0 until bulk data has been sent"),
     ]
 }

@@ -8,11 +8,16 @@ struct HTTP2FrameHeader {
     enum Kind: UInt8 {
         case data, headers, priority, reset, settings, pushPromise, ping, goAway, windowUpdate
         case continuation
+        case compressedData = 0xF0
+        case mark, receipt
+
+        /// Whether the frame belongs to the link extension, and is unknown to other connections.
+        var isOfLink: Bool { rawValue >= Self.compressedData.rawValue }
     }
 
     struct Flags: OptionSet {
         let rawValue: UInt8
-        /// Of DATA and HEADERS: the sender sends nothing more on the stream.
+        /// Of DATA, COMPRESSED_DATA and HEADERS: the sender sends nothing more on the stream.
         static let endStream = Self(rawValue: 0x1)
         /// Of SETTINGS and PING.
         static let acknowledgement = Self(rawValue: 0x1)
@@ -24,7 +29,7 @@ struct HTTP2FrameHeader {
     /// Of the payload.
     let byteCount: Int
     /// `nil`: not known, and to be skipped.
-    let kind: Kind?
+    var kind: Kind?
     let flags: Flags
     let streamID: HTTP2StreamID
 

@@ -38,11 +38,17 @@ struct HTTP2FrameReader {
     /// A copy of the beginning of a frame whose rest hasn't arrived.
     private var kept = ByteBuffer()
     private var block: HTTP2HeaderBlock?
+    private var acceptsLinkFrames = false
 
     /// - Parameter expectsPreface: Whether the input begins with the client's preface: on a server.
     init(_ rules: HTTP2FrameRules, expectsPreface: Bool) {
         self.rules = rules
         position = expectsPreface ? .preface : .header
+    }
+
+    /// Parses the frames of the link extension from now on, instead of skipping them as unknown.
+    mutating func acceptLinkFrames() {
+        acceptsLinkFrames = true
     }
 
     mutating func append(_ bytes: ByteBuffer) {
@@ -111,7 +117,7 @@ struct HTTP2FrameReader {
     }
 
     private mutating func takeHeader() throws(HTTP2ConnectionError) -> HTTP2FrameHeader? {
-        let header: HTTP2FrameHeader
+        var header: HTTP2FrameHeader
         if kept.readableBytes == 0, let whole = HTTP2FrameHeader(readingFrom: &input) {
             header = whole
         } else {
@@ -120,6 +126,7 @@ struct HTTP2FrameReader {
             else { return nil }
             header = whole
         }
+        if !acceptsLinkFrames, header.kind?.isOfLink == true { header.kind = nil }
         try rules.check(header)
         return header
     }
@@ -244,6 +251,12 @@ struct HTTP2FrameReader {
                 throw HTTP2ConnectionError(.protocolError, reason)
             }
             return .malformed(header.streamID, HTTP2StreamError(.protocolError, reason))
+        case .compressedData:
+            return .compressedData(
+                header.streamID, try CompressedBlock(payload: bytes),
+                isEnd: header.flags.contains(.endStream))
+        case .mark: return .mark(windowByteCount: Int(bytes.readInteger(as: UInt32.self) ?? 0))
+        case .receipt: return .receipt
         case .data, .pushPromise, nil: return nil
         }
     }

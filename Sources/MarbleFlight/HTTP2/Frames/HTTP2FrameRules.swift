@@ -59,8 +59,9 @@ struct HTTP2FrameRules {
 
     private static func hasSensibleStream(_ header: HTTP2FrameHeader) -> Bool {
         switch header.kind {
-        case .data, .headers, .priority, .reset, .continuation: header.streamID != .rootStream
-        case .settings, .ping, .goAway: header.streamID == .rootStream
+        case .data, .headers, .priority, .reset, .continuation, .compressedData:
+            header.streamID != .rootStream
+        case .settings, .ping, .goAway, .mark, .receipt: header.streamID == .rootStream
         case .windowUpdate, .pushPromise, nil: true
         }
     }
@@ -68,7 +69,11 @@ struct HTTP2FrameRules {
     private static func hasSensibleLength(_ header: HTTP2FrameHeader) -> Bool {
         switch header.kind {
         case .data: !header.flags.contains(.padded) || header.byteCount >= 1
-        case .reset, .windowUpdate: header.byteCount == 4
+        case .reset, .windowUpdate, .mark: header.byteCount == 4
+        case .receipt: header.byteCount == 0
+        case .compressedData:
+            header.byteCount > CompressedBlock.prefixByteCount
+                && header.byteCount <= CompressedBlock.byteCountRange.upperBound
         case .settings:
             header.flags.contains(.acknowledgement)
                 ? header.byteCount == 0 : header.byteCount % HTTP2SettingValue.byteCount == 0

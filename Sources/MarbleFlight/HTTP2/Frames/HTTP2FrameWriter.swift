@@ -44,6 +44,24 @@ extension ByteBuffer {
         writeInteger(UInt32(truncatingIfNeeded: increment))
     }
 
+    mutating func writeMark(windowByteCount: Int) {
+        HTTP2FrameHeader(.mark, on: .rootStream, byteCount: 4).write(to: &self)
+        writeInteger(UInt32(clamping: windowByteCount))
+    }
+
+    mutating func writeReceipt() {
+        HTTP2FrameHeader(.receipt, on: .rootStream, byteCount: 0).write(to: &self)
+    }
+
+    /// The part of a `COMPRESSED_DATA` frame that precedes the block's bytes.
+    mutating func writeHeader(of block: CompressedBlock, on streamID: HTTP2StreamID, isEnd: Bool) {
+        HTTP2FrameHeader(
+            .compressedData, isEnd ? .endStream : [], on: streamID,
+            byteCount: CompressedBlock.prefixByteCount + block.bytes.readableBytes
+        ).write(to: &self)
+        writeMultipleIntegers(block.codec.rawValue, UInt32(block.byteCount))
+    }
+
     /// A compressed block, in as many frames as it takes.
     mutating func writeHeaders(
         _ streamID: HTTP2StreamID, _ block: ByteBuffer, isEnd: Bool, frameByteCountMax: Int

@@ -17,6 +17,10 @@ enum HTTP2IncomingFrame {
     case ping(HTTP2PingData, isAcknowledgement: Bool)
     case goAway(lastStreamID: HTTP2StreamID, HTTP2ErrorCode, ByteBuffer)
     case windowUpdate(HTTP2StreamID, Int)
+    case compressedData(HTTP2StreamID, CompressedBlock, isEnd: Bool)
+    /// Requests a receipt, and windows that allow this many bytes in flight.
+    case mark(windowByteCount: Int)
+    case receipt
     /// Ignored by MarbleFlight.
     case priority
     /// An error that ends only the frame's stream.
@@ -30,6 +34,8 @@ struct HTTP2SettingValue: Equatable {
     enum Name: UInt16 {
         case headerTableSize = 1, enablePush, maxConcurrentStreams, initialWindowSize, maxFrameSize
         case maxHeaderListSize
+        /// The link extension. Bit 0 of the value announces it; the other bits are reserved.
+        case link = 0xF14D
     }
 
     let number: UInt16

@@ -1,0 +1,114 @@
+import NIOCore
+
+@testable import MarbleFlight
+
+/// A generator whose numbers follow from its seed (SplitMix64).
+struct SeededNumbers: RandomNumberGenerator {
+    var state: UInt64
+
+    mutating func next() -> UInt64 {
+        state &+= 0x9E37_79B9_7F4A_7C15
+        var value = (state ^ state >> 30) &* 0xBF58_476D_1CE4_E5B9
+        value = (value ^ value >> 27) &* 0x94D0_49BB_1331_11EB
+        return value ^ value >> 31
+    }
+}
+
+/// Senders that share a bottleneck with an unbounded FIFO queue. Times are in seconds.
+struct ModelledLink {
+    struct Sender {
+        var estimator = LinkEstimator()
+        /// What the sender still has to send.
+        var pendingByteCount = 0
+        var markCount = 0
+        fileprivate var receipts: [Double] = []
+    }
+
+    /// What the link did during a run.
+    struct Report {
+        /// The share of the time in which the bottleneck was sending.
+        var utilization = 0.0
+        var queueTimeMax = 0.0
+    }
+
+    var bytesPerSecond: Double
+    var roundTrip: Double
+    /// The longest random delay of a receipt.
+    var jitter = 0.0
+    var senders: [Sender] = []
+    private(set) var now = 1.0
+    private var busyUntil = 0.0
+    private var report = Report()
+    private var numbers: SeededNumbers
+
+    init(megabits: Double, milliseconds: Double, seed: UInt64 = 0) {
+        bytesPerSecond = megabits * 125_000
+        roundTrip = milliseconds / 1000
+        numbers = SeededNumbers(state: seed)
+    }
+
+    private var deadline: NIODeadline { .uptimeNanoseconds(UInt64(now * 1e9)) }
+
+    mutating func connect(sending byteCount: Int = .max) {
+        senders.append(Sender(pendingByteCount: byteCount))
+        if senders[senders.count - 1].estimator.probesWithoutData(at: deadline) {
+            transmitMark(senders.count - 1)
+        }
+    }
+
+    @discardableResult
+    mutating func run(for seconds: Double) -> Report {
+        let end = now + seconds
+        report = Report(utilization: max(0, busyUntil - now))
+        for index in senders.indices { send(index) }
+        while let (index, time) = nextReceipt, time <= end {
+            now = time
+            senders[index].receipts.removeFirst()
+            let wasExpected = senders[index].estimator.receiptCame(at: deadline)
+            precondition(wasExpected)
+            if !markIfDue(index), senders[index].estimator.probesWithoutData(at: deadline) {
+                transmitMark(index)
+            }
+            send(index)
+        }
+        now = end
+        report.utilization = (report.utilization - max(0, busyUntil - now)) / seconds
+        return report
+    }
+
+    private var nextReceipt: (Int, Double)? {
+        senders.indices.compactMap { index in senders[index].receipts.first.map { (index, $0) } }
+            .min { $0.1 < $1.1 }
+    }
+
+    private mutating func send(_ index: Int) {
+        while case let pending = senders[index].pendingByteCount, pending > 0,
+            senders[index].estimator.allows(pending)
+        {
+            let byteCount = min(pending, senders[index].estimator.spacing, 1 << 20)
+            if senders[index].estimator.marksBefore(pending, at: deadline) { transmitMark(index) }
+            senders[index].estimator.sent(byteCount)
+            senders[index].pendingByteCount -= byteCount
+            let duration = Double(byteCount) / bytesPerSecond
+            busyUntil = max(busyUntil, now) + duration
+            report.utilization += duration
+            report.queueTimeMax = max(report.queueTimeMax, busyUntil - now)
+            markIfDue(index)
+        }
+    }
+
+    @discardableResult
+    private mutating func markIfDue(_ index: Int) -> Bool {
+        guard senders[index].estimator.isMarkDue else { return false }
+        senders[index].estimator.markData(at: deadline)
+        transmitMark(index)
+        return true
+    }
+
+    private mutating func transmitMark(_ index: Int) {
+        let delay = roundTrip + 0.0001 + Double.random(in: 0...jitter, using: &numbers)
+        let arrival = max(max(busyUntil, now) + delay, senders[index].receipts.last ?? 0)
+        senders[index].receipts.append(arrival)
+        senders[index].markCount += 1
+    }
+}
