@@ -1,0 +1,38 @@
+import NIOCore
+import Testing
+
+@testable import MarbleServer
+
+@Suite struct PutWindowTests {
+    /// A window after one second at a steady rate.
+    private func window(bytesPerSecond: Int, roundTrip: Duration) -> PutWindow {
+        var window = PutWindow(now: .uptimeNanoseconds(0))
+        for step in 1...Int64(100) {
+            window.committed(
+                bytesPerSecond / 100, now: .uptimeNanoseconds(0) + .milliseconds(10 * step),
+                roundTrip: roundTrip)
+        }
+        return window
+    }
+
+    @Test
+    func `at 1 Gbit/s and 80 ms, reading resumes while a batch and a round trip's bytes remain`() {
+        let marks = window(bytesPerSecond: 125_000_000, roundTrip: .milliseconds(80))
+            .watermarks(isBudgetSpent: false)
+        #expect(marks.low >= 10_000_000 + (15 << 20))
+        #expect(marks.high + LargePut.byteCountMin <= PutReplay.byteCountMax)
+    }
+
+    @Test func `a local or a slow link adds little`() {
+        #expect(window(bytesPerSecond: 1 << 30, roundTrip: .zero).allowanceByteCount == 0)
+        let slow = window(bytesPerSecond: 1_250_000, roundTrip: .milliseconds(300))
+        #expect((1_499_999...1_500_001).contains(slow.allowanceByteCount))
+    }
+
+    @Test func `a pause halves the allowance, and a spent budget suspends it`() {
+        var window = window(bytesPerSecond: 125_000_000, roundTrip: .milliseconds(80))
+        #expect(window.watermarks(isBudgetSpent: true).high == LeaderPut.inFlightByteCountShare)
+        window.committed(1, now: .uptimeNanoseconds(0) + .seconds(9), roundTrip: .milliseconds(80))
+        #expect(window.allowanceByteCount == PutWindow.allowanceByteCountMax / 2)
+    }
+}
