@@ -8,20 +8,20 @@ import Testing
 
     // MARK: Properties
 
-    @Test(arguments: seeds)
-    func `leaders move to the leader zone once, and spread evenly over its nodes`(seed: UInt64) {
-        var model = PlacementModel(zones: ["a", "b", "c", "a", "b", "c", "a"], seed: seed)
+    @Test func `leaders move to the leader zone once, and spread evenly over its nodes`() {
+        var model = PlacementModel(zones: ["a", "b", "c", "a", "b", "c", "a"], shardCount: 18)
+        #expect(model.planner.isBalanced)
         model.leaderZone = "a"
         func leaderCounts() -> [Int] {
             [1, 4, 7].map { id in model.placements.count { $0.leader == id } }
         }
         #expect(!model.planner.isBalanced)
         model.step()
-        #expect(leaderCounts() == [4, 4, 4])
+        #expect(leaderCounts() == [6, 6, 6])
         #expect(model.planner.isBalanced && model.planner.next() == model.pool)
         model.nodes[4]?.silence = PlacementModel.repairDelay
         for _ in 0..<100 { model.step() }
-        #expect(leaderCounts() == [6, 0, 6])
+        #expect(leaderCounts() == [9, 0, 9])
         #expect(model.planner.next() == model.pool)
     }
 
