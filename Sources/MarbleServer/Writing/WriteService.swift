@@ -30,6 +30,12 @@ final class WriteService: Sendable {
         gate = WriteGate(database)
         shards = ShardRouter(database, router: router, gate: gate, barrier: barrier)
         shardSetup = ShardSetup(database: database, router: router, latch: shards.latch)
+        Task { [weak router] in
+            var warmup = LeaderWarmup()
+            while (try? await Task.sleep(for: LeaderWarmup.checkInterval)) != nil, let router {
+                warmup.check(router)
+            }
+        }
         Task { [weak self] in
             var tables = AbandonedStagingTables()
             while (try? await Task.sleep(for: AbandonedStagingTables.idleTimeMax / 12)) != nil {
