@@ -96,6 +96,7 @@ final class RaftPeers: @unchecked Sendable {
             self.update { $0.retrySaving() }
             self.updateLeases()
             self.updateLinks()
+            self.leaveDrainedConnections()
             self.makeWay()
             self.recordMoves()
             self.greetMoved()
@@ -513,6 +514,18 @@ extension RaftPeers: PeerLinkOwner {
     private func learnAddresses(from hello: RaftHello) {
         eventLoop.execute { [self] in
             if transport.network.learn(hello) { links[hello.nodeID]?.reconnect() }
+        }
+    }
+
+    /// Opens the streams to a peer again when RDMA has replaced the connections that they run on.
+    private func leaveDrainedConnections() {
+        for drained in transport.network.takeDrainedPeers() {
+            for peer in links.peers {
+                guard let link = links[peer], (try? Endpoint(link.endpoint)) == drained else {
+                    continue
+                }
+                link.reconnect()
+            }
         }
     }
 

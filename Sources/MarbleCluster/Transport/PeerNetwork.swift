@@ -88,6 +88,11 @@ package final class PeerNetwork: FlightConnector {
         return rdma.connect(request) { [paths] in paths.connect(request) }
     }
 
+    /// Returns the peers whose streams should be opened again because RDMA replaces their connections, and forgets them.
+    func takeDrainedPeers() -> Set<Endpoint> {
+        state.withLockedValue { $0.rdma }?.takeDrainedPeers() ?? []
+    }
+
     /// The health of RDMA; `nil` if `rdma` is off.
     package var rdmaHealth: HealthStatus? { state.withLockedValue { $0.rdma }?.health }
 
