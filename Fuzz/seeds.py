@@ -718,6 +718,31 @@ def tickets():
     write("tickets", b'{"table": "\\ud83d"}')
 
 
+# MARK: Multi-path
+
+
+def multipath():
+    def received(path, *frames):
+        data = b"".join(frames)
+        return bytes([5 << 2 | path, len(data)]) + data
+
+    def segment(sequence, payload):
+        return struct.pack(">BHQ", 1, len(payload), sequence) + payload
+
+    def acknowledgement(count):
+        return struct.pack(">BQQ", 2, count, 1 << 20)
+
+    send, wait, detach = bytes([3 << 2, 250]), bytes([2 << 2, 20]), bytes([1 << 2, 0])
+    for data in [
+        b"MARBLEMP\x01" + struct.pack(">QQQQBI", 1, 2, 3, 0, 1, 1),
+        received(1, segment(1, b"world")) + received(0, segment(0, b"hello"), b"\x03", segment(2, b"")),
+        send + wait + received(1, acknowledgement(1), b"\x05") + detach + received(1, acknowledgement(2)),
+        received(0, acknowledgement(9)),
+        received(0, b"\x09"),
+    ]:
+        write("multipath", data)
+
+
 if __name__ == "__main__":
     arrow()
     text()
@@ -727,6 +752,7 @@ if __name__ == "__main__":
     logins()
     frames()
     raft()
+    multipath()
     log()
     database()
     table_files()

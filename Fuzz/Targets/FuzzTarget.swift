@@ -32,6 +32,7 @@ struct FuzzTarget: Sendable, CustomStringConvertible {
         FuzzTarget(name: "grpc-messages", run: GRPCMessagesTarget.run),
         FuzzTarget(name: "json-lines", run: TextTargets.runJSON),
         FuzzTarget(name: "raft-wire", run: RaftWireTarget.run),
+        FuzzTarget(name: "multipath", run: MultipathTarget.run),
         FuzzTarget(name: "log-recovery", run: LogRecoveryTarget.run),
         FuzzTarget(name: "commands", run: CommandsTarget.run),
         FuzzTarget(name: "snapshots", run: SnapshotsTarget.run),
