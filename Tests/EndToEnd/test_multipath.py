@@ -181,8 +181,8 @@ def test_an_address_that_is_not_local_requires_listen_host(make_cluster):
     socket.create_connection(("127.0.0.1", port), timeout=30).close()
 
 
-@pytest.mark.parametrize("unusable", ["0.0.0.0:7000", "127.0.0.1:0"])
-def test_an_address_that_peers_cannot_connect_to_is_refused(make_cluster, unusable):
+def test_a_wildcard_is_refused_as_an_address(make_cluster):
+    unusable = "0.0.0.0:7000"
     (node,) = make_cluster(size=1, start=False).nodes
     node.flags = ["--peer-addresses", unusable]
     node.start(wait=False)

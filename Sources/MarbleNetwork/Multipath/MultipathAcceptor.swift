@@ -136,7 +136,9 @@ private final class AcceptedSession: MultipathSession, SubflowReceiver, @uncheck
             let stream =
                 stream
                 ?? MultipathStream(
-                    first: subflow, session: self, alarm: acceptor.alarm, eventLoop: eventLoop)
+                    localAddress: subflow.channel.localAddress,
+                    remoteAddress: subflow.channel.remoteAddress, session: self,
+                    alarm: acceptor.alarm, eventLoop: eventLoop)
             self.stream = stream
             stream.attach(subflow, path: path, roundTrip: .now() - repliedAt)?.close()
             if channel == nil {

@@ -1,3 +1,4 @@
+import Dispatch
 package import NIOCore
 import NIOPosix
 
@@ -57,6 +58,9 @@ package final class MultipathDialer: MultipathSession, @unchecked Sendable {
     /// A replaced subflow stays open this long. If the other end saw it close first, it might end the stream.
     private static let replacedLifetime = TimeAmount.seconds(5)
 
+    /// The name server may be reachable only over the path that has failed.
+    private static let resolutionTimeout = TimeAmount.milliseconds(200)
+
     private let peer: MultipathPeer
     private let eventLoop: any EventLoop
     private let timeout: TimeAmount
@@ -67,6 +71,8 @@ package final class MultipathDialer: MultipathSession, @unchecked Sendable {
     private var instance: UInt64 = 0
     private var attempt: UInt32 = 0
     private var paths: [Path]
+    /// The stream's remote address on whichever path it opens, because TLS accepts a certificate for that address.
+    private var endpointAddress: SocketAddress?
     private var stream: MultipathStream?
     private var opening: (promise: EventLoopPromise<any Channel>, initialize: Initializer)?
     private var isFinished = false
@@ -98,12 +104,32 @@ package final class MultipathDialer: MultipathSession, @unchecked Sendable {
         let promise = eventLoop.makePromise(of: (any Channel).self)
         opening = (promise, initialize)
         for path in paths.indices { paths[path].isDialing = true }
-        for path in paths.indices { dial(path, timeout: timeout) }
+        dial(0, timeout: timeout)
+        resolveEndpoint().whenSuccess { [self] address in
+            endpointAddress = address
+            for path in paths.indices.dropFirst() where !isFinished { dial(path, timeout: timeout) }
+        }
         // Leaves time for plain TCP if the further addresses of a reconfigured peer are silent.
         eventLoop.scheduleTask(in: timeout.scaled(by: 0.5)) {
             if self.isEndpointPlain { self.failOpening(MultipathError.notSupported) }
         }
         return promise.futureResult
+    }
+
+    /// The endpoint's IP address, or the unspecified address if its name can't be resolved in time.
+    private func resolveEndpoint() -> EventLoopFuture<SocketAddress?> {
+        let (host, port) = (peer.addresses[0].host, peer.addresses[0].port)
+        if let address = try? SocketAddress(ipAddress: host, port: port) {
+            return eventLoop.makeSucceededFuture(address)
+        }
+        let unspecified = try? SocketAddress(ipAddress: "0.0.0.0", port: port)
+        let address = eventLoop.makePromise(of: SocketAddress?.self)
+        eventLoop.scheduleTask(in: Self.resolutionTimeout) { address.succeed(unspecified) }
+        // Not on NIO's thread pool, whose few threads do the node's file I/O.
+        DispatchQueue.global().async {
+            address.succeed((try? .makeAddressResolvingHost(host, port: port)) ?? unspecified)
+        }
+        return address.futureResult
     }
 
     // MARK: Subflows
@@ -163,7 +189,10 @@ package final class MultipathDialer: MultipathSession, @unchecked Sendable {
         paths[path] = Path(dialedAt: paths[path].dialedAt)
         let stream =
             stream
-            ?? MultipathStream(first: subflow, session: self, alarm: alarm, eventLoop: eventLoop)
+            ?? MultipathStream(
+                localAddress: subflow.channel.localAddress,
+                remoteAddress: path == 0 ? subflow.channel.remoteAddress : endpointAddress,
+                session: self, alarm: alarm, eventLoop: eventLoop)
         self.stream = stream
         subflow.forward(to: stream, on: eventLoop)
         if let replaced = stream.attach(subflow, path: path, roundTrip: roundTrip) {

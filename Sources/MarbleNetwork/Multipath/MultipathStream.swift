@@ -43,12 +43,13 @@ final class MultipathStream: ByteStream, @unchecked Sendable {
     private var isTransmitting = false
     private var isTransmissionDue = false
 
-    /// Creates a stream with the addresses of its first subflow, which the session attaches next.
+    /// Creates a stream without subflows. The session attaches the first one next.
     init(
-        first: Subflow, session: any MultipathSession, alarm: PathAlarm, eventLoop: any EventLoop
+        localAddress: SocketAddress?, remoteAddress: SocketAddress?, session: any MultipathSession,
+        alarm: PathAlarm, eventLoop: any EventLoop
     ) {
-        localAddress = first.channel.localAddress
-        remoteAddress = first.channel.remoteAddress
+        self.localAddress = localAddress
+        self.remoteAddress = remoteAddress
         self.session = session
         self.alarm = alarm
         self.eventLoop = eventLoop

@@ -193,7 +193,10 @@ struct MultipathSocketTests {
     {
         let (node, recorder) = (try EchoNode(), Recorder())
         try await node.listen(on: [1])
-        try await echo(100, on: try await node.dial(recorder), recorder)
+        let channel = try await node.dial(recorder)
+        // TLS verifies the certificate against this address.
+        #expect(channel.remoteAddress?.port == node.peer.addresses[0].port)
+        try await echo(100, on: channel, recorder)
         try await eventually { node.monitor.statuses[0].failure == "connection refused" }
     }
 
