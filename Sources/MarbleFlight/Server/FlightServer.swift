@@ -165,7 +165,7 @@ public final class FlightServer: Sendable {
         guard let connection = try? pipeline.handler(type: FlightConnectionHandler.self) else {
             return false
         }
-        return configuration.authenticator == nil || connection.authentication == nil
+        return configuration.authenticator == nil || connection.authentication?.hasIdentity == true
     }
 
     /// Limits the connections to what the process's limit of open files allows.
