@@ -165,12 +165,6 @@ final class FlightClientChannelHandler: ChannelInboundHandler {
         }
     }
 
-    /// A connector requests that new calls use a new connection.
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if event is ChannelShouldQuiesceEvent { state.drain() }
-        context.fireUserInboundEventTriggered(event)
-    }
-
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         state.failed(error)
         context.fireErrorCaught(error)

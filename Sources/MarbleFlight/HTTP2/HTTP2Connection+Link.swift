@@ -11,8 +11,9 @@ extension HTTP2Connection {
         link?.start(&output)
     }
 
-    func takeMark(windowByteCount: Int) throws(HTTP2ConnectionError) {
+    func takeMark(windowByteCount: Int, roundTrip: TimeAmount) throws(HTTP2ConnectionError) {
         try limits.markCame()
+        link?.hint(roundTrip: roundTrip)
         linkWindows.requested(windowByteCount)
         // The connection's window holds no memory: it is reopened as data arrives.
         window.grow(by: max(0, linkWindows.requestedGrowth - window.growth))

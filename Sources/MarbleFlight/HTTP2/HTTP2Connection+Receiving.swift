@@ -54,7 +54,8 @@ extension HTTP2Connection {
         case .compressedData(let id, let block, let isEnd):
             turnByteCount += block.byteCount
             try take(block, on: id, isEnd: isEnd)
-        case .mark(let windowByteCount): try takeMark(windowByteCount: windowByteCount)
+        case .mark(let windowByteCount, let roundTrip):
+            try takeMark(windowByteCount: windowByteCount, roundTrip: roundTrip)
         case .receipt: try takeReceipt()
         case .headers(let block): try take(block)
         case .windowUpdate(let id, let increment): try takeWindowUpdate(id, increment)

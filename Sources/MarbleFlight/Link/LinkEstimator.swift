@@ -18,6 +18,8 @@ struct LinkEstimator {
     private static let spacingRange = (16 << 10)...(2 << 20)
     /// The smallest message that is timed when it follows a probe.
     private static let timedByteCountMin = 64 << 10
+    /// Added to the limit, so that connections that share a link converge to equal rates.
+    private static let shareByteCount = 16 << 10
     private static let queueTimeMin = TimeAmount.milliseconds(50)
     /// A round trip that exceeds the minimum by this much shows a queue.
     private static let queueEvidence = TimeAmount.milliseconds(15)
@@ -73,7 +75,7 @@ struct LinkEstimator {
     /// Set while the sender waits for its queue to empty, in order to measure the round trip.
     private var drain: (receiptCount: Int, offset: Int)?
 
-    /// The recent minimum round trip; `nil` before the first receipt.
+    /// The recent minimum round trip; `nil` before the first measurement.
     var roundTrip: TimeAmount? { roundTrips.current }
     /// The minimum round trip of the connection's lifetime.
     var lowestRoundTrip: TimeAmount? { roundTrips.lowest }
@@ -97,12 +99,18 @@ struct LinkEstimator {
 
     /// How long the delivery of the limit takes at the estimated rate.
     ///
-    /// A round trip that has risen may include the queues of other connections. It therefore counts
-    /// only half for this connection's own queue; otherwise the queues would inflate each other.
+    /// Two round trips let the rate double in each round. Once a queue stands, the link is full, and a
+    /// shorter queue keeps it so.
     private var horizon: TimeAmount {
-        guard let roundTrip, let lowestRoundTrip else { return Self.queueTimeMin }
-        let half = TimeAmount.nanoseconds(roundTrip.nanoseconds / 2)
-        return roundTrip + max(Self.queueTimeMin, lowestRoundTrip, half)
+        guard let roundTrip else { return Self.queueTimeMin }
+        let queueTime = roundTrips.hasStandingQueue ? roundTrip.scaled(by: 0.5) : roundTrip
+        return roundTrip + max(Self.queueTimeMin, queueTime)
+    }
+
+    /// Takes another measurement of the same link. A connection that opens while others keep a queue
+    /// cannot measure the round trip itself.
+    mutating func hint(roundTrip: TimeAmount) {
+        roundTrips.hint(roundTrip)
     }
 
     // MARK: Sending
@@ -171,12 +179,13 @@ struct LinkEstimator {
         deliveredByteCount = mark.offset
         reference = Reference(offset: mark.offset, sentAt: mark.sentAt, deliveredAt: now)
         let delay = now - mark.sentAt
-        roundTrips.record(delay, of: mark.probe, horizon: horizon, at: now)
+        roundTrips.record(delay, of: mark.probe, at: now)
         round.roundTripMin = min(round.roundTripMin, delay)
         if let start = mark.reference { sampleRate(of: mark, from: start, at: now) }
         if receiptCount >= round.endCount { endRound() }
         let floor = wasLinkLimited ? Self.limitRange.lowerBound : Self.initialByteCount
-        limit = byteCount(in: horizon).clamped(to: floor...Self.limitRange.upperBound)
+        limit = (byteCount(in: horizon) + Self.shareByteCount).clamped(
+            to: floor...Self.limitRange.upperBound)
         return true
     }
 
@@ -225,7 +234,7 @@ struct LinkEstimator {
 
 /// The highest delivery rate of the last few rounds.
 private struct RateFilter {
-    private var rounds = SIMD4<Int>.zero
+    private var rounds = SIMD3<Int>.zero
 
     var maximum: Int? { rounds.max() > 0 ? rounds.max() : nil }
 
@@ -234,7 +243,7 @@ private struct RateFilter {
     }
 
     mutating func advance() {
-        rounds = SIMD4(0, rounds[0], rounds[1], rounds[2])
+        rounds = SIMD3(0, rounds[0], rounds[1])
     }
 }
 

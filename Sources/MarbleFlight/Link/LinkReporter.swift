@@ -1,5 +1,6 @@
 import CoreMetrics
 import NIOConcurrencyHelpers
+import NIOCore
 
 /// The link options of one end of a connection, and where its measurements are reported.
 struct LinkConfiguration: Sendable {
@@ -43,10 +44,10 @@ final class LinkReporter: Sendable {
     }
 
     /// - Parameter estimate: `nil` when the connection has closed.
-    func publish(_ estimate: FlightLinkEstimate?) {
+    func publish(_ estimate: FlightLinkEstimate?, at now: NIODeadline) {
         latest.withLockedValue { $0 = estimate }
         guard let endpoint, let gauges else { return }
-        registry.record(estimate, of: ObjectIdentifier(self), to: endpoint)
+        registry.record(estimate, of: ObjectIdentifier(self), to: endpoint, at: now)
         guard let combined = registry.estimate(to: endpoint) else { return }
         gauges.roundTrip.record(combined.roundTrip / .seconds(1))
         gauges.rate.record(combined.bytesPerSecond ?? 0)

@@ -15,6 +15,7 @@ final class LinkSender {
     private var estimator = LinkEstimator()
     private var policy: CompressionPolicy
     private var unreported = (before: 0, after: 0)
+    private var hasHint = false
     private var turnByteCount = 0
     /// Set while sending pauses for other work of the event loop.
     private var pause: Scheduled<Void>?
@@ -23,6 +24,17 @@ final class LinkSender {
         reporter = LinkReporter(configuration)
         policy = CompressionPolicy(configuration.options.compression)
         self.eventLoop = eventLoop
+        if let known = configuration.endpoint.flatMap(configuration.options.registry.estimate(to:))
+        {
+            hint(roundTrip: TimeAmount(known.roundTrip))
+        }
+    }
+
+    /// Takes the round trip of another connection or of the other end, if it is the first.
+    func hint(roundTrip: TimeAmount) {
+        guard !hasHint, roundTrip > .zero else { return }
+        hasHint = true
+        estimator.hint(roundTrip: roundTrip)
     }
 
     /// Whether a frame of any size may be sent.
@@ -98,7 +110,7 @@ final class LinkSender {
         }
         policy.linkMeasured(estimator)
         reportBytes()
-        reporter.publish(estimate)
+        reporter.publish(estimate, at: now)
         if estimator.isMarkDue {
             estimator.markData(at: now)
         } else if !estimator.probesWithoutData(at: now) {
@@ -112,7 +124,7 @@ final class LinkSender {
     func end() {
         pause?.cancel()
         reportBytes()
-        reporter.publish(nil)
+        reporter.publish(nil, at: eventLoop.now)
     }
 
     private var estimate: FlightLinkEstimate? {
@@ -132,7 +144,9 @@ final class LinkSender {
     private func writeMark(_ output: inout HTTP2Output) {
         let byteCount = beforeCompression(
             estimator.byteCount(in: (estimator.roundTrip ?? .zero) * 2))
-        output.write { $0.writeMark(windowByteCount: byteCount) }
+        output.write {
+            $0.writeMark(windowByteCount: byteCount, roundTrip: estimator.roundTrip ?? .zero)
+        }
     }
 
     private func reportBytes() {

@@ -17,12 +17,16 @@ extension FlightLinkOptions {
 private final class Pair {
     let client: HTTP2Side
     let server: HTTP2Side
-    var oneWay = TimeAmount.milliseconds(1)
+    let oneWay: TimeAmount
     /// All that each end has written.
     private(set) var fromClient = ByteBuffer()
     private(set) var fromServer = ByteBuffer()
 
-    init(client: FlightLinkOptions?, server: FlightLinkOptions?) throws {
+    init(
+        client: FlightLinkOptions?, server: FlightLinkOptions?,
+        oneWay: TimeAmount = .milliseconds(1)
+    ) throws {
+        self.oneWay = oneWay
         self.client = try HTTP2Side.client { $0.link = client }
         self.server = try HTTP2Side.server { $0.link = server }
         settle()
@@ -150,8 +154,9 @@ private final class BudgetedUser: HTTP2StreamUser, HTTP2StreamOpener {
     func `streams arrive intact through pauses and either codec`(seed: UInt64) throws {
         var numbers = SeededNumbers(state: seed)
         let options = FlightLinkOptions(seed % 2 == 0 ? .always : .automatic)
-        let pair = try Pair(client: options, server: FlightLinkOptions())
-        pair.oneWay = .microseconds(seed < 4 ? 100 : 40_000)
+        let pair = try Pair(
+            client: options, server: FlightLinkOptions(),
+            oneWay: .microseconds(seed < 4 ? 100 : 40_000))
         let bodies = (0..<4).map { _ in
             mixed(
                 Int.random(in: 0...(4 << Int.random(in: 8...19, using: &numbers)), using: &numbers),
@@ -192,6 +197,36 @@ private final class BudgetedUser: HTTP2StreamUser, HTTP2StreamOpener {
         #expect(pair.server.opened.first?.bytes.readableBytes == 10_005)
         #expect(pair.linkFrameCount == before)
         try pair.end()
+    }
+
+    @Test func `both ends of a new connection start from the node's known round trip`() throws {
+        let options = FlightLinkOptions()
+        let first = try Pair(client: options, server: FlightLinkOptions())
+        let second = try Pair(
+            client: options, server: FlightLinkOptions(), oneWay: .milliseconds(90))
+        for side in [second.client, second.server] {
+            #expect(side.connection.link?.reporter.estimate?.roundTrip == .milliseconds(2))
+        }
+        try first.end()
+        try second.end()
+    }
+
+    @Test func `the registry ignores the round trip of a connection that has long been silent`() {
+        let registry = FlightLinkRegistry()
+        let connections = [FlightLinkRegistry(), FlightLinkRegistry()]
+        func record(_ index: Int, milliseconds: Int, at seconds: Int64) -> Duration? {
+            let estimate = FlightLinkEstimate(
+                roundTrip: .milliseconds(milliseconds), bytesPerSecond: nil,
+                inFlightByteCountMax: 1,
+                codec: nil)
+            registry.record(
+                estimate, of: ObjectIdentifier(connections[index]), to: "h:1",
+                at: .uptimeNanoseconds(0) + .seconds(seconds))
+            return registry.estimate(to: "h:1")?.roundTrip
+        }
+        #expect(record(0, milliseconds: 1, at: 0) == .milliseconds(1))
+        #expect(record(1, milliseconds: 80, at: 1) == .milliseconds(1))
+        #expect(record(1, milliseconds: 80, at: 10) == .milliseconds(80))
     }
 
     // MARK: Invalid frames
@@ -254,7 +289,7 @@ private final class BudgetedUser: HTTP2StreamUser, HTTP2StreamOpener {
             (.compressedData, 3, valid, .protocolError),
             (.compressedData, 1, [7] + valid.dropFirst(), .protocolError),
             (.compressedData, 1, Array(valid.prefix(5)), .frameSizeError),
-            (.mark, 1, bytes(0), .protocolError), (.mark, 0, [], .frameSizeError),
+            (.mark, 1, bytes(0) + bytes(0), .protocolError), (.mark, 0, [], .frameSizeError),
             (.receipt, 1, [], .protocolError), (.receipt, 0, [0], .frameSizeError),
         ]
         for (kind, stream, payload, code) in cases {
@@ -269,7 +304,7 @@ private final class BudgetedUser: HTTP2StreamUser, HTTP2StreamOpener {
         for _ in 0..<10 { wire.send(.receipt) }
         #expect(server.frames().goAway == .protocolError)
         (server, wire) = try announced()
-        for _ in 0...HTTP2Configuration.controlFramesMax { wire.send(.mark, bytes(0)) }
+        for _ in 0...HTTP2Configuration.controlFramesMax { wire.send(.mark, bytes(0) + bytes(0)) }
         #expect(server.frames().goAway == .enhanceYourCalm)
     }
 
@@ -310,7 +345,7 @@ private final class BudgetedUser: HTTP2StreamUser, HTTP2StreamOpener {
     {
         let (server, wire) = try announced(opener: user)
         user.stream?.setReading(readsFirst)
-        wire.send(.mark, bytes(Int(UInt32.max)))
+        wire.send(.mark, bytes(Int(UInt32.max)) + bytes(Int(UInt32.max)))
         wire.send(.data, on: 1, [0])
         user.stream?.setReading(false)
         let block = try payload(.zstd)

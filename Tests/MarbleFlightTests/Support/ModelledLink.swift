@@ -29,6 +29,11 @@ struct ModelledLink {
         /// The share of the time in which the bottleneck was sending.
         var utilization = 0.0
         var queueTimeMax = 0.0
+        fileprivate var queueTimeSum = 0.0
+        fileprivate var frameCount = 0
+
+        /// How long a frame waited on average.
+        var queueTimeMean: Double { queueTimeSum / Double(frameCount) }
     }
 
     var bytesPerSecond: Double
@@ -49,8 +54,13 @@ struct ModelledLink {
 
     private var deadline: NIODeadline { .uptimeNanoseconds(UInt64(now * 1e9)) }
 
+    /// Adds a sender, which learns the round trip of the others as the connections of a node do.
     mutating func connect(sending byteCount: Int = .max) {
-        senders.append(Sender(pendingByteCount: byteCount))
+        var sender = Sender(pendingByteCount: byteCount)
+        if let known = senders.compactMap(\.estimator.roundTrip).min() {
+            sender.estimator.hint(roundTrip: known)
+        }
+        senders.append(sender)
         if senders[senders.count - 1].estimator.probesWithoutData(at: deadline) {
             transmitMark(senders.count - 1)
         }
@@ -90,6 +100,8 @@ struct ModelledLink {
             senders[index].estimator.sent(byteCount)
             senders[index].pendingByteCount -= byteCount
             let duration = Double(byteCount) / bytesPerSecond
+            report.queueTimeSum += max(0, busyUntil - now)
+            report.frameCount += 1
             busyUntil = max(busyUntil, now) + duration
             report.utilization += duration
             report.queueTimeMax = max(report.queueTimeMax, busyUntil - now)

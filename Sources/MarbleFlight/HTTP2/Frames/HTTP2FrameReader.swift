@@ -255,7 +255,10 @@ struct HTTP2FrameReader {
             return .compressedData(
                 header.streamID, try CompressedBlock(payload: bytes),
                 isEnd: header.flags.contains(.endStream))
-        case .mark: return .mark(windowByteCount: Int(bytes.readInteger(as: UInt32.self) ?? 0))
+        case .mark:
+            let (window, roundTrip) =
+                bytes.readMultipleIntegers(as: (UInt32, UInt32).self) ?? (0, 0)
+            return .mark(windowByteCount: Int(window), roundTrip: .microseconds(Int64(roundTrip)))
         case .receipt: return .receipt
         case .data, .pushPromise, nil: return nil
         }

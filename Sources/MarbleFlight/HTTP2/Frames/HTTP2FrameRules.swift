@@ -69,7 +69,7 @@ struct HTTP2FrameRules {
     private static func hasSensibleLength(_ header: HTTP2FrameHeader) -> Bool {
         switch header.kind {
         case .data: !header.flags.contains(.padded) || header.byteCount >= 1
-        case .reset, .windowUpdate, .mark: header.byteCount == 4
+        case .reset, .windowUpdate: header.byteCount == 4
         case .receipt: header.byteCount == 0
         case .compressedData:
             header.byteCount > CompressedBlock.prefixByteCount
@@ -77,7 +77,7 @@ struct HTTP2FrameRules {
         case .settings:
             header.flags.contains(.acknowledgement)
                 ? header.byteCount == 0 : header.byteCount % HTTP2SettingValue.byteCount == 0
-        case .ping: header.byteCount == 8
+        case .ping, .mark: header.byteCount == 8
         case .goAway: header.byteCount >= 8
         // A priority of another length ends its stream alone.
         case .priority, .headers, .continuation, .pushPromise, nil: true

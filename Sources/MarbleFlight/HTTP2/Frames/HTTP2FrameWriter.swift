@@ -44,9 +44,10 @@ extension ByteBuffer {
         writeInteger(UInt32(truncatingIfNeeded: increment))
     }
 
-    mutating func writeMark(windowByteCount: Int) {
-        HTTP2FrameHeader(.mark, on: .rootStream, byteCount: 4).write(to: &self)
-        writeInteger(UInt32(clamping: windowByteCount))
+    mutating func writeMark(windowByteCount: Int, roundTrip: TimeAmount) {
+        HTTP2FrameHeader(.mark, on: .rootStream, byteCount: 8).write(to: &self)
+        writeMultipleIntegers(
+            UInt32(clamping: windowByteCount), UInt32(clamping: roundTrip.nanoseconds / 1000))
     }
 
     mutating func writeReceipt() {

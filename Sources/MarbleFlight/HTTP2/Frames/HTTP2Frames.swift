@@ -18,8 +18,9 @@ enum HTTP2IncomingFrame {
     case goAway(lastStreamID: HTTP2StreamID, HTTP2ErrorCode, ByteBuffer)
     case windowUpdate(HTTP2StreamID, Int)
     case compressedData(HTTP2StreamID, CompressedBlock, isEnd: Bool)
-    /// Requests a receipt, and windows that allow this many bytes in flight.
-    case mark(windowByteCount: Int)
+    /// Requests a receipt, and windows that allow this many bytes in flight. The round trip is the
+    /// sender's estimate, or zero.
+    case mark(windowByteCount: Int, roundTrip: TimeAmount)
     case receipt
     /// Ignored by MarbleFlight.
     case priority
