@@ -171,3 +171,13 @@ def test_a_terminal_shows_changes_line_by_line(cluster, table, tmp_path):
         assert (last["id"], last["name"], last["_operation"]) == (1, None, "delete")
     finally:
         watch.kill()
+
+
+@pytest.mark.parametrize("options", [{}, {"marble.partition_by": "id"}], ids=["ordinary", "partitioned"])
+def test_a_delete_that_is_sent_with_whole_rows_has_only_the_key(cluster, table, options):
+    node = cluster.nodes[0]
+    write(node, table, pa.record_batch({"value": [5], "id": [1]}, metadata={"marble.primary_key": "id", **options}))
+    write(node, table, pa.record_batch({"value": [77], "id": [1]}), operation="delete")
+    with connected(node) as client:
+        changes = client.do_get(ticket(table, after=0, follow=False)).read_all()
+    assert changes.select(["id", "value"]).to_pydict() == {"id": [1, 1], "value": [5, None]}

@@ -249,10 +249,15 @@ final class RowStateMachine: Sendable {
         _ batches: [ArrowRecordBatch], _ operation: CommandOperation, _ table: Table,
         at index: RaftIndex
     ) -> TableChange {
-        TableChange(
+        // A delete may carry whole rows, but their other values are not the table's.
+        let rows =
+            operation != .delete
+            ? batches
+            : batches.map { $0.select(table.primaryKey.compactMap($0.schema.index(of:))) }
+        return TableChange(
             index: index,
             operation: operation == .delete ? .delete : operation == .insert ? .insert : .upsert,
-            batches: batches,
+            batches: rows,
             byteCount: batches.reduce(Self.overhead(batchCount: batches.count, of: table)) {
                 $0 + $1.byteCount
             })
