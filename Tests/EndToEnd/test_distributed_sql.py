@@ -360,6 +360,19 @@ def test_only_statements_that_need_an_unavailable_shard_fail(make_cluster):
     assert sql(node, f"select amount from {table} where id = {kept}") == [(-1,)]
 
 
+def test_a_transaction_fails_with_the_cause_if_its_conflicts_are_unknown_after_a_move(make_cluster):
+    cluster = make_cluster(size=1, flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    placement.distribute(cluster, 2)
+    node = cluster.nodes[0]
+    table, _ = create_twins(node, "t")
+    transaction = begin(node, "repeatable read")
+    sql(node, f"update {table} set amount = 0 where id < 200 and id % 2 = 0", transaction=transaction)
+    write(node, table, pa.table({"id": range(1, 400, 2), "amount": [1] * 200}))
+    placement.remove(cluster, cluster.nodes[1])
+    with pytest.raises(REFUSED, match="has changed since.*a shard has moved"):
+        sql(node, "commit", transaction=transaction)
+
+
 # Endpoints
 
 

@@ -118,7 +118,7 @@ struct ReadSetValidator: Sendable {
                 guard test.table.store.capture().version > index else { continue }
                 throw conflict(
                     name,
-                    "more was written to it than the change history retains (changes_memory_bytes), so row conflicts can't be ruled out"
+                    "the change history lacks some of those writes (they exceed changes_memory_bytes, a node has restarted, or a shard has moved), so row conflicts can't be ruled out"
                 )
             }
             for change in changes {
@@ -128,12 +128,15 @@ struct ReadSetValidator: Sendable {
                     ? change.missingShards
                     : shards.converted(from: shardCount, to: change.shardCount).intersection(
                         change.missingShards)
-                guard
-                    !unseen.isEmpty
-                        || change.batches.contains(where: { test.overlaps($0, isDelete: isDelete) })
-                else { continue }
+                let overlaps =
+                    test.isWhole && !unseen.isEmpty
+                    || change.batches.contains { test.overlaps($0, isDelete: isDelete) }
+                guard overlaps || !unseen.isEmpty else { continue }
                 throw conflict(
-                    name, "the write at index \(change.index) changed rows that this one depends on"
+                    name,
+                    overlaps
+                        ? "the write at index \(change.index) changed rows that this one depends on"
+                        : "a shard has moved since the write at index \(change.index), so row conflicts can't be ruled out"
                 )
             }
         }
