@@ -224,6 +224,38 @@ def test_a_reader_may_see_the_balance_and_only_an_admin_may_change_it(tmp_path):
                     list(client.do_action(flight.Action(action, b"{}")))
 
 
+PEER_ACTIONS = [
+    *("open_cut", "fix_cut", "renew_cut", "close_cut", "hold_changes", "report", "check"),
+    *("park", "commit_pieces", "hold_pieces", "capture_shard", "read_shard", "release_shard"),
+]
+
+
+def test_only_peers_may_use_the_calls_between_the_nodes_of_shards(tmp_path):
+    with SecureCluster(tmp_path, size=1) as cluster:
+        (node,) = cluster.nodes
+        write(node, "orders", rows(IDS))
+        context = ssl.create_default_context(cafile=cluster.authority.root)
+        shard_read = flight.FlightCallOptions(headers=[(b"marble-shard-read", b"1")])
+        for role in ("reader", "writer", "admin"):
+            headers = {"Authorization": f"Bearer {cluster.tokens[role]}", "Content-Type": "application/json"}
+            with connected(node, cluster.access_of(role)) as client:
+                for action in (f"marble.{each}" for each in PEER_ACTIONS):
+                    with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
+                        list(client.do_action(flight.Action(action, b"{}")))
+                    body = json.dumps({"type": action}).encode()
+                    request = urllib.request.Request(f"https://{node.endpoint}/api/flight/do_action", body, headers)
+                    with pytest.raises(urllib.error.HTTPError, match="403"):
+                        urllib.request.urlopen(request, context=context, timeout=10)
+                for ticket in (b"marble.changes/", b"marble.backup_sections/", b"marble.pieces/"):
+                    with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
+                        client.do_get(flight.Ticket(ticket)).read_all()
+                with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
+                    client.do_get(flight.Ticket(b'{"table": "orders"}'), shard_read).read_all()
+                if role != "admin":
+                    with pytest.raises(flight.FlightUnauthorizedError, match="needs the role admin"):
+                        client.do_get(flight.Ticket(b"raft.file/1/0/a")).read_all()
+
+
 # Failures
 
 
