@@ -163,11 +163,15 @@ struct CutBuilder: Sendable {
     }
 
     /// Calls several nodes at once, and returns the answers of those that succeed.
+    ///
+    /// - Parameter timeout: how long a node may take, apart from the network's delay.
     private func contents(
         _ action: CutAction, _ body: some Encodable & Sendable,
         on nodes: some Collection<RaftNodeID> & Sendable, timeout: Duration
     ) async -> [RaftNodeID: CutContents] {
-        await withTaskGroup(of: (RaftNodeID, CutContents?).self) { [peers] group in
+        guard !nodes.isEmpty else { return [:] }
+        let timeout = timeout + peers.networkDelay
+        return await withTaskGroup(of: (RaftNodeID, CutContents?).self) { [peers] group in
             for node in nodes {
                 group.addTask {
                     let answer = try? await peers.call(action, body, at: node, timeout: timeout)

@@ -39,7 +39,9 @@ struct ScanRouter {
             return false
         }
         // A read through a cut costs several calls, which would add to the load of nodes that are merely busy.
-        let timeout = max(reads.router.configuration.electionTimeout, ShardPeers.hedgeDelay)
+        let timeout =
+            max(reads.router.configuration.electionTimeout, reads.peers.hedgeDelay)
+            + reads.peers.networkDelay
         // Whatever went wrong, the read through a cut finds another holder or reports the cause.
         guard
             let reader = try? await reads.peers.read(

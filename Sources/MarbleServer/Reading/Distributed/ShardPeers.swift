@@ -6,7 +6,12 @@ struct ShardPeers: Sendable {
     let router: LeaderRouter
 
     /// How long a node may take to answer before other holders are asked as well.
-    static let hedgeDelay = Duration.milliseconds(300)
+    var hedgeDelay: Duration { .milliseconds(300) + roundTrip * 2 }
+
+    /// How long the network may delay a call, which can need a new connection and a read barrier.
+    var networkDelay: Duration { roundTrip * 6 }
+
+    private var roundTrip: Duration { (try? router.raft().longestRoundTrip) ?? .zero }
 
     var directory: ShardDirectory { router.directory }
 
@@ -71,7 +76,7 @@ struct ShardPeers: Sendable {
                 if !isTicking {
                     isTicking = true
                     group.addTask {
-                        try? await Task.sleep(for: Self.hedgeDelay)
+                        try? await Task.sleep(for: hedgeDelay)
                         return nil
                     }
                 }
