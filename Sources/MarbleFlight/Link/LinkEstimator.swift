@@ -26,6 +26,7 @@ struct LinkEstimator {
     private static let probeInterval = TimeAmount.seconds(1)
     /// The first round trips of a connection are often delayed by the start of a process.
     private static let initialProbeCount = 4
+    private static let flatRoundCountMax = 2
     private static let queuedRoundsToSaturate = 4
     private static let clearRoundsToRecover = 64
 
@@ -53,6 +54,10 @@ struct LinkEstimator {
         /// Whether the link, rather than the sender, determined the rate.
         var isLinkLimited = false
         var isQueued = false
+        /// Whether late receipts came at less than half the estimated rate.
+        var isSlow = false
+        /// Whether punctual receipts stopped for longer than the horizon.
+        var hasStalled = false
     }
 
     /// The limit for undelivered bytes.
@@ -68,10 +73,14 @@ struct LinkEstimator {
     private var markedByteCount = 0
     private var deliveredByteCount = 0
     private var receiptCount = 0
+    private var receivedAt = NIODeadline.distantPast
     private var probedAt = NIODeadline.distantPast
     /// Consecutive rounds that contradict ``isSaturated``.
     private var contraryRoundCount = 0
-    private var wasLinkLimited = false
+    /// Set until the rate has stopped growing. TCP's slow start delays data like a queue in that time.
+    private var startup: (bytesPerSecond: Int, flatRoundCount: Int)? = (0, 0)
+    /// Whether the previous receipt took much longer than the horizon.
+    private var wasLate = false
     /// Set while the sender waits for its queue to empty, in order to measure the round trip.
     private var drain: (receiptCount: Int, offset: Int)?
 
@@ -103,7 +112,8 @@ struct LinkEstimator {
     /// shorter queue keeps it so.
     private var horizon: TimeAmount {
         guard let roundTrip else { return Self.queueTimeMin }
-        let queueTime = roundTrips.hasStandingQueue ? roundTrip.scaled(by: 0.5) : roundTrip
+        let isFull = startup == nil && roundTrips.hasStandingQueue
+        let queueTime = isFull ? roundTrip.scaled(by: 0.5) : roundTrip
         return roundTrip + max(Self.queueTimeMin, queueTime)
     }
 
@@ -176,14 +186,20 @@ struct LinkEstimator {
     mutating func receiptCame(at now: NIODeadline) -> Bool {
         guard let mark = marks.popFirst() else { return false }
         receiptCount += 1
-        deliveredByteCount = mark.offset
-        reference = Reference(offset: mark.offset, sentAt: mark.sentAt, deliveredAt: now)
         let delay = now - mark.sentAt
+        let isLate = delay > horizon.scaled(by: 1.5)
+        // After a stall of either process, late receipts come all at once. A slow link spaces them.
+        let isSlow =
+            wasLate && isLate
+            && 2 * (mark.offset - deliveredByteCount) < byteCount(in: now - receivedAt)
+        if !wasLate, isLate, now - receivedAt > horizon { round.hasStalled = true }
+        (deliveredByteCount, receivedAt, wasLate) = (mark.offset, now, isLate)
+        reference = Reference(offset: mark.offset, sentAt: mark.sentAt, deliveredAt: now)
         roundTrips.record(delay, of: mark.probe, at: now)
         round.roundTripMin = min(round.roundTripMin, delay)
-        if let start = mark.reference { sampleRate(of: mark, from: start, at: now) }
+        if let start = mark.reference { sampleRate(of: mark, from: start, isSlow: isSlow, at: now) }
         if receiptCount >= round.endCount { endRound() }
-        let floor = wasLinkLimited ? Self.limitRange.lowerBound : Self.initialByteCount
+        let floor = startup == nil ? Self.limitRange.lowerBound : Self.initialByteCount
         limit = (byteCount(in: horizon) + Self.shareByteCount).clamped(
             to: floor...Self.limitRange.upperBound)
         return true
@@ -194,7 +210,9 @@ struct LinkEstimator {
         Int(min(Double(bytesPerSecond ?? 0) * Double(time.nanoseconds) / 1e9, 1e15))
     }
 
-    private mutating func sampleRate(of mark: Mark, from start: Reference, at now: NIODeadline) {
+    private mutating func sampleRate(
+        of mark: Mark, from start: Reference, isSlow: Bool, at now: NIODeadline
+    ) {
         let byteCount = mark.offset - start.offset
         guard byteCount >= Self.spacingRange.lowerBound, let roundTrip else { return }
         // Receipts that were delayed arrive together. The data was not delivered faster than it was sent.
@@ -202,22 +220,33 @@ struct LinkEstimator {
         let rate = Int(min(Double(byteCount) * 1e9 / Double(interval.nanoseconds), 1e12))
         let delay = now - mark.sentAt
         let isBulk = mark.inFlightByteCount >= Self.limitRange.lowerBound
-        if isBulk, delay > horizon * 2 {
+        if isBulk, isSlow { round.isSlow = true }
+        if isBulk, isSlow, delay > horizon * 2 {
             // The link has become much slower. Waiting for old samples to expire would sustain the queue.
             rates = RateFilter()
-            wasLinkLimited = true
         }
         rates.record(rate)
         if mark.isAtLimit || (isBulk && delay > horizon) { round.isLinkLimited = true }
         if isBulk, delay > roundTrip + Self.queueEvidence { round.isQueued = true }
     }
 
+    private mutating func continueStartup() {
+        guard let (before, flatRoundCount) = startup, let rate = bytesPerSecond else { return }
+        if rate >= before + before / 4 {
+            startup = (rate, 0)
+        } else {
+            startup = flatRoundCount < Self.flatRoundCountMax ? (before, flatRoundCount + 1) : nil
+        }
+    }
+
     private mutating func endRound() {
         if round.isLinkLimited {
-            // Only such rounds expire samples, so that the rate outlasts idle and light periods.
-            rates.advance()
-            wasLinkLimited = true
             roundTrips.busyRoundEnded(minimum: round.roundTripMin, horizon: horizon)
+            // Only a full link expires samples, so that the rate outlasts idle and light periods.
+            if (roundTrips.hasStandingQueue && !round.hasStalled) || round.isSlow {
+                rates.advance()
+            }
+            continueStartup()
             if roundTrips.needsDrain, drain == nil {
                 drain = (receiptCount + marks.count, sentByteCount)
             }

@@ -23,7 +23,7 @@ import Testing
     ) throws {
         var link = ModelledLink(megabits: megabits, milliseconds: milliseconds)
         link.connect()
-        let start = link.run(for: 12 * link.roundTrip + 0.3)
+        let start = link.run(for: 12 * link.roundTrip + 0.7)
         #expect(start.queueTimeMax <= max(burstQueueTime(link), 0.125))
         let report = link.run(for: 30)
         #expect(report.utilization >= 0.95)
@@ -96,6 +96,18 @@ import Testing
             link.run(for: 0.05)
         }
         #expect(link.senders[0].estimator.limit >= limit)
+    }
+
+    @Test func `a stall of the receiver does not lower the rate`() throws {
+        var link = ModelledLink(megabits: 100, milliseconds: 80)
+        link.connect()
+        link.run(for: 3)
+        for _ in 0..<20 {
+            link.stall(for: 0.4)
+            link.run(for: 0.41)
+            #expect(try #require(link.senders[0].estimator.bytesPerSecond) > 11_000_000)
+            link.run(for: 0.4)
+        }
     }
 
     @Test func `heartbeats alone reveal a longer round trip`() throws {

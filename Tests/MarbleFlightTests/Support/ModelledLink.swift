@@ -66,6 +66,14 @@ struct ModelledLink {
         }
     }
 
+    /// Holds back the receipts that are due in this time, as a process that is not scheduled does.
+    mutating func stall(for seconds: Double) {
+        for index in senders.indices {
+            senders[index].receipts = senders[index].receipts.map { [now] in max($0, now + seconds)
+            }
+        }
+    }
+
     @discardableResult
     mutating func run(for seconds: Double) -> Report {
         let end = now + seconds
