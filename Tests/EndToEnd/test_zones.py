@@ -212,6 +212,17 @@ def test_a_node_catches_up_over_a_link_on_which_a_part_takes_seconds(make_wan_cl
 
 
 @pytest.mark.slow
+def test_a_slow_forwarded_commit_is_logged_without_its_rows(make_wan_cluster):
+    cluster = make_wan_cluster(Link(), flags=["--peer-compression", "off"])
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    act(follower, "sql", {"sql": "create table notes (text varchar)"})
+    cluster.network.shape(Link(20, 10))
+    act(follower, "sql", {"sql": "insert into notes select repeat('{secret', 300) from range(1000)"})
+    leader.process.wait_for_line("action=marble.commit ")
+    assert "{secret{secret" not in leader.process.output()
+
+
+@pytest.mark.slow
 def test_a_large_batch_is_forwarded_over_a_slow_link(make_wan_cluster):
     cluster = make_wan_cluster(Link(300, 10))
     follower, batch = cluster.followers()[0], noise(15_000_000)

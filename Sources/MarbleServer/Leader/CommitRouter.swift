@@ -154,6 +154,9 @@ struct CommitRouter: Sendable {
 
     // MARK: The leader
 
+    /// Whether an action is one of these.
+    static func handles(_ request: FlightAction) -> Bool { Action(rawValue: request.type) != nil }
+
     /// Answers another node's action; nil for an action that isn't one of these.
     func answer(_ request: FlightAction, _ context: FlightCallContext) async throws -> FlightResult?
     {

@@ -1,6 +1,7 @@
 internal import MarbleFlight
 internal import MarbleSQL
 internal import MarbleSQLService
+internal import NIOCore
 
 /// The Flight service for a node's clients. It only passes each call to the read, write, admin or SQL service.
 struct DatabaseFlightService: FlightService {
@@ -76,8 +77,10 @@ struct DatabaseFlightService: FlightService {
         if try await services.reads.history.holds.answer(action, context) { return }
         let cut = try await answering { try await services.shardReads.answer(action, context) }
         if let cut { return try await writer.gather(cut) }
+        // A commit's body is binary, and contains rows.
+        let logged: ByteBuffer = CommitRouter.handles(action) ? ByteBuffer() : action.body
         let results = try await answering {
-            try await services.callLog.timing(action.body, action: action.type, context) {
+            try await services.callLog.timing(logged, action: action.type, context) {
                 try await perform(action, context)
             }
         }
