@@ -53,7 +53,7 @@ extension InvariantChecker {
         if index < floor {
             fail(
                 .linearizableReads,
-                "node \(node) reads at index \(index), but \(floor) was acknowledged or read before the read began"
+                "node \(node) reads at index \(index), but \(floor) was committed before the read began"
             )
         }
         if appliedIndex < index {

@@ -15,6 +15,8 @@ struct LinkProfile {
     var estimate: RaftLinkEstimate?
     /// Whether the run has large entries instead of faults. It must not have a second election then.
     var isLoadOnly: Bool
+    /// Whether an early leader is cut off together with one follower, from which a client then reads.
+    var cutsOffPairs: Bool
 
     static let payloadScale: UInt64 = 1000
     /// 10 Mbit/s.
@@ -45,6 +47,8 @@ struct LinkProfile {
             bytesPerSecond = pick([nil, nil, Self.bytesPerSecondMin * 10])
             controlByteCountMax = pick([100, 1000, 128 << 10])
         }
+        // Without check-quorum, a deposed leader lasts long enough to be asked.
+        cutsOffPairs = !isLoadOnly && (pick(Array(0..<8)) == 0 || !faults.checkQuorum)
         guard isMeasured else { return }
         estimate = RaftLinkEstimate(
             roundTrip: .nanoseconds(faults.delayMin + faults.delayMax),

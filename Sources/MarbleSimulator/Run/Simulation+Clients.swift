@@ -9,7 +9,8 @@ extension Simulation {
 
     func startOperation(_ client: Int) {
         guard clients[client].isIdle, isLoadOn else { return }
-        let node = pickNode(client)
+        let readsFrom = client == 0 && healedToken == nil ? companion : nil
+        let node = readsFrom.map(node) ?? pickNode(client)
         guard let process = node.process, node.pausedUntil <= now else {
             clients[client].favourite = nil
             return schedule(
@@ -19,7 +20,7 @@ extension Simulation {
         schedule(
             .clientTimeout(client: client, operation: clients[client].operation),
             in: Self.patience)
-        if clientRandom.chance(profile.readPerMille, in: 1000) {
+        if readsFrom != nil || clientRandom.chance(profile.readPerMille, in: 1000) {
             read(client, node, process)
         } else {
             propose(client, node, process)
@@ -44,7 +45,7 @@ extension Simulation {
         clients[client].tokens = 0..<0
         let operation = ReadOperation(
             client: client, operation: clients[client].operation, node: node.id,
-            floor: max(checker.proposals.acknowledgedIndex, readIndexMax),
+            floor: max(checker.proposals.acknowledgedIndex, readIndexMax, checker.committedIndex),
             start: history.passTime())
         guard !configuration.readsStale else {
             history.read(process.machine.current.registers, since: operation.start)

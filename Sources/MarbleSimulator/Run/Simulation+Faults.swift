@@ -6,6 +6,7 @@ internal import MarbleReplication
 extension Simulation {
     func strike() {
         guard healedToken == nil else { return }
+        guard !cutOffPair() else { return schedule(.fault, in: .milliseconds(500)) }
         let kind = pickFault()
         note("fault: \(kind)")
         cause(kind)
@@ -114,6 +115,21 @@ extension Simulation {
                 }
             }
         }
+    }
+
+    /// A deposed leader and its last follower must not confirm each other's reads. Returns whether they were cut off now.
+    private func cutOffPair() -> Bool {
+        guard links.cutsOffPairs, companion == nil, checker.committedIndex > 0,
+            let leader = nodes.first(where: \.isLeading), case let other = anyNode(),
+            other.process?.driver.core.leader == leader.id, other !== leader
+        else { return false }
+        note("fault: nodes \(leader.id) and \(other.id) are cut off")
+        counts.partitions += 1
+        companion = other.id
+        let pair = [leader.id, other.id]
+        network.heal()
+        network.cut(between: pair, and: nodes.map(\.id).filter { !pair.contains($0) })
+        return true
     }
 
     /// Something else takes the space on a node's disk, for a while.

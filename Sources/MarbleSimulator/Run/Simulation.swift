@@ -50,6 +50,8 @@ package final class Simulation {
     var readIndexMax: RaftIndex = 0
     /// The node that was the last to lead, by what clients can know.
     var lastLeader: RaftNodeID?
+    /// The follower that was cut off together with its leader. The first client only reads from it.
+    var companion: RaftNodeID?
 
     /// The first proposal that is made after everything has healed.
     var healedToken: UInt64?

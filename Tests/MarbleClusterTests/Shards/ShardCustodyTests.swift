@@ -68,6 +68,7 @@ import Testing
         heartbeat.transitIndex = 1
         for _ in 0..<30 {
             shard.driver.receive(RaftBatch(messages: [heartbeat]), now: root.now)
+            root.hear(heartbeat.body)
             root.driver.tick(now: root.now)
             wait(seconds: 0)
         }
