@@ -12,6 +12,7 @@
 enum {
     abi_IBV_ACCESS_LOCAL_WRITE = 1,
     abi_IBV_QPT_RC = 2,
+    abi_IBV_WR_RDMA_WRITE = 0,
     abi_IBV_WR_SEND = 2,
     abi_IBV_WC_SUCCESS = 0,
     abi_IBV_WC_WR_FLUSH_ERR = 5,

@@ -397,6 +397,8 @@ const void *marble_rdma_receive_buffer(const marble_rdma_endpoint *endpoint, uin
 int marble_rdma_post_send(marble_rdma_endpoint *endpoint, uint32_t buffer, uint32_t byte_count) {
     struct abi_ibv_sge bytes = segment(endpoint, buffer, byte_count);
     struct abi_ibv_send_wr request = {.wr_id = buffer, .sg_list = &bytes, .num_sge = 1, .opcode = abi_IBV_WR_SEND};
+    // A write of no bytes requires neither an address nor a memory key.
+    if (byte_count == 0) request = (struct abi_ibv_send_wr){.wr_id = buffer, .opcode = abi_IBV_WR_RDMA_WRITE};
     struct abi_ibv_send_wr *refused;
     return abs(endpoint->id->verbs->ops.post_send(endpoint->id->qp, &request, &refused));
 }

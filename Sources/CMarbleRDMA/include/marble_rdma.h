@@ -103,6 +103,7 @@ typedef struct {
 
 void *marble_rdma_send_buffer(const marble_rdma_endpoint *endpoint, uint32_t buffer);
 const void *marble_rdma_receive_buffer(const marble_rdma_endpoint *endpoint, uint32_t buffer);
+/// With a `byte_count` of 0, sends a keepalive, which the peer's device acknowledges without using a receive buffer.
 int marble_rdma_post_send(marble_rdma_endpoint *endpoint, uint32_t buffer, uint32_t byte_count);
 int marble_rdma_post_receive(marble_rdma_endpoint *endpoint, uint32_t buffer);
 /// Requests a notification of the next completion, then returns the pending completions, or -1 if the device has failed.

@@ -165,8 +165,9 @@ final class PeerRDMA: Sendable {
         }
         if let reasonToSkip { return request.eventLoop.makeFailedFuture(reasonToSkip) }
         return request.eventLoop.makeCompletedFuture(listener.mapError { $0 }).flatMap { [self] in
-            // Half of the time is left for TCP.
-            let timeout = TimeAmount.nanoseconds(request.timeout.nanoseconds / (isRequired ? 1 : 2))
+            // The rest of the time is left for TCP, or for reporting the cause before the client's own timeout.
+            let timeout = TimeAmount.nanoseconds(
+                request.timeout.nanoseconds / 10 * (isRequired ? 9 : 5))
             return $0.connect(
                 host: peer.host, port: peer.port, timeout: timeout, on: request.eventLoop,
                 initialize: request.initialize,

@@ -18,6 +18,8 @@ protocol RDMAQueuePair: SendableMetatype {
     func sendBuffer(_ buffer: Int) -> UnsafeMutableRawBufferPointer
     func receiveBuffer(_ buffer: Int) -> UnsafeRawBufferPointer
     func postSend(_ buffer: Int, byteCount: Int) throws(RDMAError)
+    /// Asks the peer's device for an acknowledgement. It occupies a send buffer, but no receive buffer of the peer.
+    func postKeepalive(_ buffer: Int) throws(RDMAError)
     func postReceive(_ buffer: Int) throws(RDMAError)
     /// Appends the pending completions, and requests a notification of the next one.
     func poll(into completions: inout [RDMACompletion])
@@ -61,6 +63,8 @@ struct VerbsQueuePair: RDMAQueuePair {
         let code = marble_rdma_post_send(endpoint, UInt32(buffer), UInt32(byteCount))
         guard code == 0 else { throw .device(errno: code) }
     }
+
+    func postKeepalive(_ buffer: Int) throws(RDMAError) { try postSend(buffer, byteCount: 0) }
 
     func postReceive(_ buffer: Int) throws(RDMAError) {
         let code = marble_rdma_post_receive(endpoint, UInt32(buffer))

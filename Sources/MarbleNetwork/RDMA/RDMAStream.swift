@@ -16,6 +16,8 @@ final class RDMAStream<Queue: RDMAQueuePair>: ByteStream, @unchecked Sendable {
     private static var headerByteCount: Int { MemoryLayout<UInt32>.size }
     /// Longer than the device takes to give up on a silent peer, so that this failure is reported.
     static var lingerMax: TimeAmount { .seconds(10) }
+    /// A device notices a vanished peer only when it sends. Without keepalives, an idle connection would keep its locked memory.
+    static var keepaliveInterval: TimeAmount { .seconds(10) }
 
     let eventLoop: any EventLoop
     let localAddress: SocketAddress?
@@ -25,6 +27,7 @@ final class RDMAStream<Queue: RDMAQueuePair>: ByteStream, @unchecked Sendable {
     private let onFailure: (RDMAError) -> Void
     private var phase: Phase = .open
     private var delegate: (any ByteStreamDelegate)?
+    private var keepalive: RepeatedTask?
     private var credits: RDMACredits
     private var completions: [RDMACompletion] = []
 
@@ -57,6 +60,9 @@ final class RDMAStream<Queue: RDMAQueuePair>: ByteStream, @unchecked Sendable {
 
     func start(_ delegate: any ByteStreamDelegate) {
         self.delegate = delegate
+        keepalive = eventLoop.scheduleRepeatedTask(
+            initialDelay: Self.keepaliveInterval, delay: Self.keepaliveInterval
+        ) { _ in self.sendKeepalive() }
         eventLoop.execute { self.poll() }
     }
 
@@ -140,6 +146,15 @@ final class RDMAStream<Queue: RDMAQueuePair>: ByteStream, @unchecked Sendable {
         }
     }
 
+    private func sendKeepalive() {
+        guard case .open = phase, freeBuffers.count == queue.sendBufferCount else { return }
+        do {
+            try queue.postKeepalive(freeBuffers.removeLast())
+        } catch {
+            fail(error)
+        }
+    }
+
     /// Returns whether the connection still exists.
     private func takeCompletions() -> Bool {
         if case .released = phase { return false }
@@ -198,6 +213,7 @@ final class RDMAStream<Queue: RDMAQueuePair>: ByteStream, @unchecked Sendable {
         if case .released = phase { return }
         if case .lingering(let timer) = phase { timer.cancel() }
         phase = .released
+        keepalive.take()?.cancel()
         queue.release()
         // The delegate may be in the middle of a call to this stream.
         eventLoop.execute {

@@ -15,16 +15,23 @@ import Testing
         }
     }
 
-    private struct Pair {
-        let loop = EmbeddedEventLoop()
+    private final class Pair {
+        let loop: EmbeddedEventLoop
         let ends: [SimulatedRDMAEnd]
 
         init(_ windows: [RDMAGreeting.Window] = [window, window], sendBufferCount: Int = 4) {
-            ends = [0, 1].map { [loop] in
+            let loop = EmbeddedEventLoop()
+            self.loop = loop
+            ends = [0, 1].map {
                 SimulatedRDMAEnd(
                     on: loop, window: windows[$0], peerWindow: windows[1 - $0],
                     sendBufferCount: sendBufferCount)
             }
+        }
+
+        deinit {
+            for end in ends { end.stream.disconnected(nil) }
+            loop.run()
         }
 
         func transmit(from side: Int) { ends[side].queue.transmit(to: ends[1 - side].queue) }
@@ -76,7 +83,7 @@ import Testing
             case 1: pair.transmit(from: side)
             case 2: pair.notify(side)
             case 3: pair.ends[side].stream.setReading(.random(using: &numbers))
-            default: pair.loop.run()
+            default: pair.loop.advanceTime(by: .seconds(1))
             }
         }
         for end in pair.ends { end.stream.setReading(true) }
@@ -144,6 +151,16 @@ import Testing
         pair.loop.run()
         #expect(end.failures == [error] && end.queue.isReleased)
         #expect(end.endings == (isClosed ? [] : [error]))
+    }
+
+    @Test func anIdleStreamKeepsSendingKeepalives() {
+        let pair = Pair()
+        for _ in 0..<10 {
+            pair.loop.advanceTime(by: RDMAStream<SimulatedQueuePair>.keepaliveInterval)
+            #expect(pair.ends.allSatisfy { $0.queue.hasMessageInFlight })
+            pair.settle()
+        }
+        #expect(pair.ends.allSatisfy { $0.received.isEmpty && $0.endings.isEmpty })
     }
 
     @Test func aRefusedSendEndsTheStream() {

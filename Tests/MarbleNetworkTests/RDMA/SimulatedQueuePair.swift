@@ -1,4 +1,3 @@
-import DequeModule
 import NIOCore
 import NIOEmbedded
 import Testing
@@ -16,8 +15,8 @@ final class SimulatedQueuePair: RDMAQueuePair {
 
     private let byteCount: Int
     private let memory: UnsafeMutableRawBufferPointer
-    private var postedReceives: Deque<Int>
-    private var inFlight: Deque<(buffer: Int, byteCount: Int)> = []
+    private var postedReceives: [Int]
+    private var inFlight: [(buffer: Int, byteCount: Int)] = []
     private var completions: [RDMACompletion] = []
     private var isArmed = false
 
@@ -26,23 +25,25 @@ final class SimulatedQueuePair: RDMAQueuePair {
         self.sendBufferCount = sendBufferCount
         byteCount = window.messageByteCount
         memory = .allocate(byteCount: (sendBufferCount + receiveCount) * byteCount, alignment: 16)
-        postedReceives = Deque(0..<receiveCount)
+        postedReceives = Array(0..<receiveCount)
     }
 
     deinit { memory.deallocate() }
 
     /// Transfers the oldest posted message. Its bytes are read only now, as a device may do.
     func transmit(to peer: SimulatedQueuePair) {
-        guard let (buffer, count) = inFlight.popFirst() else { return }
-        peer.arrive(Array(slot(buffer).prefix(count)))
+        guard hasMessageInFlight else { return }
+        let (buffer, count) = inFlight.removeFirst()
+        if count > 0 { peer.arrive(Array(slot(buffer).prefix(count))) }
         completions.append(.sent(buffer: buffer))
     }
 
     func arrive(_ message: [UInt8]) {
-        guard message.count <= byteCount, let buffer = postedReceives.popFirst() else {
+        guard message.count <= byteCount, !postedReceives.isEmpty else {
             Issue.record("no receive buffer for a message of \(message.count) bytes")
             return
         }
+        let buffer = postedReceives.removeFirst()
         slot(sendBufferCount + buffer).copyBytes(from: message)
         completions.append(.received(buffer: buffer, byteCount: message.count))
     }
@@ -68,6 +69,8 @@ final class SimulatedQueuePair: RDMAQueuePair {
         #expect(!isReleased && !inFlight.contains { $0.buffer == buffer })
         inFlight.append((buffer, byteCount))
     }
+
+    func postKeepalive(_ buffer: Int) throws(RDMAError) { try postSend(buffer, byteCount: 0) }
 
     func postReceive(_ buffer: Int) {
         #expect(!isReleased && !postedReceives.contains(buffer))
