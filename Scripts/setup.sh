@@ -9,7 +9,7 @@
 #   Scripts/setup.sh eslint   ESLint
 #   Scripts/setup.sh package  as for the demo, and what makes and checks Debian packages
 #   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2
-#   Scripts/setup.sh rdma     qemu, rdma-core, and Debian's kernel unpacked in .build/rdma
+#   Scripts/setup.sh rdma     qemu, rdma-core, and Debian's kernel and busybox unpacked in .build/rdma
 #   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, PostgreSQL, g++
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -160,7 +160,6 @@ rdma_tools() {
     [ "$(dpkg --print-architecture 2>/dev/null)" = amd64 ] || fail \
         "the emulated machines run Debian's x86-64 kernel and this machine's programs: run this on Debian for x86-64"
     need qemu-system-x86 command -v qemu-system-x86_64
-    need busybox command -v busybox
     need kmod test -x /sbin/depmod
     need iproute2 command -v rdma
     need openssl command -v openssl
@@ -170,30 +169,32 @@ rdma_tools() {
     install_missing
 }
 
-# The kernel is unpacked, not installed.
-rdma_kernel() {
-    local folder=.build/rdma/kernel
+# What the emulated machines run is unpacked, not installed.
+rdma_guest() {
+    local folder=.build/rdma/guest
     [ ! -e $folder/complete ] || return 0
     rm -rf $folder
     mkdir -p $folder
-    if ! download_kernel $folder 2>/dev/null; then
+    if ! download_guest $folder 2>/dev/null; then
         # The package lists are absent, or name a kernel that has been replaced.
         if [ "$(id -u)" -eq 0 ]; then apt-get update -qq; else sudo apt-get update -qq; fi
-        download_kernel $folder || fail "can't download the kernel that Debian's linux-image-amd64 depends on"
+        download_guest $folder || fail "can't download Debian's busybox-static and the kernel that linux-image-amd64 depends on"
     fi
-    dpkg-deb --extract $folder/*.deb $folder
+    local package
+    for package in "$folder"/*.deb; do dpkg-deb --extract "$package" $folder; done
     rm $folder/*.deb
     [ -e $folder/lib ] || ln -s usr/lib $folder/lib
+    [ -e $folder/bin ] || ln -s usr/bin $folder/bin
     /sbin/depmod --basedir $folder "$(basename $folder/lib/modules/*)"
     touch $folder/complete
 }
 
-download_kernel() {
+download_guest() {
     local package
     package=$(LC_ALL=C apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: \(linux-image-.*\)/\1/p')
     [ -n "$package" ] || return 1
-    say "downloading $package"
-    (cd "$1" && apt-get download -qq "$package")
+    say "downloading $package and busybox-static"
+    (cd "$1" && apt-get download -qq "$package" busybox-static)
 }
 
 case "${1:-}" in
@@ -234,7 +235,7 @@ chaos)
     ;;
 rdma)
     rdma_tools
-    rdma_kernel
+    rdma_guest
     ;;
 bench)
     build_tools
