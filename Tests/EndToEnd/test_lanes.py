@@ -20,7 +20,7 @@ def rows(count, first=0):
 
 def bulk_bytes(cluster):
     metrics = [each for node in cluster.nodes for each in act(node, "metrics")["metrics"]]
-    return sum(each["value"] for each in metrics if each["name"] == "raft_bulk_bytes_sent")
+    return sum(each["value"] for each in metrics if each["name"] == "raft_bulk_bytes_sent_total")
 
 
 def test_only_large_entries_use_the_second_connection(cluster, table):
