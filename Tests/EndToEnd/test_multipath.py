@@ -1,5 +1,7 @@
 """Nodes with several addresses: silent paths, striping, restarts, and where a node listens."""
 
+import contextlib
+import json
 import os
 import socket
 from pathlib import Path
@@ -7,8 +9,9 @@ from pathlib import Path
 import pyarrow as pa
 import pytest
 from data import events
+from pyarrow import flight
 from rig import network
-from rig.client import act, read, write
+from rig.client import TIMEOUT, act, connected, read, write
 from rig.network import Link
 from rig.processes import free_ports, wait_until
 from rig.wan import WanCluster
@@ -104,11 +107,16 @@ def test_bulk_data_uses_both_paths(cluster, table):
     def delivered():
         return [cluster.network.delivered_bytes(leader.number, follower.number, path) for path in (0, 1)]
 
-    before = delivered()
-    batch = noise(8 * MIB)
-    write(leader, table, batch)
-    assert read(follower, table).equals(pa.table(batch))
-    assert min(after - earlier for earlier, after in zip(before, delivered(), strict=True)) > MIB
+    def is_striped():
+        before = delivered()
+        batch = noise(4 * MIB)
+        name = f"{table}_{before[0]}"
+        write(leader, name, batch)
+        assert read(follower, name).equals(pa.table(batch))
+        return min(after - earlier for earlier, after in zip(before, delivered(), strict=True)) > MIB
+
+    # After a path has healed, each connection dials it again separately.
+    wait_until(is_striped, 30, "each path carries a quarter of a batch")
 
 
 def test_a_node_restarts_while_the_endpoints_path_is_silent(cluster, table):
@@ -165,6 +173,37 @@ def test_a_peer_restarts_without_addresses_and_then_with_them(make_cluster, tabl
         if earlier:
             # An earlier release may not open what this version has written.
             break
+
+
+def test_an_endpoint_may_be_a_host_name(make_cluster, table):
+    cluster = loopback_cluster(make_cluster)
+    for node in cluster.nodes:
+        node.endpoint = node.endpoint.replace("127.0.0.1", "localhost")
+    cluster.start()
+    for node in cluster.nodes:
+        wait_for_paths_up(node, 2)
+        write(node, table, events(node.number, 1))
+    assert read(cluster.nodes[0], table).num_rows == 2
+
+
+def test_subflows_count_against_the_connection_limit(make_cluster):
+    (node,) = make_cluster(size=1, start=False, launcher=["prlimit", "--nofile=128"]).nodes
+    (port,) = free_ports(1)
+    node.flags = ["--peer-addresses", f"127.0.0.1:{port}"]
+    node.start()
+    with contextlib.ExitStack() as stack:
+        client = stack.enter_context(connected(node))
+
+        def has_free_connections():
+            (result,) = client.do_action(flight.Action("health", b""), TIMEOUT)
+            return json.loads(result.body.to_pybytes())["components"]["connections"]["healthy"]
+
+        assert has_free_connections()
+        for _ in range(128):
+            subflow = stack.enter_context(socket.create_connection(("127.0.0.1", port), timeout=30))
+            with contextlib.suppress(ConnectionError):
+                subflow.sendall(b"MARBLEMP\x01")
+        wait_until(lambda: not has_free_connections(), 30, "the limit is reached")
 
 
 def test_an_address_that_is_not_local_requires_listen_host(make_cluster):
