@@ -217,9 +217,10 @@ def test_a_slow_forwarded_commit_is_logged_without_its_rows(make_wan_cluster):
     leader, follower = cluster.leader(), cluster.followers()[0]
     act(follower, "sql", {"sql": "create table notes (text varchar)"})
     cluster.network.shape(Link(20, 10))
-    act(follower, "sql", {"sql": "insert into notes select repeat('{secret', 300) from range(1000)"})
+    act(follower, "sql", {"sql": "insert into notes select repeat('secret ', 300) from range(1000)"})
     leader.process.wait_for_line("action=marble.commit ")
-    assert "{secret{secret" not in leader.process.output()
+    (line,) = (each for each in leader.process.output().split("\n") if "action=marble.commit " in each)
+    assert line.endswith(" request= [MarbleServer] slow call")
 
 
 @pytest.mark.slow
