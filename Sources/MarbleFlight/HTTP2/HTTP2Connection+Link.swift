@@ -24,7 +24,7 @@ extension HTTP2Connection {
 
     func takeReceipt() throws(HTTP2ConnectionError) {
         guard let link else { return }
-        if try link.receiptCame(&output) { flush() }
+        if try link.receiptCame(on: context?.channel, &output) { flush() }
         sendWaiting()
     }
 }

@@ -11,6 +11,7 @@ struct CompressionPolicy {
     private static let distantRoundTrip = TimeAmount.milliseconds(4)
     /// The same for a round trip that has risen, which a busy receiver can cause too.
     private static let risenRoundTrip = TimeAmount.milliseconds(20)
+    private static let voteRange: ClosedRange<Int> = -16...16
     private static let failuresToBackOff = 3
     private static let skippedByteCountRange = (128 << 10)...(4 << 20)
     /// Data is skipped for no longer than this, because the next column of a batch may compress well.
@@ -23,6 +24,8 @@ struct CompressionPolicy {
     var ratio: Double { recentWireByteCount > 0 ? recentByteCount / recentWireByteCount : 1 }
     private var recentByteCount = 0.0
     private var recentWireByteCount = 0.0
+    /// Positive while most samples of the kernel show a fast link: then the queue is that of a busy receiver.
+    private var fastSocketVotes: Int = 0
     private var failureCount = 0
     private var skippedByteCountMax = skippedByteCountRange.lowerBound
     private var remainingSkippedByteCount = 0
@@ -38,7 +41,8 @@ struct CompressionPolicy {
     /// The largest compressed size that is worth decompressing.
     static func usefulByteCountMax(of byteCount: Int) -> Int { byteCount - byteCount / 16 }
 
-    mutating func linkMeasured(_ link: LinkEstimator) {
+    /// - Parameter socketRate: Returns the kernel's latest rate sample, if there is one.
+    mutating func linkMeasured(_ link: LinkEstimator, socketRate: () -> Int? = { nil }) {
         skippedByteCountMax = link.byteCount(in: Self.skippedTimeMax)
             .clamped(to: Self.skippedByteCountRange)
         switch mode {
@@ -48,7 +52,12 @@ struct CompressionPolicy {
             let isDistant =
                 link.lowestRoundTrip ?? .zero >= Self.distantRoundTrip
                 || link.roundTrip ?? .zero >= Self.risenRoundTrip
-            codec = isDistant || link.isSaturated ? codec(for: link.bytesPerSecond ?? 0) : nil
+            if !isDistant, link.isSaturated, let rate = socketRate() {
+                let vote: Int = rate < Self.lz4BytesPerSecondMax ? -1 : 1
+                fastSocketVotes = (fastSocketVotes + vote).clamped(to: Self.voteRange)
+            }
+            let isSlow: Bool = isDistant || (link.isSaturated && fastSocketVotes <= 0)
+            codec = isSlow ? codec(for: link.bytesPerSecond ?? 0) : nil
         }
     }
 

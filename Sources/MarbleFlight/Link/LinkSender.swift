@@ -103,12 +103,14 @@ final class LinkSender {
     }
 
     /// - Returns: whether a mark was written.
-    func receiptCame(_ output: inout HTTP2Output) throws(HTTP2ConnectionError) -> Bool {
+    func receiptCame(on channel: (any Channel)?, _ output: inout HTTP2Output)
+        throws(HTTP2ConnectionError) -> Bool
+    {
         let now = eventLoop.now
         guard estimator.receiptCame(at: now) else {
             throw HTTP2ConnectionError(.protocolError, "received a receipt without a mark")
         }
-        policy.linkMeasured(estimator)
+        policy.linkMeasured(estimator) { channel.flatMap(SocketRate.bytesPerSecond(of:)) }
         reportBytes()
         reporter.publish(estimate, at: now)
         if estimator.isMarkDue {

@@ -50,6 +50,20 @@ import Testing
         #expect(codecs == [nil])
     }
 
+    @Test func `a queue on a short link counts only while the kernel measures a low rate too`() {
+        var link = ModelledLink(megabits: 100, milliseconds: 1)
+        link.connect(sending: 1 << 30)
+        link.run(for: 5)
+        var policy = CompressionPolicy(.automatic)
+        func measure(_ rates: [Int]) -> FlightLinkCodec? {
+            for rate in rates { policy.linkMeasured(link.senders[0].estimator) { rate } }
+            return policy.codec
+        }
+        let (fast, slow) = (2_000_000_000, 12_000_000)
+        #expect(measure([fast, fast, fast, slow]) == nil)
+        #expect(measure([slow, slow, slow, slow, fast]) == .zstd)
+    }
+
     @Test func `always and off apply on any link`() {
         #expect(CompressionPolicy(.always).nextCodec == .zstd)
         #expect(policy(.always, megabits: 5000, milliseconds: 0).nextCodec == .lz4)
