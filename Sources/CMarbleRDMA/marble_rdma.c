@@ -337,7 +337,7 @@ int marble_rdma_prepare(
     endpoint->queue = ibv_create_cq(id->verbs, (int)count, (void *)(uintptr_t)endpoint->token, device->completions, 0);
     if (!endpoint->queue) return last_error();
 
-    // 4.096 µs × 2¹⁷ = 0.5 s for each of 8 transmissions. Kernels before 5.1 refuse the option and use their default.
+    // 4.096 µs × 2¹⁷ = 0.5 s for each of 7 transmissions. Kernels before 5.1 refuse the option and use their default.
     uint8_t ack_timeout = 17;
     rdma_set_option(id, abi_RDMA_OPTION_ID, abi_RDMA_OPTION_ID_ACK_TIMEOUT, &ack_timeout, sizeof ack_timeout);
     struct abi_ibv_qp_init_attr attributes = {
@@ -355,9 +355,9 @@ int marble_rdma_prepare(
 }
 
 static struct abi_rdma_conn_param parameters(const void *private_data, uint8_t byte_count) {
-    // Credits guarantee a receive buffer for each message. The value 7 would retry forever if a peer broke that rule.
+    // The value 7 means "forever": for `rnr_retry_count` on all devices, and for `retry_count` on Soft-RoCE.
     return (struct abi_rdma_conn_param){
-        .private_data = private_data, .private_data_len = byte_count, .retry_count = 7, .rnr_retry_count = 6};
+        .private_data = private_data, .private_data_len = byte_count, .retry_count = 6, .rnr_retry_count = 6};
 }
 
 int marble_rdma_connect(marble_rdma_endpoint *endpoint, const void *private_data, uint8_t byte_count) {
