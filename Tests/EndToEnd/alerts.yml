@@ -116,6 +116,10 @@ tests:
       - {series: 'raft_voter{job="electing", instance="b:1", group="1"}', values: "1x30"}
       - {series: 'raft_witness{job="electing", instance="b:1", group="1"}', values: "0x30"}
       - {series: 'shard_leaderless{job="electing", instance="a:1"}', values: "1x30"}
+      - {series: 'shard_leaders{job="zoned", instance="a:1"}', values: "12x30"}
+      - {series: 'shard_leaders{job="zoned", instance="b:1"}', values: "0x30"}
+      - {series: 'raft_voter{job="zoned", instance="b:1", group="1"}', values: "1x30"}
+      - {series: 'shard_leader_zone_set{job="zoned", instance="a:1"}', values: "1x30"}
     alert_rule_test:
       - {eval_time: 14m, alertname: MarbleShardLeadersUneven, exp_alerts: []}
       - eval_time: 16m

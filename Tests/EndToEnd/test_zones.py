@@ -134,6 +134,7 @@ def test_the_nodes_of_the_leader_zone_share_all_shards(zoned):
         return set(counts) == {2, 3} and abs(counts[2] - counts[3]) <= 1
 
     wait_until(is_shared, 60, "nodes 2 and 3 lead equally many shards, and node 1 leads none")
+    assert not [each for each in warnings(zoned.nodes[0]) if "unevenly" in each]
 
 
 def test_a_forwarded_stream_that_is_answered_ends_without_the_leader(cluster, table):

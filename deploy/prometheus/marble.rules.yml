@@ -50,7 +50,7 @@ groups:
           summary: "Balancing is paused"
           description: "Lost replicas are not rebuilt. Run marble balance resume."
       # Compares the nodes that can lead shards: voters that store tables, and also learners if shards are distributed.
-      # Leaders are expected to be uneven while a node is down or shards move.
+      # Leaders are expected to be uneven while a node is down or shards move, and with a leader zone.
       - alert: MarbleShardLeadersUneven
         expr: |
           max by (job) (shard_leaders)
@@ -62,6 +62,7 @@ groups:
             > 1
           unless on (job) (
             up == 0 or raft_peer_connected == 0 or shard_leaderless > 0 or shard_moves > 0 or shard_balance_paused == 1
+            or shard_leader_zone_set == 1
           )
         for: 15m
         labels: {severity: warning}

@@ -50,6 +50,7 @@ extension MetricCatalog {
             "shards",
             meaning: "Number of shards; 0 until the first partitioned table is created."),
         gauge("shard_leaders", meaning: "Shards that this node leads."),
+        gauge("shard_leader_zone_set", meaning: "1 if `leader_zone` is set, otherwise 0."),
         gauge("shard_leaderless", meaning: "Shards on this node for which it knows no leader."),
         gauge("shard_local_replicas", meaning: "Shards of which this node is a replica."),
         gauge(

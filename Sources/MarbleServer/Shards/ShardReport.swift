@@ -14,6 +14,7 @@ struct ShardReport {
     private let statuses: [RaftStatus]
     /// Of this node's copies, by shard.
     private let sizes: [(rowCount: Int, byteCount: Int)]
+    private let hasLeaderZone: Bool
 
     static let schema = ArrowSchema([
         ArrowField("shard", .uint32, nullable: false),
@@ -43,6 +44,7 @@ struct ShardReport {
             sizes[shard % sizes.count].byteCount += size.byteCount
         }
         self.sizes = sizes
+        hasLeaderZone = !settings.leaderZone.isEmpty
         let shards =
             state.isDistributed
             ? Self.distributedShards(state) : Self.localShards(statuses, sizes, state)
@@ -157,6 +159,7 @@ struct ShardReport {
         let counts = [
             "shards": balance.shardCount,
             "shard_leaders": groups.count { $0.role == .leader },
+            "shard_leader_zone_set": hasLeaderZone ? 1 : 0,
             "shard_leaderless": groups.count { $0.leader == nil },
             "shard_local_replicas": balance.shards.count { $0.replicas.contains(state.nodeID) },
             "shard_stale_copies": state.staleShards.count,

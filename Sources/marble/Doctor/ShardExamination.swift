@@ -39,10 +39,13 @@ struct ShardExamination: Sendable {
         }
     }
 
-    /// Leaders are expected to be uneven while a node is down or catching up, and while shards move.
+    /// Leaders are expected to be uneven while a node is down or catching up, while shards move, and with a leader zone.
     private var unevenLeaders: Finding? {
         let statuses = overview.ownStatuses
         guard statuses.count == overview.nodes.count, shards.leaderless.isEmpty,
+            statuses.allSatisfy({
+                $0.settings[NodeSetting.leaderZone.rawValue, default: ""].isEmpty
+            }),
             shards.balance.map({ $0.moves.isEmpty && !$0.isPaused }) ?? true,
             statuses.allSatisfy({ $0.isReady && $0.problems.isEmpty && shards.lagText($0) == nil })
         else { return nil }
