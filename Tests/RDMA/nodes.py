@@ -19,7 +19,7 @@ FLAGS = [
     "--election-timeout-ms", "8000", "--heartbeat-interval-ms", "1000", "--snapshot-distance", "10",
     "--peer-compression", "off",
     "--enable-ssl", "--tls-cert-path", "/etc/marble/node.pem", "--tls-key-path", "/etc/marble/node.key",
-    "--tls-root-certs-path", "/etc/marble/root.pem", "--auth-tokens-path", "/etc/marble/access-list",
+    "--tls-root-certs-path", "/etc/marble/root.pem",
 ]  # fmt: skip
 
 
@@ -47,15 +47,16 @@ class Node:
         self.settings = None
         self.log_start = 0
 
-    def command(self, rdma, token="peer-token", locked_kib=65536):
+    def command(self, rdma, identity="peer", locked_kib=65536):
         serve = ["marble", "serve", "--endpoint", self.endpoint, "--rdma", rdma, *FLAGS]
-        serve += ["--auth-peer-token-path", f"/etc/marble/{token}"]
+        serve += ["--auth-peer-token-path", f"/etc/marble/{identity}-token"]
+        serve += ["--auth-tokens-path", f"/etc/marble/{identity}-list"]
         return f"(ulimit -l {locked_kib}; exec su marble -c {shlex.quote('exec /bin/' + shlex.join(serve))})"
 
-    def start(self, rdma, token="peer-token"):
+    def start(self, rdma, identity="peer"):
         self.log_start = self.machine.node_log.stat().st_size
-        self.machine.run(f"{self.command(rdma, token)} >/dev/node-log 2>&1 & node=$!")
-        self.settings = (rdma, token)
+        self.machine.run(f"{self.command(rdma, identity)} >/dev/node-log 2>&1 & node=$!")
+        self.settings = (rdma, identity)
 
     def stop(self, signal="TERM"):
         """Returns the exit code."""
@@ -93,14 +94,15 @@ class Cluster:
         authority = Authority(self.directory / "authority")
         addresses = ["127.0.0.1", *(f"{NETWORK}.{number}" for number in range(1, SIZE + 1))]
         certificate, key = authority.issue("node", names=",".join(f"IP:{each}" for each in addresses))
-        access_list = self.directory / "access-list"
+        files = {"node.pem": certificate, "node.key": key, "root.pem": authority.root}
         tokens = {}
-        for role in ("admin", "peer", "reader"):
-            done = marble("token", role, "--role", role, "--file", access_list)
+        # The stranger's token is only in an access list of its own.
+        for name, role, listed in [("admin", "admin", "peer"), ("peer", "peer", "peer"), ("stranger", "peer", "stranger")]:
+            files[f"{listed}-list"] = self.directory / f"{listed}-list"
+            done = marble("token", name, "--role", role, "--file", files[f"{listed}-list"])
             assert done.returncode == 0, done.stderr
-            tokens[role] = done.stdout.strip()
-        files = {"node.pem": certificate, "node.key": key, "root.pem": authority.root, "access-list": access_list}
-        files |= {f"{role}-token": tokens[role].encode() for role in ("peer", "reader")}
+            tokens[name] = done.stdout.strip()
+            files[f"{name}-token"] = tokens[name].encode()
         initramfs = self.directory / "initramfs"
         image.write_initramfs(initramfs, {f"etc/marble/{name}": content for name, content in files.items()})
 
@@ -121,7 +123,7 @@ class Cluster:
     def run(self, *modes):
         """Starts or restarts nodes so that they have these `rdma` settings, and waits until all are ready."""
         for node, mode in zip(self.nodes, modes, strict=True):
-            if node.settings not in (None, (mode, "peer-token")):
+            if node.settings not in (None, (mode, "peer")):
                 assert node.stop() == 0, node.log()
             if node.settings is None:
                 node.start(mode)

@@ -158,18 +158,6 @@ def test_a_broken_connection_is_replaced(cluster):
     assert cluster.switch.byte_count("tcp") == 0
 
 
-def test_a_node_without_the_peer_role_is_refused(cluster):
-    cluster.run(*REQUIRED)
-    leader = cluster.leader()
-    node = cluster.others(leader)[0]
-    assert node.stop() == 0
-    node.start("required", token="reader-token")
-    eventually(
-        lambda: "role" in node.health(f"peer {leader.endpoint}").get("reason", ""), "the leader refuses the node's token"
-    )
-    assert cluster.switch.byte_count("tcp") == 0
-
-
 def test_auto_uses_tcp_only_for_a_node_with_rdma_off(cluster):
     cluster.run("auto", "auto", "off")
     first, second, plain = cluster.nodes
@@ -201,3 +189,14 @@ def test_auto_uses_tcp_while_rdma_is_broken_and_then_returns(cluster):
     tcp_bytes = cluster.switch.byte_count("tcp")
     assert_replicates(cluster, "over_rdma_again")
     assert cluster.switch.byte_count("tcp") - tcp_bytes < 64 * ROW_BYTES
+
+
+def test_a_node_with_an_unknown_token_is_refused(cluster):
+    cluster.run(*AUTO)
+    node, other, _ = cluster.nodes
+    assert node.stop() == 0
+    node.start("required", identity="stranger")
+    eventually(
+        lambda: f"peer={other.endpoint} reason=the peer didn't accept this node's credentials" in node.log(),
+        "the token is refused",
+    )
