@@ -174,7 +174,7 @@ class Scenarios:
         """Writes batches to the leader, while a client reads on the leader and another on a follower."""
         leader, term = side.leader(), side.term()
         # Enough to keep the link busy while earlier requests are being synced and applied.
-        in_flight_bytes = round(6 * reference * ROUND_TRIP_MS / 1e3)
+        in_flight_bytes = round(10 * reference * ROUND_TRIP_MS / 1e3)
         warm_up = side.stream(leader, batch, in_flight_bytes, for_seconds(WARM_UP_S))
         readers = [Reader(side, leader), Reader(side, (leader + 1) % 3)]
         stop = threading.Event()

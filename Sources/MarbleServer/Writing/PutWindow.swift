@@ -7,6 +7,7 @@ internal import NIOCore
 struct PutWindow {
     /// With the fixed limit and one more batch, a stream stays within what `PutReplay` retains for a change of leader.
     static let allowanceByteCountMax: Int = 32 << 20
+    private static let gapByteCountMin: Int = 1 << 20
     private static let gain: Double = 4
     private static let sampleTimeMin: TimeAmount = .milliseconds(100)
 
@@ -22,7 +23,9 @@ struct PutWindow {
             isBudgetSpent
             ? (LeaderPut.inFlightByteCountShare, 0)
             : (LeaderPut.inFlightByteCountMax, allowanceByteCount)
-        return (fixed / 2 + allowance, fixed + allowance)
+        // On a long link, reading resumes early: the next batch takes a while to reach the peers.
+        let gap: Int = max(fixed / 2 - allowance, min(Self.gapByteCountMin, fixed / 2))
+        return (fixed + allowance - gap, fixed + allowance)
     }
 
     /// Records committed bytes.

@@ -16,10 +16,10 @@ import Testing
     }
 
     @Test
-    func `at 1 Gbit/s and 80 ms, reading resumes while a batch and a round trip's bytes remain`() {
+    func `at 1 Gbit/s and 80 ms, reading resumes while three large batches remain`() {
         let marks = window(bytesPerSecond: 125_000_000, roundTrip: .milliseconds(80))
             .watermarks(isBudgetSpent: false)
-        #expect(marks.low >= 10_000_000 + (15 << 20))
+        #expect(marks.low > 3 * (15 << 20))
         #expect(marks.high + LargePut.byteCountMin <= PutReplay.byteCountMax)
     }
 
