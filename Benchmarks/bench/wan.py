@@ -158,6 +158,11 @@ class Scenarios:
         goals = {"ratio to plain TCP": Goal(0.8, is_minimum=True)}
         return self._bulk("1 Gbit/s, incompressible rows, 64 MiB socket buffers", FAST, tcp, noise(), goals)
 
+    def gigabit_nearby(self) -> Table:
+        """What the machine's CPU and disk allow, for comparison with `gigabit`."""
+        title = "1 Gbit/s without delay, incompressible rows, 64 MiB socket buffers"
+        return self._bulk(title, Link(0, 1_000), TCPSettings(self._tcp.congestion_control, LARGE_BUFFER_BYTES), noise(), {})
+
     def gigabit_untuned(self) -> Table:
         goals = {"ratio to plain TCP": Goal(0.8, is_minimum=True)}
         return self._bulk("1 Gbit/s, incompressible rows, the machine's socket buffers", FAST, self._tcp, noise(), goals)
@@ -267,6 +272,7 @@ SCENARIOS: dict[str, Callable[[Scenarios], Table]] = {
     "latency": Scenarios.latency,
     "compressible": Scenarios.compressible,
     "gigabit": Scenarios.gigabit,
+    "gigabit-nearby": Scenarios.gigabit_nearby,
     "gigabit-untuned": Scenarios.gigabit_untuned,
     "silent-path": Scenarios.silent_path,
     "catch-up": Scenarios.catch_up,

@@ -56,7 +56,8 @@ def test_every_flag_of_a_node_is_a_documented_setting():
     assert flags - {"--config", "--help", "--version"} == known
 
 
-# What a node measures in some cases only: with TLS, with files of credentials, with backups, and once tables have files.
+# What a node measures in some cases only: with TLS, with files of credentials, with backups, once tables have files,
+# with several network paths, and with RDMA.
 RARE_METRICS = {
     "flight_server_certificate_expiry_timestamp_seconds",
     "credentials_reload_failures_total",
@@ -67,6 +68,14 @@ RARE_METRICS = {
     "table_files",
     "table_file_rows",
     "table_file_dead_rows",
+    "peer_path_up",
+    "peer_path_round_trip_seconds",
+    "peer_path_sent_bytes_total",
+    "peer_path_received_bytes_total",
+    "peer_path_failovers_total",
+    "rdma_listening",
+    "rdma_connections",
+    "rdma_failing_peers",
 }
 
 

@@ -146,7 +146,7 @@ def test_every_metric_is_in_the_documentation(cluster, table):
     for node in cluster.nodes:
         text = metrics_of(node)
         for name in re.findall(r"^# TYPE (\w+) ", text, re.MULTILINE):
-            plain = re.sub("^flight_client_(?!(re)?connect)", "flight_server_", name)
+            plain = re.sub("^flight_client_(?!(re)?connect|link_)", "flight_server_", name)
             assert f"`{plain}`" in documented, name
         assert "Recorded as" not in text
 
