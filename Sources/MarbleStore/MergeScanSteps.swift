@@ -70,14 +70,29 @@ struct MergeScanSteps {
             }
         }
         for indices in files.values {
-            let sorted = indices.sorted { number(of: $0) < number(of: $1) }
             let prefixes = self.chunks[indices[0]].rows.stored?.file.keyPrefixes
-            sequences.append(
-                Sequence(
-                    chunks: descending ? sorted.reversed() : sorted,
-                    bound: prefixes.map { bound($0) } ?? 0))
+            for ascending in disjointSequences(ofFile: indices) {
+                sequences.append(
+                    Sequence(
+                        chunks: descending ? ascending.reversed() : ascending,
+                        bound: prefixes.map { bound($0) } ?? 0))
+            }
         }
         waiting = sequences.indices.sorted { sequences[$0].bound > sequences[$1].bound }
+    }
+
+    /// Orders the chunks of one file, so that no sequence contains a batch twice. Shards share their files after a split, and
+    /// their rows alternate within each batch.
+    private func disjointSequences(ofFile indices: [Int]) -> [[Int]] {
+        var sequences: [[Int]] = []
+        var (previous, copy): (Int, Int) = (-1, 0)
+        for chunk in indices.sorted(by: { number(of: $0) < number(of: $1) }) {
+            copy = number(of: chunk) == previous ? copy + 1 : 0
+            previous = number(of: chunk)
+            if copy == sequences.count { sequences.append([]) }
+            sequences[copy].append(chunk)
+        }
+        return sequences
     }
 
     var progress: (read: [RowChunk], unread: [RowChunk]) {

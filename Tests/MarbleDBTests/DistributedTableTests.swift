@@ -392,6 +392,15 @@ import Testing
         try cluster.check()
     }
 
+    @Test func `shards that still share a file after a split are read in key order`() throws {
+        let cluster = try Cluster()
+        try cluster.write(Self.rows(0..<1000))
+        try cluster.apply(cluster.any.commands.setLayoutCommand(ShardLayout(shardCount: 3)))
+        try cluster.split()
+        let ids = try LoggedDatabase.rows(cluster.any).map(\.id)
+        #expect(ids == Array(0..<1000))
+    }
+
     @Test func `a stream that is open across a snapshot follows a later split`() throws {
         let cluster = try Cluster()
         try cluster.distribute()
