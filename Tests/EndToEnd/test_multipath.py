@@ -130,6 +130,20 @@ def test_a_node_restarts_while_the_endpoints_path_is_silent(cluster, table):
     assert read(follower, table).num_rows == 2
 
 
+def test_all_nodes_restart_while_the_endpoints_path_is_silent(cluster, table):
+    write(cluster.leader(), table, events(0, 1))
+    for node in cluster.nodes:
+        node.kill()
+    cluster.network.silence(path=0)
+    for node in cluster.nodes:
+        node.start()
+    for node in cluster.nodes:
+        wait_until(node.is_serving, 30, "the node serves clients")
+    for node in cluster.nodes:
+        write(node, table, events(node.number, 1))
+        assert read(node, table).num_rows == node.number + 1
+
+
 def test_a_killed_peer_is_reported_as_refusing_connections(cluster):
     leader, follower = cluster.leader(), cluster.followers()[0]
     follower.kill()
@@ -173,6 +187,33 @@ def test_a_peer_restarts_without_addresses_and_then_with_them(make_cluster, tabl
         if earlier:
             # An earlier release may not open what this version has written.
             break
+
+
+def test_outdated_and_damaged_stored_addresses_are_replaced(make_cluster):
+    cluster = loopback_cluster(make_cluster)
+    first, second = cluster.nodes
+    identity = first.data_directory / "identity.json"
+
+    def restart(stored=None):
+        """Gives the second node another address. The first node starts last, so it dials the stored address."""
+        for node in cluster.nodes:
+            node.kill()
+        if stored is not None:
+            identity.write_text(json.dumps(json.loads(identity.read_text()) | {"peer_addresses": stored}))
+        further = f"127.0.0.1:{free_ports(1)[0]}"
+        second.flags = ["--peer-addresses", further]
+        second.start()
+        first.start()
+        expected = {second.endpoint: 1, further: 1}
+        wait_until(lambda: samples(first, "peer_path_up") == expected, 30, "the new address is in use")
+        record = {"endpoint": second.endpoint, "further": [further]}
+        wait_until(lambda: json.loads(identity.read_text())["peer_addresses"] == {"2": record}, 30, "it is stored")
+
+    cluster.start()
+    wait_for_paths_up(first, 2)
+    restart()
+    restart(stored={"2": 7})
+    restart(stored={"2": {"endpoint": second.endpoint, "further": ["no port"]}, "x": {"endpoint": "", "further": []}})
 
 
 def test_an_endpoint_may_be_a_host_name(make_cluster, table):

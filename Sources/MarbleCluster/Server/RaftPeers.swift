@@ -60,6 +60,7 @@ final class RaftPeers: @unchecked Sendable {
         state = NIOLockedValueBox(records)
         links = PeerLinks(clusterID: config.clusterID, transport: transport, eventLoop: eventLoop)
         handover = LeaderHandover(electionTimeout: config.electionTimeout)
+        transport.network.restore(records.addresses)
     }
 
     /// Whether a member has ever called this node.

@@ -99,6 +99,11 @@ package final class PeerNetwork: FlightConnector {
     /// The paths to the peers that have further addresses, including peers that have left the cluster.
     var pathReports: [PeerPathReport] { paths.monitor.statuses.map(PeerPathReport.init) }
 
+    /// Uses the addresses that peers had before this node started, until their greetings replace them.
+    func restore(_ addresses: [PeerAddresses]) {
+        for peer in addresses { paths.restore(peer) }
+    }
+
     /// Records an accepted greeting or answer of a peer.
     ///
     /// - Returns: Whether the streams to that peer should be opened again, because their connections are being replaced.

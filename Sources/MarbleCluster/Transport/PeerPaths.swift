@@ -9,22 +9,42 @@ final class PeerPaths: Sendable {
     /// What a peer's latest greeting says about reaching it.
     private struct Greeting: Equatable {
         let peer: MultipathPeer
-        let start: RaftStart
+        /// `nil` for a greeting that was stored before this node started.
+        let start: RaftStart?
+
+        init?(_ addresses: PeerAddresses, start: RaftStart?) {
+            let further = addresses.further.compactMap { try? Endpoint($0) }
+            guard let endpoint = try? Endpoint(addresses.endpoint), !further.isEmpty else {
+                return nil
+            }
+            peer = MultipathPeer(
+                endpoint: addresses.endpoint,
+                addresses: ([endpoint] + further).map { PathAddress(host: $0.host, port: $0.port) })
+            self.start = start
+        }
     }
 
-    /// A TCP connection, which is replaced if the peer turns out to have further addresses.
-    private struct PlainConnection {
+    /// A connection, which is replaced if the peer turns out to have addresses that it doesn't use.
+    private struct Connection {
         let endpoint: String
-        /// The greeting that was known when it was dialed. The same greeting is no reason to try multi-path again.
+        /// The greeting that was known when it was dialed.
         let greeting: Greeting?
         let channel: EventLoopFuture<any Channel>
+        var isMultipath = false
     }
 
     private struct State {
         /// By endpoint; only of peers with further addresses.
         var greetings: [String: Greeting] = [:]
-        var plainConnections: [UInt64: PlainConnection] = [:]
+        var connections: [UInt64: Connection] = [:]
         var lastConnectionID: UInt64 = 0
+
+        func isOutdated(_ connection: Connection) -> Bool {
+            guard let latest = greetings[connection.endpoint] else { return false }
+            // After a fallback to plain TCP, the same greeting is no reason to try multi-path again.
+            return connection.isMultipath
+                ? connection.greeting?.peer != latest.peer : connection.greeting != latest
+        }
     }
 
     /// By then, a connection is established or closed, and a Raft stream on it has been answered.
@@ -87,19 +107,26 @@ final class PeerPaths: Sendable {
 
     // MARK: Connecting
 
-    /// Records a peer's addresses, and drains the plain connections that were dialed without knowing them.
+    /// Records the addresses that a peer had before this node started. Call it before the peer can greet.
+    func restore(_ addresses: PeerAddresses) {
+        guard let greeting = Greeting(addresses, start: nil) else { return }
+        let key = greeting.peer.addresses[0].description
+        state.withLockedValue { state in
+            state.greetings[key] = greeting
+            monitor.setAddresses(greeting.peer.addresses, of: addresses.endpoint)
+        }
+    }
+
+    /// Records a peer's addresses, and drains the connections that were dialed without knowing them.
     ///
     /// - Returns: Whether there were such connections.
     func learn(_ hello: RaftHello) -> Bool {
-        guard let endpoint = try? Endpoint(hello.endpoint) else { return false }
-        let key = endpoint.description
-        let greeting = Self.greeting(hello, from: endpoint)
+        guard let key = try? Endpoint(hello.endpoint).description else { return false }
+        let greeting = PeerAddresses(hello).flatMap { Greeting($0, start: hello.start) }
         let outdated = state.withLockedValue { state in
             state.greetings[key] = greeting
             monitor.setAddresses(greeting?.peer.addresses ?? [], of: hello.endpoint)
-            return state.plainConnections.filter {
-                greeting != nil && $1.endpoint == key && $1.greeting != greeting
-            }
+            return state.connections.filter { $1.endpoint == key && state.isOutdated($1) }
         }
         for (id, connection) in outdated {
             connection.channel.whenSuccess { channel in
@@ -110,24 +137,21 @@ final class PeerPaths: Sendable {
         return !outdated.isEmpty
     }
 
-    private static func greeting(_ hello: RaftHello, from endpoint: Endpoint) -> Greeting? {
-        let further = hello.addresses.compactMap { try? Endpoint($0) }
-        guard !further.isEmpty else { return nil }
-        let addresses = ([endpoint] + further).map { PathAddress(host: $0.host, port: $0.port) }
-        return Greeting(
-            peer: MultipathPeer(endpoint: hello.endpoint, addresses: addresses), start: hello.start)
-    }
-
-    /// A connection that isn't established yet stays listed, so that the answer to a greeting on it replaces it.
+    /// Drains a connection if it is still outdated. One that isn't established yet stays listed, so that the answer to a greeting
+    /// on it replaces it.
+    ///
+    /// - Returns: `false` if the connection has yet to be drained.
     @discardableResult
     private func drain(_ channel: any Channel, _ id: UInt64) -> Bool {
+        let isOutdated = state.withLockedValue { $0.connections[id].map($0.isOutdated) ?? false }
+        guard isOutdated else { return true }
         guard FlightConnectRequest.drain(channel) else { return false }
         forget(id)
         return true
     }
 
     private func forget(_ id: UInt64) {
-        state.withLockedValue { $0.plainConnections[id] = nil }
+        state.withLockedValue { $0.connections[id] = nil }
     }
 
     /// Opens a connection. Call it on the request's event loop.
@@ -138,7 +162,7 @@ final class PeerPaths: Sendable {
         let (greeting, id) = state.withLockedValue { state in
             let greeting = state.greetings[endpoint]
             state.lastConnectionID += 1
-            state.plainConnections[state.lastConnectionID] = PlainConnection(
+            state.connections[state.lastConnectionID] = Connection(
                 endpoint: endpoint, greeting: greeting, channel: channel.futureResult)
             return (greeting, state.lastConnectionID)
         }
@@ -151,7 +175,8 @@ final class PeerPaths: Sendable {
             to: greeting.peer, timeout: request.timeout, alarm: alarm, monitor: monitor,
             eventLoop: request.eventLoop)
         dialer.connect(request.initialize).always { result in
-            if case .success = result { self.forget(id) }
+            guard case .success = result else { return }
+            self.state.withLockedValue { $0.connections[id]?.isMultipath = true }
         }.flatMapError { error in
             // The peer may have restarted without further addresses, or as an older release.
             error as? MultipathError == .notSupported

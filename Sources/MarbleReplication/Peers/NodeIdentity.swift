@@ -61,6 +61,8 @@ package struct NodeIdentity: Sendable, Equatable {
     package var peers: [String: UInt64]
     /// What else it knows of them.
     package var peerRecords: [String: PeerRecord] = [:]
+    /// The peers that have further addresses, so that they can be reached after a restart while their endpoints' path is down.
+    var peerAddresses: [String: PeerAddresses] = [:]
 
     static let fileName = "identity.json"
 
@@ -359,6 +361,7 @@ extension NodeIdentity: Codable {
         case starts
         case peers
         case peerRecords = "peer_records"
+        case peerAddresses = "peer_addresses"
     }
 
     package init(from decoder: any Decoder) throws {
@@ -383,5 +386,8 @@ extension NodeIdentity: Codable {
         starts = try values.decodeIfPresent([RaftStart].self, forKey: .starts) ?? []
         peerRecords =
             try values.decodeIfPresent([String: PeerRecord].self, forKey: .peerRecords) ?? [:]
+        // The next greetings restore these, so a damaged record is no reason to stop.
+        peerAddresses =
+            (try? values.decode([String: PeerAddresses].self, forKey: .peerAddresses)) ?? [:]
     }
 }

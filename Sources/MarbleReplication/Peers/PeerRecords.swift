@@ -284,6 +284,9 @@ package struct PeerRecords: Sendable {
             secondClusterPeers.remove(peer)
             actions.append(.disconnect(peer))
         }
+        identity.peerAddresses = identity.peerAddresses.filter {
+            RaftNodeID($0.key).flatMap { endpoints[$0] } != nil
+        }
         identity.membership = members
         guard members.hasRemoved(identity.nodeID) else { return }
         waiting.append(.stop(NodeIdentity.removed(identity.nodeID)))
@@ -316,6 +319,11 @@ package struct PeerRecords: Sendable {
                 incarnation: peer.value, start: record.start,
                 features: record.features.subtracting(.leases))
         }
+    }
+
+    /// The addresses from the peers' latest greetings, including those before this start, in the order of their node IDs.
+    package var addresses: [PeerAddresses] {
+        endpoints.keys.sorted().compactMap { identity.peerAddresses[String($0)] }
     }
 
     /// Whether this node has a link to a peer.
@@ -421,6 +429,7 @@ package struct PeerRecords: Sendable {
         clientEndpoints[peer] = answer.clientEndpoint
         preferences[peer] = LeaderPreference(answer)
         identity.peerRecords[String(peer), default: .init()].features = answer.features
+        identity.peerAddresses[String(peer)] = PeerAddresses(answer)
         let own = VotingEligibility.Own(hello: hello, term: core.term, lastIndex: core.lastIndex)
         eligibility.answered(by: peer, answer, own: own)
         return .open
@@ -501,6 +510,7 @@ package struct PeerRecords: Sendable {
         record.features = caller.features
         preferences[peer] = LeaderPreference(caller)
         identity.peerRecords[String(peer)] = record
+        identity.peerAddresses[String(peer)] = PeerAddresses(caller)
         return reply
     }
 

@@ -10,6 +10,7 @@ struct PeerRecordsTests {
     private struct Node {
         let id: RaftNodeID
         var disk = VirtualFileSystem()
+        var addresses: [String] = []
         var records: PeerRecords!
 
         init(_ id: RaftNodeID) throws {
@@ -19,9 +20,10 @@ struct PeerRecordsTests {
         }
 
         mutating func start() throws {
-            let settings = MemberSettings(
+            var settings = MemberSettings(
                 clusterID: "c", founders: RaftMembers(founding: ["n1:1", "n2:1", "n3:1"]),
                 endpoint: "n\(id):1")
+            settings.addresses = addresses
             let opened = try OpenedNode.open(
                 settings: settings, fileSystem: disk, dataDirectory: "/node", stateMachine: Tally(),
                 groupID: 1, layout: .init(segmentByteCount: 4096, fillsSegments: false))
@@ -76,6 +78,41 @@ struct PeerRecordsTests {
         let answer = try #require(two.records.takeActions().answer)
         #expect(throws: PeerRecords.Refusal.self) { try answer.get() }
         #expect(try two.answer(one.records.hello).nodeID == 2)
+    }
+
+    @Test mutating func `both ends of a call keep the latest addresses across a restart`() throws {
+        for further in [["a:1", "b:1"], ["c:1"], []] {
+            (one.addresses, two.addresses) = (further.map { "one-\($0)" }, further)
+            try one.start()
+            try two.start()
+            try one.call(&two)
+            try one.settle()
+            try one.start()
+            try two.start()
+            #expect(one.records.addresses.map(\.endpoint) == (further.isEmpty ? [] : ["n2:1"]))
+            #expect(one.records.addresses.flatMap(\.further) == two.addresses)
+            #expect(two.records.addresses.flatMap(\.further) == one.addresses)
+        }
+    }
+
+    @Test mutating func `a greeting with excessive addresses leaves the identity readable`() throws
+    {
+        var hello = two.records.hello
+        hello.addresses =
+            [String(repeating: "a", count: 2 << 20) + ":1"] + (1...60_000).map { "host:\($0)" }
+        _ = try one.answer(hello)
+        try one.start()
+        #expect(one.records.addresses.map(\.further) == [(1...7).map { "host:\($0)" }])
+    }
+
+    @Test mutating func `the addresses of a removed member are forgotten`() throws {
+        (two.addresses, three.addresses) = (["b:1"], ["c:1"])
+        try two.start()
+        try three.start()
+        try greetBoth()
+        let members = RaftMembers(founding: ["n1:1", "n2:1", "n3:1"])
+        one.records.membersChanged(members.removing(3), isSettled: true)
+        #expect(one.records.identity.peerAddresses.mapValues(\.further) == ["2": ["b:1"]])
     }
 
     @Test mutating func `a new node whose disk was full votes once it has space`() throws {
