@@ -25,6 +25,7 @@ from .faults import KINDS, Faults, Planned, schedule
 from .history import READ, WRITE, Operation, report, save, violation
 from .nodes import IsolatedCluster, IsolatedNode, run
 from .resizing import Resizing
+from .stalls import StallWatch
 from .swift import SwiftClient
 from .transactions import (
     ORDINARY,
@@ -115,9 +116,18 @@ class Run:
             batches.BatchWorkload(table, self._nodes, options.seed, TIMEOUT)
             for table in BATCH_TABLES
         ]
+        self.stalls = StallWatch(self.directory, self._nodes, self._last_write, self.say)
 
     def _nodes(self) -> list[IsolatedNode]:
         return list(self.cluster.nodes)
+
+    def _last_write(self) -> float:
+        """When a register's write was last acknowledged, or the clients started."""
+        times = [self.began]
+        for client in self.clients:
+            ends = (each.end for each in reversed(client.history) if each.kind == WRITE and not each.failed)
+            times.append(next(filter(None, ends), 0) / 1e9)
+        return max(times)
 
     @property
     def now(self) -> float:
@@ -136,6 +146,7 @@ class Run:
                 client.start()
             for workload in self.batch_workloads:
                 workload.start()
+            self.stalls.start()
             self._make_trouble()
             self._recover()
             self._check_batches()
@@ -146,6 +157,7 @@ class Run:
         except (Failure, TimeoutError, flight.FlightError, pa.ArrowException) as error:
             problem = str(error)
         finally:
+            self.stalls.stopping.set()
             for client in (*self.clients, *self.sql_clients):
                 client.stopping.set()
             for workload in self.batch_workloads:
@@ -249,6 +261,7 @@ class Run:
                 RECOVERY,
                 f"client {client.number} goes on",
             )
+        self.stalls.stopping.set()
         for client in self.clients:
             client.stopping.set()
             client.join(RECOVERY)
