@@ -13,6 +13,12 @@ Scripts/setup.sh rdma
 echo "== the shim's declarations"
 clang -fsyntax-only -Wall -Werror Tests/RDMA/abi_check.c
 
+echo "== the shim on simulated libraries"
+shim_check=$(mktemp)
+clang -Wall -Werror -pthread -I Sources/CMarbleRDMA/include Tests/RDMA/shim_check.c -o "$shim_check"
+"$shim_check"
+rm "$shim_check"
+
 if [ -z "${MARBLE_BIN:-}" ]; then
     echo "== build"
     # The subshell releases the shared build folder when the build is done.

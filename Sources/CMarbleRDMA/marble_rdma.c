@@ -55,14 +55,18 @@ static int set_nonblocking(int descriptor) {
 
 // MARK: Devices
 
-/// What the endpoints on one device share.
+/// What the endpoints on one device share. It lasts only as long as one of them: librdmacm closes the context of a removed
+/// device when its last ID is destroyed.
 struct device {
     struct device *next;
     marble_rdma_manager *manager;
     struct abi_ibv_context *context;
     struct abi_ibv_pd *domain;
     struct abi_ibv_comp_channel *completions;
+    size_t endpoint_count;
     pthread_t thread;
+    /// A pipe. A byte in it stops the thread.
+    int stop[2];
 };
 
 struct marble_rdma_manager {
@@ -71,14 +75,12 @@ struct marble_rdma_manager {
     marble_rdma_notify notify;
     void *context;
     uint64_t last_token;
-    /// A pipe. A byte in it stops the devices' threads.
-    int stop[2];
 };
 
 static void *wait_for_completions(void *argument) {
     struct device *device = argument;
     marble_rdma_manager *manager = device->manager;
-    struct pollfd descriptors[] = {{device->completions->fd, POLLIN, 0}, {manager->stop[0], POLLIN, 0}};
+    struct pollfd descriptors[] = {{device->completions->fd, POLLIN, 0}, {device->stop[0], POLLIN, 0}};
     for (;;) {
         if (poll(descriptors, 2, -1) < 0) continue;
         if (descriptors[1].revents) return NULL;
@@ -105,20 +107,32 @@ static int start_thread(struct device *device) {
 }
 
 static void free_device(struct device *device) {
+    close(device->stop[0]);
+    close(device->stop[1]);
     if (device->completions) ibv_destroy_comp_channel(device->completions);
     if (device->domain) ibv_dealloc_pd(device->domain);
     free(device);
 }
 
-static int find_device(marble_rdma_manager *manager, struct abi_ibv_context *context, struct device **found) {
+/// Sets `retained` only on success.
+static int retain_device(marble_rdma_manager *manager, struct abi_ibv_context *context, struct device **retained) {
     if (!context) return ENODEV;
-    for (*found = manager->devices; *found; *found = (*found)->next) {
-        if ((*found)->context == context) return 0;
+    for (struct device *known = manager->devices; known; known = known->next) {
+        if (known->context != context) continue;
+        known->endpoint_count++;
+        *retained = known;
+        return 0;
     }
     struct device *device = malloc(sizeof *device);
     if (!device) return ENOMEM;
-    *device = (struct device){.next = manager->devices, .manager = manager, .context = context};
-    int error = 0;
+    *device = (struct device){.next = manager->devices, .manager = manager, .context = context, .endpoint_count = 1};
+    int error = result_of(pipe(device->stop));
+    if (error) {
+        free(device);
+        return error;
+    }
+    fcntl(device->stop[0], F_SETFD, FD_CLOEXEC);
+    fcntl(device->stop[1], F_SETFD, FD_CLOEXEC);
     if (!(device->domain = ibv_alloc_pd(context))) error = last_error();
     if (!error && !(device->completions = ibv_create_comp_channel(context))) error = last_error();
     if (!error) error = set_nonblocking(device->completions->fd);
@@ -127,8 +141,18 @@ static int find_device(marble_rdma_manager *manager, struct abi_ibv_context *con
         free_device(device);
         return error;
     }
-    *found = manager->devices = device;
+    *retained = manager->devices = device;
     return 0;
+}
+
+static void release_device(struct device *device) {
+    if (--device->endpoint_count > 0) return;
+    struct device **link = &device->manager->devices;
+    while (*link != device) link = &(*link)->next;
+    *link = device->next;
+    while (write(device->stop[1], "", 1) < 0 && errno == EINTR) {}
+    pthread_join(device->thread, NULL);
+    free_device(device);
 }
 
 // MARK: Managers
@@ -137,13 +161,6 @@ int marble_rdma_open(marble_rdma_notify notify, void *context, marble_rdma_manag
     marble_rdma_manager *manager = malloc(sizeof *manager);
     if (!manager) return ENOMEM;
     *manager = (marble_rdma_manager){.notify = notify, .context = context};
-    if (pipe(manager->stop) != 0) {
-        int error = errno;
-        free(manager);
-        return error;
-    }
-    fcntl(manager->stop[0], F_SETFD, FD_CLOEXEC);
-    fcntl(manager->stop[1], F_SETFD, FD_CLOEXEC);
     manager->events = rdma_create_event_channel();
     int error = manager->events ? set_nonblocking(manager->events->fd) : last_error();
     if (error) {
@@ -155,16 +172,7 @@ int marble_rdma_open(marble_rdma_notify notify, void *context, marble_rdma_manag
 }
 
 void marble_rdma_close(marble_rdma_manager *manager) {
-    while (write(manager->stop[1], "", 1) < 0 && errno == EINTR) {}
-    while (manager->devices) {
-        struct device *device = manager->devices;
-        manager->devices = device->next;
-        pthread_join(device->thread, NULL);
-        free_device(device);
-    }
     if (manager->events) rdma_destroy_event_channel(manager->events);
-    close(manager->stop[0]);
-    close(manager->stop[1]);
     free(manager);
 }
 
@@ -183,6 +191,8 @@ struct marble_rdma_endpoint {
     marble_rdma_manager *manager;
     uint64_t token;
     struct abi_rdma_cm_id *id;
+    /// NULL until the endpoint registers memory.
+    struct device *device;
     struct abi_ibv_cq *queue;
     /// The send buffers, followed by the receive buffers. A work request's ID is its buffer's index in this order.
     struct region buffers;
@@ -191,7 +201,9 @@ struct marble_rdma_endpoint {
     uint32_t buffer_byte_count;
 };
 
-static int register_region(struct device *device, size_t byte_count, struct region *region) {
+static int register_region(marble_rdma_endpoint *endpoint, size_t byte_count, struct region *region) {
+    int error = endpoint->device ? 0 : retain_device(endpoint->manager, endpoint->id->verbs, &endpoint->device);
+    if (error) return error;
     void *bytes = mmap(NULL, byte_count, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANON, -1, 0);
     if (bytes == MAP_FAILED) return errno;
     *region = (struct region){.bytes = bytes, .byte_count = byte_count};
@@ -199,7 +211,7 @@ static int register_region(struct device *device, size_t byte_count, struct regi
     // On older kernels, copy-on-write after a fork would separate the process from the pages that the device uses.
     if (madvise(bytes, byte_count, MADV_DONTFORK) != 0) return errno;
 #endif
-    region->registration = ibv_reg_mr(device->domain, bytes, byte_count, abi_IBV_ACCESS_LOCAL_WRITE);
+    region->registration = ibv_reg_mr(endpoint->device->domain, bytes, byte_count, abi_IBV_ACCESS_LOCAL_WRITE);
     return region->registration ? 0 : last_error();
 }
 
@@ -232,6 +244,7 @@ void marble_rdma_destroy(marble_rdma_endpoint *endpoint) {
     }
     if (endpoint->queue) ibv_destroy_cq(endpoint->queue);
     release_region(&endpoint->buffers);
+    if (endpoint->device) release_device(endpoint->device);
     rdma_destroy_id(endpoint->id);
     free(endpoint);
 }
@@ -253,12 +266,16 @@ const struct sockaddr_storage *marble_rdma_peer_address(const marble_rdma_endpoi
 // MARK: Connection set-up
 
 static marble_rdma_event_kind kind_of(const struct abi_rdma_cm_event *event) {
+    // The reason in InfiniBand's and RoCE's REJ message if nothing listens on the port. iWARP reports an errno value.
+    enum { invalid_service_id = 8 };
     switch (event->event) {
     case abi_RDMA_CM_EVENT_ADDR_RESOLVED: return marble_rdma_event_address_resolved;
     case abi_RDMA_CM_EVENT_ROUTE_RESOLVED: return marble_rdma_event_route_resolved;
     case abi_RDMA_CM_EVENT_CONNECT_REQUEST: return marble_rdma_event_request;
     case abi_RDMA_CM_EVENT_ESTABLISHED: return marble_rdma_event_established;
-    case abi_RDMA_CM_EVENT_REJECTED: return marble_rdma_event_rejected;
+    case abi_RDMA_CM_EVENT_REJECTED:
+        return event->status == invalid_service_id || event->status == -ECONNREFUSED ? marble_rdma_event_no_listener
+                                                                                     : marble_rdma_event_rejected;
     case abi_RDMA_CM_EVENT_DISCONNECTED: return marble_rdma_event_disconnected;
     case abi_RDMA_CM_EVENT_ADDR_ERROR:
         return event->status == -ENODEV ? marble_rdma_event_no_device : marble_rdma_event_unreachable;
@@ -301,10 +318,8 @@ int marble_rdma_listen(marble_rdma_manager *manager, const struct sockaddr *addr
 }
 
 int marble_rdma_try_register(marble_rdma_endpoint *endpoint, size_t byte_count) {
-    struct device *device;
     struct region region = {0};
-    int error = find_device(endpoint->manager, endpoint->id->verbs, &device);
-    if (!error) error = register_region(device, byte_count, &region);
+    int error = register_region(endpoint, byte_count, &region);
     release_region(&region);
     return error;
 }
@@ -330,10 +345,9 @@ int marble_rdma_prepare(
     endpoint->receive_count = receive_count;
     endpoint->buffer_byte_count = buffer_byte_count;
 
-    struct device *device;
-    int error = find_device(endpoint->manager, id->verbs, &device);
-    if (!error) error = register_region(device, (size_t)count * buffer_byte_count, &endpoint->buffers);
+    int error = register_region(endpoint, (size_t)count * buffer_byte_count, &endpoint->buffers);
     if (error) return error;
+    struct device *device = endpoint->device;
     endpoint->queue = ibv_create_cq(id->verbs, (int)count, (void *)(uintptr_t)endpoint->token, device->completions, 0);
     if (!endpoint->queue) return last_error();
 

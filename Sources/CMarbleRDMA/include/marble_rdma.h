@@ -24,7 +24,7 @@ const char *marble_rdma_load(void);
 // MARK: Managers
 
 int marble_rdma_open(marble_rdma_notify notify, void *context, marble_rdma_manager **manager);
-/// Stops the devices' threads. All endpoints must have been destroyed.
+/// All endpoints must have been destroyed.
 void marble_rdma_close(marble_rdma_manager *manager);
 /// A descriptor that is readable while an event is pending.
 int marble_rdma_event_descriptor(const marble_rdma_manager *manager);
@@ -35,7 +35,10 @@ typedef enum __attribute__((enum_extensibility(closed))) {
     /// A peer connects to a listener. `request` is a new endpoint, which the caller must destroy.
     marble_rdma_event_request,
     marble_rdma_event_established,
+    /// The peer's process or kernel has rejected the connection.
     marble_rdma_event_rejected,
+    /// The peer has no listener on the port.
+    marble_rdma_event_no_listener,
     marble_rdma_event_disconnected,
     /// No device leads to the peer's address.
     marble_rdma_event_no_device,

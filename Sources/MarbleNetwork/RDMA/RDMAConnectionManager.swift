@@ -303,7 +303,9 @@ package final class RDMAConnectionManager: @unchecked Sendable {
             establish(endpoint, peerWindow: window, for: purpose)
         case (.disconnected, .established):
             disconnect(marble_rdma_token(endpoint), nil)
-        case (.rejected, _), (.disconnected, _):
+        case (.no_listener, _) where greeting == nil:
+            throw .peerNotListening
+        case (.no_listener, _), (.rejected, _), (.disconnected, _):
             throw Self.rejection(greeting)
         case (.no_device, .dialling(let address, _)):
             throw .noDevice(for: address)
@@ -320,8 +322,10 @@ package final class RDMAConnectionManager: @unchecked Sendable {
     private static func rejection(_ greeting: RDMAGreeting?) -> RDMAError {
         switch greeting {
         case nil:
-            // The peer's kernel rejects a request that no process listens for.
-            .peerNotListening
+            // For example, the kernel had no resources or found a stale connection. The peer may well be running.
+            RDMAError(
+                .other, "the peer rejected the RDMA connection",
+                remedy: "if this persists, check the peer's log and its kernel log")
         case .exhausted:
             RDMAError(
                 .other, "the peer has no resources for another RDMA connection",

@@ -161,6 +161,8 @@ final class RDMAStream<Queue: RDMAQueuePair>: ByteStream, @unchecked Sendable {
         completions.removeAll(keepingCapacity: true)
         queue.poll(into: &completions)
         do throws(RDMAError) {
+            // Sends and receives complete in no common order, so data or the cause of a failure may follow a flush.
+            var isFlushed = false
             for completion in completions {
                 switch completion {
                 case .sent(let buffer):
@@ -168,13 +170,13 @@ final class RDMAStream<Queue: RDMAQueuePair>: ByteStream, @unchecked Sendable {
                 case .received(let buffer, let byteCount):
                     try receive(buffer, byteCount: byteCount)
                 case .flushed:
-                    end(nil)
-                    return false
+                    isFlushed = true
                 case .failed(let error):
                     throw error
                 }
             }
-            return true
+            if isFlushed { end(nil) }
+            return !isFlushed
         } catch {
             fail(error)
             return false

@@ -153,6 +153,19 @@ import Testing
         #expect(end.endings == (isClosed ? [] : [error]))
     }
 
+    @Test func aFlushHidesNeitherDataNorAFailureOfTheOtherQueue() {
+        let pair = Pair()
+        let end = pair.ends[0]
+        let error = RDMAError.unreachable("no acknowledgement")
+        end.queue.complete(.flushed)
+        end.queue.arrive([0, 0, 0, 0, 7])
+        end.queue.complete(.failed(error))
+        pair.notify(0)
+        pair.loop.run()
+        #expect(end.received == [7])
+        #expect(end.failures == [error] && end.endings == [error])
+    }
+
     @Test func anIdleStreamKeepsSendingKeepalives() {
         let pair = Pair()
         for _ in 0..<10 {
