@@ -28,13 +28,8 @@ final class RaftPeers: @unchecked Sendable {
     private var upkeep: RepeatedTask?
     private var areLeasesOn = false
     private static let upkeepInterval = TimeAmount.seconds(1)
-    private var handover: LeaderHandover
-    /// Other nodes' endpoints as this node's settings have them.
-    private let configured: Set<String>
-    private var isGreeting = false
-    /// The peers that are yet to hear that this node's greeting has changed.
-    private var unawarePeers: Set<RaftNodeID> = []
-    private var isInforming = false
+    private let leaderUpkeep: LeaderUpkeep
+    private let greeter: PeerGreeter
     /// The peers whose different leader zone has been logged.
     private var warnedPeers: Set<RaftNodeID> = []
     private var group: RaftGroup!
@@ -49,8 +44,6 @@ final class RaftPeers: @unchecked Sendable {
         logger: Logger
     ) {
         self.config = config
-        configured = Set(config.nodeEndpoints + [joinedEndpoint].compactMap(\.self))
-            .subtracting([transport.localEndpoint])
         self.fileSystem = fileSystem
         self.dataDirectory = dataDirectory
         self.eventLoop = eventLoop
@@ -59,7 +52,11 @@ final class RaftPeers: @unchecked Sendable {
         nodeID = records.identity.nodeID
         state = NIOLockedValueBox(records)
         links = PeerLinks(clusterID: config.clusterID, transport: transport, eventLoop: eventLoop)
-        handover = LeaderHandover(electionTimeout: config.electionTimeout)
+        leaderUpkeep = LeaderUpkeep(
+            records: state, links: links, electionTimeout: config.electionTimeout, logger: logger)
+        greeter = PeerGreeter(
+            configured: config.nodeEndpoints + [joinedEndpoint].compactMap(\.self), records: state,
+            links: links, transport: transport, eventLoop: eventLoop)
         transport.network.restore(records.addresses)
     }
 
@@ -71,6 +68,11 @@ final class RaftPeers: @unchecked Sendable {
     /// The members with the incarnations by which this node knows them.
     func identifying(_ members: RaftMembers) -> RaftMembers {
         state.withLockedValue { $0.identifying(members) }
+    }
+
+    /// What a new member is told of the others.
+    var introductions: [String: NodeIdentity.Introduction] {
+        state.withLockedValue { $0.introductions }
     }
 
     /// Whether the group has other members.
@@ -98,10 +100,9 @@ final class RaftPeers: @unchecked Sendable {
             self.updateLeases()
             self.updateLinks()
             self.leaveDrainedConnections()
-            self.makeWay()
-            self.recordMoves()
-            self.greetMoved()
-            self.informPeers()
+            self.leaderUpkeep.run(self.group)
+            self.greeter.greetMoved { self.update { $0.wasRemoved() } }
+            self.greeter.informPeers()
             self.shards?.startIfDue()
         }
     }
@@ -113,7 +114,7 @@ final class RaftPeers: @unchecked Sendable {
     }
 
     /// The root or a shard. From any thread.
-    private func group(_ id: RaftGroupID) -> RaftGroup? {
+    func group(_ id: RaftGroupID) -> RaftGroup? {
         id == group?.groupID ? group : shards?.group(id)
     }
 
@@ -139,92 +140,12 @@ final class RaftPeers: @unchecked Sendable {
         }
     }
 
-    /// Hands leadership to a member that outranks this leader and is able to lead.
-    private func makeWay() {
-        let now = RaftGroup.now()
-        guard let driver = group.driver, driver.core.role == .leader else { return }
-        let (own, preferences) = state.withLockedValue {
-            (LeaderPreference($0.hello), $0.preferences)
-        }
-        guard
-            let target = handover.target(
-                for: driver, own: own, peers: preferences, links: links.estimates, now: now)
-        else { return }
-        logger.info(
-            preferences[target]?.isInLeaderZone != own.isInLeaderZone
-                ? "transferring leadership to a member in the leader zone"
-                : "transferring leadership to a member with a higher priority",
-            metadata: ["node": "\(target)"])
-        group.input { _ = $0.transferLeadership(to: target, now: now) }
-    }
-
-    /// Has the members' list say where this leader, and those that it reaches, are. So nodes that have all moved find each other.
-    private func recordMoves() {
-        guard let driver = group.driver, driver.core.role == .leader, driver.areMembersSettled,
-            memberFeatures.contains(.members)
-        else { return }
-        let members = state.withLockedValue { $0.moving(driver.members) }
-        guard members != driver.members else { return }
-        // Where it can't be done now, the next round does it.
-        group.input { _ = $0.changeMembers(to: members, now: RaftGroup.now()) }
-    }
-
-    /// While members are missing, greets who answers at configured endpoints that no member is known by: one may have moved
-    /// there, and calls back. And hands the greetings of members that have moved on to the others.
-    private func greetMoved() {
-        let greetings = state.withLockedValue { $0.greetings(configured: configured) }
-        guard !isGreeting, !greetings.isEmpty else { return }
-        isGreeting = true
-        let (transport, eventLoop) = (transport, eventLoop)
-        Task {
-            for (endpoint, hello) in greetings {
-                let data = FlightData(appMetadata: RaftEnvelope(hello: hello).encoded())
-                do {
-                    _ = try await transport.client(endpoint).doAction(
-                        FlightAction(type: RaftWire.messageAction, body: data.serialized()))
-                } catch let error as FlightError where error.reason == .memberRemoved {
-                    // All whom this node knows may have gone since.
-                    eventLoop.execute { self.update { $0.wasRemoved() } }
-                } catch {}
-            }
-            eventLoop.execute { self.isGreeting = false }
-        }
-    }
-
     /// Changes this node's priority, and has the peers hear of it.
     func setLeaderPriority(_ priority: UInt64) {
         eventLoop.execute {
             guard self.ownHello.leaderPriority != priority else { return }
             self.update { $0.leaderPriority = priority }
-            self.unawarePeers = self.links.peers
-            self.informPeers()
-        }
-    }
-
-    /// Greets peers that know this node by an older greeting. Those that can't be reached are greeted again later.
-    private func informPeers() {
-        guard !isInforming, !isStopped, !unawarePeers.isEmpty else { return }
-        isInforming = true
-        let hello = ownHello
-        let body = FlightData(appMetadata: RaftEnvelope(hello: hello).encoded()).serialized()
-        let peers = unawarePeers.map { (id: $0, endpoint: endpoint(of: $0)) }
-        let (transport, eventLoop) = (transport, eventLoop)
-        Task {
-            var informed: Set<RaftNodeID> = []
-            for peer in peers {
-                let answer = try? await transport.client(peer.endpoint).doAction(
-                    FlightAction(type: RaftWire.messageAction, body: body),
-                    options: FlightCallOptions(timeout: .seconds(5)))
-                if answer != nil { informed.insert(peer.id) }
-            }
-            eventLoop.execute { [informed] in
-                self.isInforming = false
-                guard self.ownHello == hello else {
-                    return self.informPeers()
-                }
-                self.unawarePeers.subtract(informed)
-                self.unawarePeers.formIntersection(self.links.peers)
-            }
+            self.greeter.inform(self.links.peers)
         }
     }
 
@@ -232,6 +153,7 @@ final class RaftPeers: @unchecked Sendable {
         try? await eventLoop.submit {
             self.isStopped = true
             self.upkeep?.cancel()
+            self.greeter.stop()
             self.links.closeStreams()
         }.get()
         await links.stop()
@@ -347,8 +269,7 @@ final class RaftPeers: @unchecked Sendable {
             logger.warning(
                 "bootstrapping the cluster without all of its nodes; remove new_cluster from the settings now",
                 metadata: ["with": "\(peers.map(endpoint(of:)).joined(separator: ", "))"])
-            unawarePeers.formUnion(peers)
-            informPeers()
+            greeter.inform(Set(peers))
         case .connect(let peer, let endpoint):
             guard !isStopped else { return }
             links.connect(to: peer, at: endpoint, owner: self)
@@ -573,68 +494,23 @@ extension RaftPeers: FencedReceiver {
     func readSnapshot(
         _ name: SnapshotStore.Name, group groupID: RaftGroupID, at offset: UInt64
     ) async throws -> ByteBuffer {
-        guard let group = group(groupID) else {
-            throw FlightError(.notFound, "this node has no group \(groupID)")
-        }
-        let (found, part) = try await StateFileSource.read(
-            name, in: group.snapshots, at: offset, on: group.transferThread)
-        // The peer throws a damaged one away, and would be sent the same again.
-        if offset == 0 { group.checkSnapshot(found) }
-        return part
+        try await PeerRequests(root: group, peers: self).readSnapshot(
+            name, group: groupID, at: offset)
     }
 
     func readStateFile(
         _ name: String, group groupID: RaftGroupID, at offset: UInt64
     ) async throws -> ByteBuffer {
-        guard let group, groupID == group.groupID,
-            let stateMachine = group.fileStateMachine
-        else { throw FlightError(.notFound, "this node has no files of group \(groupID)") }
-        return try await StateFileSource.read(
-            name, of: stateMachine, at: offset, on: group.transferThread)
+        try await PeerRequests(root: group, peers: self).readStateFile(
+            name, group: groupID, at: offset)
     }
 
     func join(_ request: RaftJoin.Request) async throws -> RaftJoin.Reply {
-        guard let group else {
-            throw FlightError(.unavailable, "this node is stopping; use another node")
-        }
-        guard request.clusterID == config.clusterID else {
-            throw FlightError(
-                .failedPrecondition,
-                "this is cluster \"\(config.clusterID)\", not \"\(request.clusterID)\"")
-        }
-        do {
-            let (members, nodeID) = try await MemberChange(group: group, peers: self)
-                .add(request.endpoint, isWitness: request.isWitness == true)
-            return RaftJoin.Reply(
-                nodeID: nodeID, members: members, peers: state.withLockedValue { $0.introductions })
-        } catch let error as RaftError where error.code == .notLeader {
-            let leader = group.published.withLockedValue { $0.leaderID }
-            guard let leader, leader != nodeID else {
-                throw FlightError(.unavailable, "the cluster has no leader at the moment")
-            }
-            return RaftJoin.Reply(leader: endpoint(of: leader))
-        } catch let error as RaftError {
-            throw FlightError(
-                [.unavailable, .outcomeUnknown].contains(error.code)
-                    ? .unavailable : .failedPrecondition, error.message,
-                cause: error)
-        }
+        try await PeerRequests(root: group, peers: self).join(request, clusterID: config.clusterID)
     }
 
     func propose(_ payload: ByteBuffer) async -> Result<RaftProposalResult, RaftError>? {
-        guard let group, let machine = group.stateMachine as? any ForwardingStateMachine else {
-            return nil
-        }
-        if let refusal = machine.refusal(of: payload) { return .failure(refusal) }
-        do {
-            return .success(
-                try await withCheckedThrowingContinuation { continuation in
-                    group.propose([payload], owner: SingleProposal(continuation), firstToken: 0)
-                })
-        } catch {
-            return .failure(
-                error as? RaftError ?? RaftError(.outcomeUnknown, "\(error)", cause: error))
-        }
+        await PeerRequests(root: group, peers: self).propose(payload)
     }
 
     func closePeerStreams() async {

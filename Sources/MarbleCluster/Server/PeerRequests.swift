@@ -1,0 +1,78 @@
+internal import MarbleFlight
+internal import MarbleRaft
+internal import NIOConcurrencyHelpers
+internal import NIOCore
+
+/// Serves the requests of other nodes that aren't Raft messages: file reads, joins and forwarded proposals.
+struct PeerRequests {
+    let root: RaftGroup?
+    let peers: RaftPeers
+
+    func readSnapshot(
+        _ name: SnapshotStore.Name, group groupID: RaftGroupID, at offset: UInt64
+    ) async throws -> ByteBuffer {
+        guard let group = peers.group(groupID) else {
+            throw FlightError(.notFound, "this node has no group \(groupID)")
+        }
+        let (found, part) = try await StateFileSource.read(
+            name, in: group.snapshots, at: offset, on: group.transferThread)
+        // The peer throws a damaged one away, and would be sent the same again.
+        if offset == 0 { group.checkSnapshot(found) }
+        return part
+    }
+
+    func readStateFile(
+        _ name: String, group groupID: RaftGroupID, at offset: UInt64
+    ) async throws -> ByteBuffer {
+        guard let group = root, groupID == group.groupID,
+            let stateMachine = group.fileStateMachine
+        else { throw FlightError(.notFound, "this node has no files of group \(groupID)") }
+        return try await StateFileSource.read(
+            name, of: stateMachine, at: offset, on: group.transferThread)
+    }
+
+    func join(_ request: RaftJoin.Request, clusterID: String) async throws -> RaftJoin.Reply {
+        guard let group = root else {
+            throw FlightError(.unavailable, "this node is stopping; use another node")
+        }
+        guard request.clusterID == clusterID else {
+            throw FlightError(
+                .failedPrecondition,
+                "this is cluster \"\(clusterID)\", not \"\(request.clusterID)\"")
+        }
+        do {
+            let (members, nodeID) = try await MemberChange(group: group, peers: peers)
+                .add(request.endpoint, isWitness: request.isWitness == true)
+            return RaftJoin.Reply(
+                nodeID: nodeID, members: members, peers: peers.introductions)
+        } catch let error as RaftError where error.code == .notLeader {
+            let leader = group.published.withLockedValue { $0.leaderID }
+            guard let leader, leader != peers.nodeID else {
+                throw FlightError(.unavailable, "the cluster has no leader at the moment")
+            }
+            return RaftJoin.Reply(leader: peers.endpoint(of: leader))
+        } catch let error as RaftError {
+            throw FlightError(
+                [.unavailable, .outcomeUnknown].contains(error.code)
+                    ? .unavailable : .failedPrecondition, error.message,
+                cause: error)
+        }
+    }
+
+    func propose(_ payload: ByteBuffer) async -> Result<RaftProposalResult, RaftError>? {
+        guard let group = root, let machine = group.stateMachine as? any ForwardingStateMachine
+        else {
+            return nil
+        }
+        if let refusal = machine.refusal(of: payload) { return .failure(refusal) }
+        do {
+            return .success(
+                try await withCheckedThrowingContinuation { continuation in
+                    group.propose([payload], owner: SingleProposal(continuation), firstToken: 0)
+                })
+        } catch {
+            return .failure(
+                error as? RaftError ?? RaftError(.outcomeUnknown, "\(error)", cause: error))
+        }
+    }
+}
