@@ -489,6 +489,57 @@ def frames():
     write("flight-frames", b"\xff" + settings + frame(0x86, 0, 1, token) + frame(0, 1, 1, data))
 
 
+def block(codec, data, size=None):
+    """The payload of a COMPRESSED_DATA frame."""
+    compressed = pa.compress(data, {1: "lz4_raw", 2: "zstd"}[codec], asbytes=True)
+    return struct.pack(">BI", codec, len(data) if size is None else size) + compressed
+
+
+def links():
+    message = grpc(flight_data(metadata=b"hello", body=b"0123456789" * 300))
+    blocks = [block(1, message), block(2, message), block(2, bytes(128 << 10))]
+    invalid = [block(1, message, 4000), block(2, message, 2000), block(2, message, 1 << 31), b"\x03" + blocks[0][1:]]
+    for each in blocks + invalid:
+        write("flight-link-block", each)
+
+    def frame(kind, flags, stream, payload=b""):
+        return bytes([0, kind, flags, stream]) + struct.pack("<H", len(payload)) + payload
+
+    def link_frame(kind, flags, stream, payload=b""):
+        return bytes([1]) + frame(kind, flags, stream, payload)[1:]
+
+    def body(stream, codec, kibibytes):
+        return bytes([2, stream, codec, kibibytes])
+
+    def wait(root_of_milliseconds):
+        return bytes([3, root_of_milliseconds])
+
+    receipt, receipts = link_frame(2, 0, 0), bytes([4])
+    mark = link_frame(1, 0, 0, struct.pack(">II", 0xFFFFFFFF, 80_000))
+    token = b"\x10\x0dauthorization\x16Basic YW5uOnNlY3JldA=="
+    call, known_call = frame(0x86, 0, 1), frame(0x86, 0, 1, token)
+    bulk = b"".join(body(1, codec, 100) + wait(5) + receipts for codec in [0, 1, 2, 3])
+    for data in [
+        b"\x00" + call + mark + receipt + link_frame(0, 0, 1, blocks[0]) + link_frame(0, 1, 1, blocks[1]),
+        b"\x00" + call + mark + bulk + frame(3, 0, 1, struct.pack(">I", 8)) + body(1, 0, 2),
+        b"\x01" + (wait(5) + receipts) * 4 + known_call + mark + bulk + wait(60) + receipts,
+        b"\x01" + call + mark + link_frame(0, 0, 1, blocks[2]),
+        b"\x00" + call + link_frame(0, 0, 1, invalid[0]),
+        b"\x00" + call + link_frame(0, 0, 1, invalid[2]),
+        b"\x00" + receipt * 5,
+    ]:
+        write("flight-link", data)
+
+    def wire(kind, flags, stream, payload=b""):
+        return len(payload).to_bytes(3, "big") + struct.pack(">BBI", kind, flags, stream) + payload
+
+    start = wire(4, 0, 0, struct.pack(">HI", 0xF14D, 1)) + wire(0xF2, 0, 0) + wire(0xF1, 0, 0, struct.pack(">II", 1 << 26, 1))
+    start += wire(1, 4, 1, b"\x88\x10\x0ccontent-type\x10application/grpc")
+    for each in blocks[:2] + invalid[::2]:
+        for piece_size in [0, 7]:
+            write("flight-link-client", bytes([piece_size, 6]) + start + wire(0xF0, 0, 1, each))
+
+
 # MARK: Raft
 
 
@@ -743,6 +794,31 @@ def multipath():
         write("multipath", data)
 
 
+# MARK: RDMA
+
+
+def rdma():
+    def greeting(kind=0, window=4, size=32):
+        return b"MRDM" + struct.pack("<BBHI", 1, kind, window, size)
+
+    def message(returned, payload=b""):
+        return bytes([0, 4 + len(payload)]) + struct.pack("<I", returned) + payload
+
+    send, sent, poll, toggle, wait = bytes([1, 200]), bytes([2, 9]), bytes([3, 0]), bytes([4, 0]), bytes([5, 11])
+    close, disconnect, flush = bytes([6, 0]), bytes([7, 0]), bytes([7, 1])
+    data = message(0, b"hello")
+    for each in [
+        greeting() + data * 2 + poll + send + sent + poll + message(3) + message(1, b"x") + poll + sent + wait + disconnect,
+        greeting(1, 1, 16) + toggle + data * 4 + poll + toggle + send + close + sent + data + poll + wait,
+        greeting(0, 4096, 1 << 24) + send + wait + flush + data + poll,
+        greeting() + data * 5 + poll,
+        greeting() + message(1) + poll,
+        greeting(3, 0, 0),
+        greeting(0, 0, 32),
+    ]:
+        write("rdma", each)
+
+
 if __name__ == "__main__":
     arrow()
     text()
@@ -751,8 +827,10 @@ if __name__ == "__main__":
     connections()
     logins()
     frames()
+    links()
     raft()
     multipath()
+    rdma()
     log()
     database()
     table_files()

@@ -9,13 +9,23 @@ final class EmbeddedServer {
     // Shared by all connections, as in a real server; they come one after the other.
     private static let open = makeServer(nil)
     private static let guarded = makeServer(FuzzAuthenticator())
+    private static let linkedOpen = makeServer(nil, compression: .always)
+    private static let linkedGuarded = makeServer(FuzzAuthenticator(), compression: .automatic)
 
     private let server: FlightServer
     private let channel = EmbeddedChannel()
 
-    /// - Parameter authenticates: Whether the server asks who calls.
-    init(authenticates: Bool) {
-        server = authenticates ? Self.guarded : Self.open
+    /// - Parameters:
+    ///   - authenticates: Whether the server asks who calls.
+    ///   - supportsLinks: Whether the server announces the link extension, as a node does.
+    init(authenticates: Bool, supportsLinks: Bool = false) {
+        server =
+            switch (authenticates, supportsLinks) {
+            case (false, false): Self.open
+            case (true, false): Self.guarded
+            case (false, true): Self.linkedOpen
+            case (true, true): Self.linkedGuarded
+            }
         JobsOfThread.keep()
         do {
             try channel.connect(to: SocketAddress(unixDomainSocketPath: "/fuzz")).wait()
@@ -25,8 +35,15 @@ final class EmbeddedServer {
         }
     }
 
-    private static func makeServer(_ authenticator: (any FlightAuthenticator)?) -> FlightServer {
+    private static func makeServer(
+        _ authenticator: (any FlightAuthenticator)?,
+        compression: FlightLinkOptions.Compression? = nil
+    ) -> FlightServer {
         var configuration = FlightServerConfiguration()
+        if let compression {
+            configuration.link = FlightLinkOptions()
+            configuration.link?.compression = compression
+        }
         configuration.messageByteCountMax = 1 << 20
         configuration.partialMessagesByteCountMax = 1 << 22
         configuration.authenticator = authenticator
@@ -45,6 +62,12 @@ final class EmbeddedServer {
     @discardableResult
     func receive(_ bytes: ByteBuffer) -> ByteBuffer {
         _ = try? channel.writeInbound(bytes)
+        return settle()
+    }
+
+    /// - Returns: what the server sends in this time.
+    func wait(_ time: TimeAmount) -> ByteBuffer {
+        channel.embeddedEventLoop.advanceTime(by: time)
         return settle()
     }
 

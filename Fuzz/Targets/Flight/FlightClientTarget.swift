@@ -11,10 +11,22 @@ import NIOHTTP2
 /// The first byte says in pieces of how many bytes the rest arrives; 0: in one. The second says which
 /// method has the first stream. Every call must have ended exactly once when the connection is closed.
 enum FlightClientTarget {
-    static func run(_ bytes: UnsafeRawBufferPointer) -> FuzzTarget.Outcome {
+    static func run(_ bytes: UnsafeRawBufferPointer) -> FuzzTarget.Outcome { run(bytes, link: nil) }
+
+    /// The same for a client that announces the link extension, as a node does.
+    static func runLinked(_ bytes: UnsafeRawBufferPointer) -> FuzzTarget.Outcome {
+        let link = FlightLinkOptions()
+        let outcome = run(bytes, link: link)
+        precondition(link.registry.estimates.isEmpty, "an estimate outlives its connection")
+        return outcome
+    }
+
+    private static func run(
+        _ bytes: UnsafeRawBufferPointer, link: FlightLinkOptions?
+    ) -> FuzzTarget.Outcome {
         var input = FuzzInput(bytes)
         let pieceByteCount = Int(input.byte())
-        let client = EmbeddedClient(first: Int(input.byte()))
+        let client = EmbeddedClient(first: Int(input.byte()), link: link)
         while !input.isEmpty, client.isOpen {
             let piece = pieceByteCount == 0 ? input.takeRest() : input.take(pieceByteCount)
             client.receive(ByteBuffer(copying: piece))
@@ -33,11 +45,12 @@ private final class EmbeddedClient {
     private let budget = BufferBudget(byteCountMax: 1 << 22)
     private let calls: [Call]
 
-    init(first: Int) {
+    init(first: Int, link: FlightLinkOptions?) {
         let methods = FlightMethod.allCases
         let position = first % methods.count
         calls = (methods[position...] + methods[..<position]).map { Call($0) }
-        let configuration = FlightClientConfiguration(host: "localhost", port: 1)
+        var configuration = FlightClientConfiguration(host: "localhost", port: 1)
+        configuration.link = link
         let connection = FlightConnectionHandler(peerName: "the server")
         do {
             let http2 = try HTTP2Connection.add(

@@ -27,7 +27,7 @@ enum FlightFramesTarget {
         return isOpen ? .accepted : .refused
     }
 
-    private static func frame(_ input: inout FuzzInput) -> ByteBuffer {
+    static func frame(_ input: inout FuzzInput) -> ByteBuffer {
         let type = input.byte()
         let flags = input.byte()
         let stream = input.byte()
@@ -40,7 +40,7 @@ enum FlightFramesTarget {
         return frame(1, flags | 4, stream, block)
     }
 
-    private static func frame(
+    static func frame(
         _ type: UInt8, _ flags: UInt8, _ stream: UInt8, _ payload: ByteBuffer
     ) -> ByteBuffer {
         var frame = ByteBuffer()
