@@ -66,6 +66,7 @@ struct LinkEstimator {
     private(set) var isSaturated = false
     private var roundTrips = RoundTripFilter()
     private var rates = RateFilter()
+    private var bursts = ReceiptBursts()
     private var marks: Deque<Mark> = []
     private var reference: Reference?
     private var round = Round()
@@ -192,7 +193,11 @@ struct LinkEstimator {
         let isSlow =
             wasLate && isLate
             && 2 * (mark.offset - deliveredByteCount) < byteCount(in: now - receivedAt)
-        if !wasLate, isLate, now - receivedAt > horizon { round.hasStalled = true }
+        if isLate, now - receivedAt > horizon {
+            if !wasLate { round.hasStalled = true }
+            bursts.silenceEnded(markCount: marks.count + 1, byteCount: inFlightByteCount, at: now)
+        }
+        bursts.receiptCame(at: now)
         (deliveredByteCount, receivedAt, wasLate) = (mark.offset, now, isLate)
         reference = Reference(offset: mark.offset, sentAt: mark.sentAt, deliveredAt: now)
         roundTrips.record(delay, of: mark.probe, at: now)
@@ -200,8 +205,8 @@ struct LinkEstimator {
         if let start = mark.reference { sampleRate(of: mark, from: start, isSlow: isSlow, at: now) }
         if receiptCount >= round.endCount { endRound() }
         let floor = startup == nil ? Self.limitRange.lowerBound : Self.initialByteCount
-        limit = (byteCount(in: horizon) + Self.shareByteCount).clamped(
-            to: floor...Self.limitRange.upperBound)
+        limit = (max(byteCount(in: horizon), bursts.byteCountNeeded) + Self.shareByteCount)
+            .clamped(to: floor...Self.limitRange.upperBound)
         return true
     }
 
@@ -257,6 +262,7 @@ struct LinkEstimator {
             isSaturated.toggle()
             contraryRoundCount = 0
         }
+        bursts.roundEnded()
         round = Round(endCount: receiptCount + marks.count + 1)
     }
 }

@@ -110,6 +110,40 @@ import Testing
         }
     }
 
+    @Test(arguments: UInt64(0)..<20)
+    func `processes that wait for the CPU transfer a large message in a few turns`(seed: UInt64) {
+        var link = ModelledLink(megabits: 1000, milliseconds: 0, seed: seed)
+        link.connect(sending: 0)
+        link.run(for: 1)
+        link.turnInterval = 0.1...0.4
+        // The second message starts from whatever limit the first and the small ones have left.
+        for _ in 0..<2 {
+            link.senders[0].pendingByteCount = 4 << 20
+            link.run(for: 4)
+            #expect(link.senders[0].pendingByteCount == 0)
+            for _ in 0..<20 {
+                link.senders[0].pendingByteCount += 3000
+                link.run(for: 1)
+            }
+        }
+    }
+
+    @Test(arguments: [10.0, 100], [0.0, 80])
+    func `the queue of a slow link follows the wait for the CPU`(
+        megabits: Double, milliseconds: Double
+    ) {
+        var link = ModelledLink(megabits: megabits, milliseconds: milliseconds)
+        link.connect()
+        link.run(for: 3)
+        link.turnInterval = 0.1...0.4
+        let waiting = link.run(for: 60)
+        #expect(waiting.utilization >= 0.35)
+        #expect(waiting.queueTimeMean <= 0.2)
+        link.turnInterval = nil
+        link.run(for: 5)
+        #expect(link.run(for: 10).queueTimeMean <= standingQueueTime(link))
+    }
+
     @Test func `heartbeats alone reveal a longer round trip`() throws {
         var link = ModelledLink(megabits: 100, milliseconds: 1)
         link.connect(sending: 0)

@@ -40,11 +40,15 @@ struct ModelledLink {
     var roundTrip: Double
     /// The longest random delay of a receipt.
     var jitter = 0.0
+    /// How long each process waits between its turns on the CPU; `nil` if both always run.
+    var turnInterval: ClosedRange<Double>?
     var senders: [Sender] = []
     private(set) var now = 1.0
     private var busyUntil = 0.0
     private var report = Report()
     private var numbers: SeededNumbers
+    /// The latest turns that a mark or a receipt has waited for.
+    private var turns = (receiver: 0.0, sender: 0.0)
 
     init(megabits: Double, milliseconds: Double, seed: UInt64 = 0) {
         bytesPerSecond = megabits * 125_000
@@ -127,7 +131,17 @@ struct ModelledLink {
 
     private mutating func transmitMark(_ index: Int) {
         let delay = roundTrip + 0.0001 + Double.random(in: 0...jitter, using: &numbers)
-        let arrival = max(max(busyUntil, now) + delay, senders[index].receipts.last ?? 0)
+        var arrival = max(max(busyUntil, now) + delay, senders[index].receipts.last ?? 0)
+        if let turnInterval {
+            let answered = max(busyUntil, now) + delay / 2
+            while turns.receiver < answered {
+                turns.receiver += Double.random(in: turnInterval, using: &numbers)
+            }
+            while turns.sender < turns.receiver + delay / 2 {
+                turns.sender += Double.random(in: turnInterval, using: &numbers)
+            }
+            arrival = turns.sender
+        }
         senders[index].receipts.append(arrival)
         senders[index].markCount += 1
     }
