@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [import] [transactions] [scale] [nodes] [wan] [commit] [latency] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [import] [transactions] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import failover, files, memory, nodes, partitions, scale, sql, store, tables, transactions, wan  # noqa: E402
+from bench import cost, failover, files, memory, nodes, partitions, scale, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -28,6 +28,8 @@ SCALE = "scale"
 NODES = "nodes"
 # Needs network namespaces, and runs only when it is named.
 WAN = "wan"
+# Compares counts with thresholds that depend on the toolchain, and runs only when it is named.
+COST = "cost"
 NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "failover", *(name for name in BENCHMARKS if name != "flight"))
 
 
@@ -127,6 +129,15 @@ def run_wan(options):
     write(WAN, {"benchmark": WAN, "machine": machine(), **wan.run(options)})
 
 
+def run_cost(options):
+    print("\n## Cost of a committed entry\n")
+    report = cost.run(options)
+    write(COST, {"benchmark": COST, "machine": machine(), **report})
+    if report["failures"]:
+        advice = "If this is intended, run `make bench NAME=cost ARGS=--update-thresholds`."
+        sys.exit("\n".join([*report["failures"], advice]))
+
+
 def write(name, report):
     RESULTS.mkdir(exist_ok=True)
     (RESULTS / f"{name}.json").write_text(json.dumps(report, indent=1) + "\n")
@@ -142,12 +153,14 @@ def main():
     parser.add_argument("--rounds", type=int, default=5, help="runs of each row and side")
     # Both have options named --scenarios and --seconds.
     (wan if WAN in sys.argv else nodes).add_options(parser)
+    if COST in sys.argv:
+        cost.add_options(parser)
     arguments = parser.parse_args()
     if {NODES, WAN} <= set(arguments.names):
         parser.error(f"{NODES} and {WAN} have different options; run them separately")
-    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN}
+    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST}
     if unknown:
-        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN))}")
+        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST))}")
     for name in arguments.names or NAMES:
         if name == "memory":
             run_memory(min(arguments.rounds, 3))
@@ -169,6 +182,8 @@ def main():
             run_nodes(arguments)
         elif name == WAN:
             run_wan(arguments)
+        elif name == COST:
+            run_cost(arguments)
         elif name == "store":
             run_store(min(arguments.rounds, 3))
         else:

@@ -10,7 +10,7 @@
 #   Scripts/setup.sh package  as for the demo, and what makes and checks Debian packages
 #   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2
 #   Scripts/setup.sh rdma     qemu, rdma-core, and Debian's kernel and busybox unpacked in .build/rdma
-#   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, PostgreSQL, g++
+#   Scripts/setup.sh bench    build and python, and the peers: etcd-server, Go with etcd's client, RocksDB's tools, PostgreSQL, g++, Valgrind
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -138,6 +138,7 @@ peers() {
     need golang-go command -v go
     need golang-etcd-server-dev test -d /usr/share/gocode/src/go.etcd.io/etcd/clientv3
     need g++ command -v g++
+    need valgrind command -v valgrind
     need iproute2 command -v ss
     install_missing
 }
