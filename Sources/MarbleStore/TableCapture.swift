@@ -16,9 +16,16 @@ package struct TableCapture: Sendable {
         self.version = version
     }
 
-    /// How many bytes the chunks hold, dead rows included.
+    /// How many bytes the chunks hold, dead rows included. A batch that shards share counts once.
     package var byteCount: Int {
-        chunks.reduce(0) { $0 + ($1?.rows.byteCount ?? 0) }
+        var counted: Set<ObjectIdentifier> = []
+        return chunks.reduce(0) { sum, chunk in
+            guard let rows = chunk?.rows else { return sum }
+            // Each shard has only some rows of a shared batch.
+            let mayBeShared = shards != nil && rows.stored != nil && chunk?.liveness != nil
+            let isNew = !mayBeShared || counted.insert(ObjectIdentifier(rows)).inserted
+            return isNew ? sum + rows.byteCount : sum
+        }
     }
 }
 

@@ -401,6 +401,42 @@ import Testing
         #expect(ids == Array(0..<1000))
     }
 
+    @Test func `a file that shards share after a split is counted once`() throws {
+        let cluster = try Cluster()
+        try cluster.write(Self.rows(0..<1000))
+        try cluster.apply(cluster.any.commands.setLayoutCommand(ShardLayout(shardCount: 3)))
+        cluster.nodes[0].finishJobs()
+        _ = cluster.any.maintain()
+        let byteCount = try cluster.any.table(named: "t").byteCount
+        try cluster.split()
+        let files = cluster.any.storage.tableFiles.map(\.file)
+        #expect(files.count == 3)
+        #expect(files.reduce(0) { $0 + $1.rowCount } == 1000)
+        #expect(files.allSatisfy { $0.liveCount == $0.rowCount })
+        #expect(try cluster.any.table(named: "t").byteCount == byteCount)
+    }
+
+    @Test func `the partial file of a canceled move is removed`() throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows(0..<1000))
+        let (source, target) = (cluster.holder(of: 0), cluster.nodes[3])
+        source.finishJobs()
+        var chunks: [ByteBuffer] = []
+        try source.database.localShards.sections(of: 0).write { chunks.append($0) }
+        let file = try #require(target.database.localShards.missingFiles(of: 0, in: chunks).first)
+        _ = try target.database.receivedByteCount(of: file)
+        try target.database.receive(
+            source.database.readFile(file.name, at: 0, byteCountMax: 100), of: file, at: 0)
+        func hasPart(keeping shards: ShardSet) throws -> Bool {
+            target.database.localShards.keepFiles(of: shards)
+            target.database.snapshotsKept([])
+            return try target.disk.exists("tables/\(file.name).part")
+        }
+        #expect(try hasPart(keeping: ShardSet(shard: 0)))
+        #expect(try !hasPart(keeping: []))
+    }
+
     @Test func `a stream that is open across a snapshot follows a later split`() throws {
         let cluster = try Cluster()
         try cluster.distribute()

@@ -120,10 +120,13 @@ final class DatabaseFiles: Sendable {
 
     /// Keeps what has come of these shards, and of no others.
     func keep(ofShards shards: ShardSet) {
-        incoming.withLock { incoming in
+        let abandoned = incoming.withLock { incoming in
+            let abandoned = incoming.filter { !shards[$0.key] }.flatMap(\.value)
             incoming = Dictionary(
                 uniqueKeysWithValues: shards.shards.map { ($0, incoming[$0] ?? []) })
+            return abandoned
         }
+        received.withLock { $0.subtract(abandoned) }
     }
 
     /// Keeps the files of a shard that is being fetched.

@@ -123,9 +123,10 @@ package struct StoredFileDescription: Sendable {
 }
 
 extension TableCapture {
-    /// The files that rows are read from now.
+    /// The files that rows are read from now. A file that shards share is listed once.
     package var files: [StoredFileDescription] {
         var descriptions: [StoredFileDescription] = []
+        var positions: [String: Int] = [:]
         for part in runs.flatMap(\.parts) {
             var places = part.places[...]
             let level = MergePolicy.sizeClass(chunks(of: part).reduce(0) { $0 + $1.liveCount })
@@ -134,6 +135,11 @@ extension TableCapture {
                     $0 + (chunks[Int($1)]?.liveCount ?? 0)
                 }
                 places = places.dropFirst(file.chunks.count)
+                if let position = positions[file.name] {
+                    descriptions[position].liveCount += liveCount
+                    continue
+                }
+                positions[file.name] = descriptions.count
                 descriptions.append(
                     StoredFileDescription(
                         name: file.name, runID: part.runID, level: level, rowCount: file.rowCount,
