@@ -118,3 +118,14 @@ def test_a_subflow_needs_the_nodes_name_and_a_known_session(cluster):
         connection, status = open_subflow(node, **arguments)
         with connection:
             assert (status, connection.recv(1)) == (expected, b"")
+
+
+@pytest.mark.parametrize("role", [None, "reader", "admin", "peer"])
+def test_only_a_peer_gets_large_multipath_buffers(cluster, role):
+    tunnel = Tunnel(cluster.nodes[0])
+    with connected(tunnel.location, cluster.access_of(role)) as client:
+        # The node acknowledges the second request after it has authenticated the first.
+        for _ in range(2):
+            with pytest.raises(flight.FlightUnauthenticatedError) if role is None else contextlib.nullcontext():
+                call(client, "health")
+    assert tunnel.credit >> 20 == (64 if role == "peer" else 0)

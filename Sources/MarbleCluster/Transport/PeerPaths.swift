@@ -73,7 +73,7 @@ final class PeerPaths: Sendable {
                     guard let server else { throw ChannelError.ioOnClosedChannel }
                     try server.accept(channel)
                 },
-                isAuthenticated: { [weak server] in server?.isAuthenticated($0) ?? false }),
+                isAuthenticated: { [weak server] in server?.isPeer($0) ?? false }),
             alarm: alarm, handshakeTimeout: server.handshakeTimeout)
         server.divert(ConnectionDiversion(preface: SubflowRequest.preface, accept: acceptor.accept))
         var listenHostPorts: Set<Int> = [endpoint.port]

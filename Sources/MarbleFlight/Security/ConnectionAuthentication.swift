@@ -27,8 +27,8 @@ final class ConnectionAuthentication {
         self.eventLoop = eventLoop
     }
 
-    /// Whether a call on the connection has been authenticated.
-    var hasIdentity: Bool { known != nil }
+    /// The role of the call that was authenticated last; `nil` before the first.
+    var role: FlightRole? { known?.identity.role }
 
     /// The remembered identity, if it is of the same header and still valid; else `nil`.
     func knownIdentity(

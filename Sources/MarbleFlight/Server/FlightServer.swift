@@ -158,14 +158,14 @@ public final class FlightServer: Sendable {
         state.withLockedValue { $0.diversion = diversion }
     }
 
-    /// Whether a connection has completed TLS and authenticated a call, as far as the server requires these. Call it on the
-    /// channel's event loop.
-    package func isAuthenticated(_ channel: any Channel) -> Bool {
+    /// Whether a connection has completed TLS and authenticated a call with the role `peer`, as far as the server requires
+    /// these. Call it on the channel's event loop.
+    package func isPeer(_ channel: any Channel) -> Bool {
         let pipeline = channel.pipeline.syncOperations
         guard let connection = try? pipeline.handler(type: FlightConnectionHandler.self) else {
             return false
         }
-        return configuration.authenticator == nil || connection.authentication?.hasIdentity == true
+        return configuration.authenticator == nil || connection.authentication?.role == .peer
     }
 
     /// Limits the connections to what the process's limit of open files allows.

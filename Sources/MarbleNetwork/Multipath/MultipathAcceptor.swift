@@ -9,7 +9,7 @@ package final class MultipathAcceptor: Sendable {
     package struct Server: Sendable {
         /// Adds the handlers to a new stream's channel, or closes the channel.
         let accept: @Sendable (any Channel) throws -> Void
-        /// Whether the client of a channel has authenticated, or doesn't have to. Called on the channel's event loop.
+        /// Whether the client of a channel has authenticated as a node, or doesn't have to. Called on the channel's event loop.
         let isAuthenticated: @Sendable (any Channel) -> Bool
 
         /// Creates a server from its operations.
