@@ -7,6 +7,7 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -31,6 +32,7 @@ type result struct {
 	RatePerS     float64 `json:"scheduled_per_s"`
 	Seconds      float64 `json:"seconds"`
 	Completed    int     `json:"completed"`
+	Total        uint64  `json:"completed_total"`
 	Errors       int     `json:"errors"`
 	FirstError   string  `json:"first_error,omitempty"`
 	EntriesPerS  float64 `json:"entries_per_s"`
@@ -60,13 +62,42 @@ func (r *recorder) record(started time.Time, err error) {
 
 type load struct {
 	clients  []*clientv3.Client
-	value    string
+	values   []string
 	sequence uint64
+	failures uint64
+}
+
+// entryValues returns the incompressible values of marble-bench (EntryValues.swift): SplitMix64 with the seed 1.
+func entryValues(size int) []string {
+	const totalBytes, countMax = 8 << 20, 8192
+	count := countMax
+	if size > totalBytes {
+		count = 1
+	} else if size > totalBytes/countMax {
+		count = totalBytes / size
+	}
+	state := uint64(1)
+	values := make([]string, count)
+	for i := range values {
+		value := make([]byte, (size+7)/8*8)
+		for offset := 0; offset < size; offset += 8 {
+			state += 0x9E3779B97F4A7C15
+			word := (state ^ state>>30) * 0xBF58476D1CE4E5B9
+			word = (word ^ word>>27) * 0x94D049BB133111EB
+			binary.LittleEndian.PutUint64(value[offset:], word^word>>31)
+		}
+		values[i] = string(value[:size])
+	}
+	return values
 }
 
 func (l *load) put(ctx context.Context, connection int) error {
-	key := fmt.Sprintf("%016x", atomic.AddUint64(&l.sequence, 1))
-	_, err := l.clients[connection%len(l.clients)].Put(ctx, key, l.value)
+	number := atomic.AddUint64(&l.sequence, 1)
+	value := l.values[(number-1)%uint64(len(l.values))]
+	_, err := l.clients[connection%len(l.clients)].Put(ctx, fmt.Sprintf("%016x", number), value)
+	if err != nil {
+		atomic.AddUint64(&l.failures, 1)
+	}
 	return err
 }
 
@@ -178,7 +209,7 @@ func main() {
 	if err != nil {
 		fail(err)
 	}
-	l := &load{value: strings.Repeat("v", *payload)}
+	l := &load{values: entryValues(*payload)}
 	for i := 0; i < *connections; i++ {
 		client, err := clientv3.New(
 			clientv3.Config{Endpoints: []string{leader}, DialTimeout: 5 * time.Second})
@@ -215,6 +246,7 @@ func main() {
 	}
 	sort.Slice(all, func(a, b int) bool { return all[a] < all[b] })
 	out.Completed = len(all)
+	out.Total = l.sequence - l.failures
 	out.EntriesPerS = float64(len(all)) / elapsed.Seconds()
 	out.P50, out.P99, out.P999 = quantile(all, 0.5), quantile(all, 0.99), quantile(all, 0.999)
 	if err := json.NewEncoder(os.Stdout).Encode(out); err != nil {

@@ -4,7 +4,7 @@ import MarbleFlight
 struct CommitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "commit",
-        abstract: "Writes entries, each a record batch of one value, on do_put streams.",
+        abstract: "Writes entries, each a record batch of one random value, on do_put streams.",
         discussion: """
             Each client has its own do_put stream to the leader and keeps --in-flight entries \
             outstanding; an entry is complete when its PutResult arrives. Entries go to a new table \
@@ -18,6 +18,9 @@ struct CommitCommand: AsyncParsableCommand {
     @Option(help: "Clients, each with a do_put stream.")
     var clients = 64
 
+    @Flag(help: "Write to a partitioned table.")
+    var partitioned = false
+
     @OptionGroup var window: WindowOptions
     @OptionGroup var options: LoadOptions
 
@@ -27,7 +30,7 @@ struct CommitCommand: AsyncParsableCommand {
 
     func run() async throws {
         let target = try await CommitTarget(
-            cluster: endpoints, valueByteCount: options.payload)
+            cluster: endpoints, valueByteCount: options.payload, isPartitioned: partitioned)
         let (options, window, clients) = (options, window.inFlight, clients)
         let result = try await FlightClient.withLoadClient(
             to: target.leader, connections: options.connections

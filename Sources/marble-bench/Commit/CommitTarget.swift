@@ -12,14 +12,14 @@ struct CommitTarget: Sendable {
     let work: StreamClient.Work
 
     /// Finds the leader, so that no entry pays for a forward by a follower, and makes the table.
-    init(cluster: ServerAddressList, valueByteCount: Int) async throws {
+    init(cluster: ServerAddressList, valueByteCount: Int, isPartitioned: Bool) async throws {
         let name = "bench_" + String(UInt64.random(in: .min ... .max), radix: 36)
-        let table = SampleTable.binary
+        let table = isPartitioned ? SampleTable.binary.partitioned : SampleTable.binary
         let opening = table.opening(path: name)
         leader = try await Self.findLeader(cluster)
         work = StreamClient.Work(
             method: .doPut, opening: [opening],
-            message: table.oneRow(valueByteCount: valueByteCount))
+            messages: EntryValues.generate(byteCount: valueByteCount).map(table.oneRow))
         try await FlightClient.withLoadClient(to: leader, connections: 1) { client, _ in
             let stream = client.doPut()
             try await stream.write(opening)

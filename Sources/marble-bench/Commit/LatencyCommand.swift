@@ -19,6 +19,9 @@ struct LatencyCommand: AsyncParsableCommand {
     @Option(help: "Clients, each with a do_put stream, that send in turns.")
     var clients = 4
 
+    @Flag(help: "Write to a partitioned table.")
+    var partitioned = false
+
     @OptionGroup var options: LoadOptions
 
     func validate() throws {
@@ -30,7 +33,7 @@ struct LatencyCommand: AsyncParsableCommand {
 
     func run() async throws {
         let target = try await CommitTarget(
-            cluster: endpoints, valueByteCount: options.payload)
+            cluster: endpoints, valueByteCount: options.payload, isPartitioned: partitioned)
         let (options, rate, clients) = (options, rate, clients)
         let result = try await FlightClient.withLoadClient(
             to: target.leader, connections: options.connections

@@ -18,7 +18,7 @@ struct FlightPutCommand: AsyncParsableCommand {
         let table = SampleTable.numbers
         let work = StreamClient.Work(
             method: .doPut, opening: [table.opening(path: "benchmark")],
-            message: table.numbers(byteCount: options.payload))
+            messages: [table.numbers(byteCount: options.payload)])
         let (options, window) = (options, window.inFlight)
         let tls = security.tls
         let result = try await FlightClient.withLoadClient(

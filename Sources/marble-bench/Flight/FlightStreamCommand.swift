@@ -38,18 +38,17 @@ struct FlightStreamCommand: AsyncParsableCommand {
     }
 
     private var work: StreamClient.Work {
+        let payload = [UInt8](repeating: UInt8(ascii: "v"), count: options.payload)
         switch body {
         case .metadata:
             return StreamClient.Work(
                 method: .doExchange, opening: [],
-                message: FlightData(
-                    appMetadata: ByteBuffer(
-                        repeating: UInt8(ascii: "v"), count: options.payload)))
+                messages: [FlightData(appMetadata: ByteBuffer(bytes: payload))])
         case .batch:
             let table = SampleTable.binary
             return StreamClient.Work(
                 method: .doExchange, opening: [table.opening(path: "benchmark")],
-                message: table.oneRow(valueByteCount: options.payload))
+                messages: [table.oneRow(value: payload)])
         }
     }
 }

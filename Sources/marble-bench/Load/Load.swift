@@ -28,6 +28,7 @@ final class Load: @unchecked Sendable {
     private let finished: EventLoopPromise<Void>
     private var clients: [any LoadClient] = []
     private var openCount = 0
+    private var messageCount = 0
 
     private init(eventLoop: any EventLoop, options: LoadOptions, isScheduled: Bool) {
         let begin = NIODeadline.now() + options.warmUpTime
@@ -62,6 +63,12 @@ final class Load: @unchecked Sendable {
         return finished.futureResult.always { _ in cutOff.cancel() }
     }
 
+    /// Numbers the messages of all clients from 0.
+    func nextMessageNumber() -> Int {
+        defer { messageCount += 1 }
+        return messageCount
+    }
+
     /// A client has nothing open any more, and starts nothing.
     func clientEnded() {
         openCount -= 1
@@ -75,7 +82,8 @@ final class Load: @unchecked Sendable {
         let end = isScheduled ? max(meter.end, meter.lastCompletion) : meter.end
         return LoadResult(
             seconds: Double((end - meter.begin).nanoseconds) / 1e9,
-            completed: meter.completedCount, errors: meter.errorCount,
+            completed: meter.completedCount, completedTotal: meter.completedTotalCount,
+            errors: meter.errorCount,
             firstError: meter.firstError, p50Microseconds: meter.latency(percentile: 50),
             p99Microseconds: meter.latency(percentile: 99),
             p999Microseconds: meter.latency(percentile: 99.9))
@@ -86,6 +94,8 @@ final class Load: @unchecked Sendable {
 struct LoadResult: Sendable {
     let seconds: Double
     let completed: Int
+    /// Including those before and after the measured time.
+    let completedTotal: Int
     let errors: Int
     let firstError: FlightError?
     let p50Microseconds: Double

@@ -11,6 +11,8 @@ final class LoadMeter {
     /// From here on no operation is started, and those that complete count only where said.
     let end: NIODeadline
     private(set) var completedCount = 0
+    /// Including the operations before and after the measured time.
+    private(set) var completedTotalCount = 0
     private(set) var errorCount = 0
     private(set) var firstError: FlightError?
     private(set) var lastCompletion: NIODeadline
@@ -29,6 +31,7 @@ final class LoadMeter {
 
     /// An operation of a closed loop: it counts if it completed in the measured time.
     func record(startedAt start: NIODeadline, completedAt now: NIODeadline) {
+        completedTotalCount += 1
         guard now >= begin, now < end else { return }
         add(start, now)
     }
@@ -36,6 +39,7 @@ final class LoadMeter {
     /// An operation of an open loop: it counts if it was due in the measured time, however late it
     /// completes.
     func record(dueAt due: NIODeadline, completedAt now: NIODeadline) {
+        completedTotalCount += 1
         guard due >= begin else { return }
         add(due, now)
     }

@@ -23,6 +23,7 @@ struct LoadReport: Encodable {
     let scheduledPerS: Double?
     let seconds: Double
     let completed: Int
+    let completedTotal: Int
     let errors: Int
     let firstError: String?
     let messagesPerS: Double?
@@ -45,6 +46,7 @@ struct LoadReport: Encodable {
         scheduledPerS = scheduledPerSecond
         seconds = result.seconds
         completed = result.completed
+        completedTotal = result.completedTotal
         errors = result.errors
         firstError = result.firstError.map { "\($0)" }
         let rate = Double(result.completed) / result.seconds

@@ -15,6 +15,11 @@ struct SampleTable: Sendable {
 
     private let schema: ArrowSchema
 
+    /// The same table, partitioned. It has no key, so each stream writes to one shard.
+    var partitioned: SampleTable {
+        SampleTable(schema: ArrowSchema(schema.fields, metadata: ["marble.partition_by": "*"]))
+    }
+
     /// The message that begins a stream: its descriptor and the schema.
     func opening(path: String) -> FlightData {
         FlightData(
@@ -22,10 +27,10 @@ struct SampleTable: Sendable {
             dataHeader: ByteBuffer(bytes: ArrowIPC.encodeSchema(schema)))
     }
 
-    /// A record batch of one row, whose value has so many bytes.
-    func oneRow(valueByteCount: Int) -> FlightData {
+    /// A record batch of one row of `binary`.
+    func oneRow(value: [UInt8]) -> FlightData {
         var builder = ArrowRecordBatchBuilder(schema: schema, expectedRowCount: 1)
-        builder.columns[0].append([UInt8](repeating: UInt8(ascii: "v"), count: valueByteCount))
+        builder.columns[0].append(value)
         return message(builder.finish())
     }
 

@@ -11,7 +11,8 @@ final class StreamClient: FlightStreamDelegate, LoadClient, @unchecked Sendable 
         let method: FlightMethod
         /// Sent first; not acknowledged.
         let opening: [FlightData]
-        let message: FlightData
+        /// Sent in rotation, by all streams of a load together. Not empty.
+        let messages: [FlightData]
     }
 
     private let load: Load
@@ -44,7 +45,7 @@ final class StreamClient: FlightStreamDelegate, LoadClient, @unchecked Sendable 
     func send(startedAt start: NIODeadline) {
         guard let stream else { return load.meter.fail(1, .streamEnded) }
         starts.append(start)
-        stream.send(work.message)
+        stream.send(work.messages[load.nextMessageNumber() % work.messages.count])
     }
 
     /// Sends no more; the stream ends when all is acknowledged.
