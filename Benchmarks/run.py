@@ -34,10 +34,15 @@ NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "
 
 
 def measure(benchmark, rounds):
-    """For each row the runs of both sides, in order of the rounds."""
+    """For each row the runs of both sides, and for each probe its runs, in order of the rounds."""
     loads = {"ours": benchmark.ours, "peer": benchmark.peer}
     runs = {row.name: {"ours": [], "peer": []} for row in benchmark.rows}
+    probes = {probe: [] for probe in benchmark.probes}
+    RESULTS.mkdir(exist_ok=True)
     for number in range(rounds):
+        for probe, results in probes.items():
+            os.sync()  # what the previous round has left to write
+            results.append(probe.measure(RESULTS))
         order = ["ours", "peer"] if number % 2 == 0 else ["peer", "ours"]
         for which in order:
             with loads[which]() as side:
@@ -45,13 +50,13 @@ def measure(benchmark, rounds):
                     result = side.measure(getattr(row, which))
                     runs[row.name][which].append(result)
                     print(f"  round {number + 1}: {side.name}: {row.name}", file=sys.stderr)
-    return runs
+    return runs, probes
 
 
 def run(name, rounds):
     benchmark = BENCHMARKS[name]
     began = time.monotonic()
-    runs = measure(benchmark, rounds)
+    runs, probes = measure(benchmark, rounds)
     report = {"benchmark": name, "machine": machine(), "rounds": rounds, "rows": []}
     print(f"\n## {benchmark.title}\n")
     for row in benchmark.rows:
@@ -70,6 +75,9 @@ def run(name, rounds):
                 benchmark.peer.name: peer,
             }
         )
+    for probe, results in probes.items():
+        print(probe.table(results), flush=True)
+    report["probes"] = [{"probe": type(probe).__name__, **vars(probe), "runs": runs} for probe, runs in probes.items()]
     report["seconds"] = time.monotonic() - began
     write(name, report)
 

@@ -1,10 +1,11 @@
 """Medians and spreads, as tables for people and as JSON for programs."""
 
 import statistics
+from dataclasses import replace
 
 RATES = ("messages_per_s", "entries_per_s", "calls_per_s")
 COLUMNS = ("side", "rate/s", "(min–max)", "MB/s", "p50 µs", "p99 µs", "p99.9 µs",
-           "CPU s/million", "peak MiB", "errors")  # fmt: skip
+           "CPU µs each", "(servers + client)", "peak MiB", "errors")  # fmt: skip
 
 
 def rate(result):
@@ -18,9 +19,10 @@ def metric(name, result):
     return rate(result) if name == "rate" else result[name]
 
 
-def _cpu_per_million(result):
-    completed = result.get("completed") or 0
-    seconds = result["server_cpu_seconds"] + result["client_cpu_seconds"]
+def _cpu_per_million(result, parts=("server", "client")):
+    """CPU seconds per million operations, which is µs per operation. Both include the warm-up."""
+    completed = result["completed_total"]
+    seconds = sum(result[f"{part}_cpu_seconds"] for part in parts)
     return seconds / completed * 1e6 if completed else 0.0
 
 
@@ -40,6 +42,8 @@ def summarise(results):
         "p99_us": median(lambda each: each["p99_us"]),
         "p999_us": median(lambda each: each["p999_us"]),
         "cpu_seconds_per_million": median(_cpu_per_million),
+        "server_cpu_seconds_per_million": median(lambda each: _cpu_per_million(each, ["server"])),
+        "client_cpu_seconds_per_million": median(lambda each: _cpu_per_million(each, ["client"])),
         "server_peak_bytes": max(each["server_peak_bytes"] for each in results),
         "errors": sum(each.get("errors", 0) for each in results),
         "runs": results,
@@ -56,6 +60,7 @@ def _cells(side, summary):
         f"{summary['p99_us']:,.0f}",
         f"{summary['p999_us']:,.0f}",
         f"{summary['cpu_seconds_per_million']:,.2f}",
+        f"{summary['server_cpu_seconds_per_million']:,.2f} + {summary['client_cpu_seconds_per_million']:,.2f}",
         f"{summary['server_peak_bytes'] / (1 << 20):,.0f}",
         f"{summary['errors']:,}",
     )
@@ -84,6 +89,14 @@ def table(row, names, ours, peer):
     verdict = "reached" if row.reached(ratio) else "NOT reached"
     spread = f"{min(ratios):.2f}–{max(ratios):.2f}" if ratios else "no run"
     lines += ["", f"{what}: {ratio:.2f}× ({spread}); goal {sign} {row.goal}×: {verdict}", ""]
+    if row.p99_goal:
+        tail, _ = ratio_of(replace(row, metric="p99_us"), ours, peer)
+        verdict = "reached" if tail <= row.p99_goal else "NOT reached"
+        lines += [f"p99: {tail:.2f}×; goal ≤ {row.p99_goal}×: {verdict}", ""]
+    if row.cpu_goal_us:
+        cpu = ours["cpu_seconds_per_million"]
+        verdict = "reached" if cpu <= row.cpu_goal_us else "NOT reached"
+        lines += [f"CPU of servers and client: {cpu:,.0f} µs per entry; goal ≤ {row.cpu_goal_us} µs: {verdict}", ""]
     if row.floor_us:
         p50, p99 = row.floor_us
         kept = "kept" if ours["p50_us"] < p50 and ours["p99_us"] < p99 else "NOT kept"

@@ -6,6 +6,7 @@ A peer's settings are the best that were found by trying; Benchmarks/README.md h
 from dataclasses import dataclass, replace
 
 from .arrow import MarbleArrow, PyArrow
+from .disk import SyncedBandwidth, SyncLatency
 from .sides import (
     CppFlight,
     CppFlightTLS,
@@ -31,6 +32,8 @@ class Row:
     goal: float
     note: str = ""
     floor_us: tuple | None = None  # (p50, p99) that the reference promises for any machine
+    p99_goal: float | None = None  # for the ratio of the p99 latencies
+    cpu_goal_us: float | None = None  # per operation, of our servers and client together
 
     @property
     def more_is_better(self):
@@ -48,6 +51,7 @@ class Benchmark:
     ours: type
     peer: type
     rows: tuple
+    probes: tuple = ()  # of the disk, in each round while no server runs
 
 
 def _load(command, payload, *more):
@@ -89,13 +93,13 @@ FLIGHT = (
         STREAM_SMALL,
         goal=30,
     ),
-    Row("unary action 1 KiB, 1 in flight", "p50_us", UNARY_ONE, UNARY_ONE, goal=0.6),
+    Row("unary action 1 KiB, 1 in flight", "p50_us", UNARY_ONE, UNARY_ONE, goal=0.4),
     Row(
         "unary action 1 KiB, 64 in flight",
         "rate",
         UNARY_MANY,
         (*UNARY_MANY, "--connections", "8"),
-        goal=3,
+        goal=4,
         note="the peer on 8 connections",
     ),
     Row(
@@ -165,30 +169,41 @@ BENCHMARKS = {
                 _commit("commit", "1", "1"),
                 _puts("1", "1", "1"),
                 goal=0.5,
+                p99_goal=0.5,
             ),
             Row(
                 "64 clients, one in flight each",
                 "rate",
                 _commit("commit", "64", "1"),
                 _puts("64", "1", "1"),
-                goal=5,
+                goal=6,
             ),
             Row(
                 "64 clients, pipelined on do_put streams, against etcd's 64 clients",
                 "rate",
                 _commit("commit-stream", "64", "64"),
                 _puts("64", "1", "1"),
-                goal=10,
+                goal=15,
             ),
             Row(
                 "64 clients, pipelined on do_put streams, against etcd at its best",
                 "rate",
                 _commit("commit-stream", "64", "64"),
                 _puts("64", "4", "4"),
-                goal=10,
+                goal=15,
+                note="etcd with 256 puts in flight on 4 connections",
+            ),
+            # Last, because the shards that it creates remain.
+            Row(
+                "64 clients, pipelined into a partitioned table, against etcd at its best",
+                "rate",
+                (*_commit("commit-stream", "64", "64"), "--partitioned"),
+                _puts("64", "4", "4"),
+                goal=15,
                 note="etcd with 256 puts in flight on 4 connections",
             ),
         ),
+        probes=(SyncedBandwidth(seconds=3),),
     ),
     "latency": Benchmark(
         title="Commit latency at a given rate (open loop), three processes, fsync on",
@@ -202,6 +217,7 @@ BENCHMARKS = {
                 (*_scheduled(KIBIBYTE, "10000"), "--connections", "4"),
                 goal=1,
                 floor_us=(1_000, 5_000),
+                cpu_goal_us=90,
             ),
             Row(
                 "1 MiB at 100/s",
@@ -212,5 +228,6 @@ BENCHMARKS = {
                 floor_us=(10_000, 50_000),
             ),
         ),
+        probes=(SyncLatency(1 << 10, rate=10_000, seconds=4), SyncLatency(1 << 20, rate=100, seconds=4)),
     ),
 }

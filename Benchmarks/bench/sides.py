@@ -56,6 +56,10 @@ class Side:
         result = json.loads(done.stdout.strip().splitlines()[-1])
         result["server_cpu_seconds"] = sum(server.cpu_seconds() for server in servers) - before
         result["client_cpu_seconds"] = _children_cpu_seconds() - client_before
+        # The CPU times include the warm-up. For a generator that doesn't count it, assume the same rate.
+        if "completed_total" not in result:
+            warm_up, seconds = (float(command[command.index(each) + 1]) for each in ("--warm-up", "--seconds"))
+            result["completed_total"] = result["completed"] * (warm_up + seconds) / seconds
         result["server_peak_bytes"] = max(
             (server.peak_resident_bytes() for server in servers), default=0
         )
