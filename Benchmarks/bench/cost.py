@@ -36,7 +36,7 @@ FLAGS = [
     *("--peer-compression", "off"),
 ]
 METRICS = ("instructions", "allocations", "system_calls")
-#: A count is the lowest of this many intervals, which excludes rare work such as a timer or a new log segment.
+#: A count is the median of this many intervals, which excludes rare work such as a timer or a new log segment.
 INTERVALS = 3
 
 
@@ -97,7 +97,7 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
                     intervals[load.name] = [_per_entry(load, each) for each in profiles]
                     if options.profile:
                         _print_profile(load, profiles, options.functions)
-    counts = {name: _lowest(each) for name, each in intervals.items()}
+    counts = {name: _medians(each) for name, each in intervals.items()}
     checked = {
         load.name: {
             role: {metric: counts[load.name][role][metric] for metric in load.checked_metrics}
@@ -110,7 +110,7 @@ def run(options: argparse.Namespace) -> dict[str, Any]:
     if options.update_thresholds:
         cost_thresholds.update(cost_thresholds.PATH, checked)
         thresholds = cost_thresholds.read(cost_thresholds.PATH)
-        print(f"Updated {cost_thresholds.PATH.relative_to(ROOT)}.")
+        print(f"Updated {cost_thresholds.PATH}.")
     return {"counts": counts, "intervals": intervals, "failures": cost_thresholds.failures(checked, thresholds)}
 
 
@@ -232,9 +232,9 @@ def _per_entry(load: Load, profiles: Sequence[Profile]) -> dict[str, dict[str, f
     }
 
 
-def _lowest(intervals: Sequence[dict[str, dict[str, float]]]) -> dict[str, dict[str, float]]:
+def _medians(intervals: Sequence[dict[str, dict[str, float]]]) -> dict[str, dict[str, float]]:
     return {
-        role: {metric: min(each[role][metric] for each in intervals) for metric in METRICS} for role in intervals[0]
+        role: {metric: statistics.median(each[role][metric] for each in intervals) for metric in METRICS} for role in intervals[0]
     }
 
 

@@ -1,0 +1,226 @@
+"""The benchmark harness: its counts, thresholds and load generators. Nothing here needs Valgrind or asserts a time."""
+
+import json
+import subprocess
+import sys
+from contextlib import nullcontext
+
+import pyarrow as pa
+import pytest
+from rig.client import read, read_system
+from rig.cluster import Cluster
+from rig.processes import ROOT, binary
+
+sys.path.insert(0, str(ROOT / "Benchmarks"))
+
+import run as runner  # noqa: E402
+from bench import callgrind, cost, cost_thresholds, disk, report, rows  # noqa: E402
+from bench.lock_step import PutStream, flight_data  # noqa: E402
+
+# apply calls itself once, allocates twice through the Swift runtime, and reallocates once.
+PROFILE = """\
+# callgrind format
+version: 1
+positions: line
+events: Ir sysCount sysTime
+summary: 400 12 3
+
+ob=(1) marble
+fl=(1) ???
+fn=(1) apply
+0 100
+cfn=(2) apply'2
+calls=1 0
+0 50
+cob=(2) libswiftCore.so
+cfn=(3) swift_allocObject
+calls=2 0
+0 80
+cfn=(4) realloc
+calls=1 17
+0 45
+cfn=(5) fdatasync@@GLIBC_2.2.5
+calls=3 0
+* 15 3 3
+cfn=(6) clock_gettime@@GLIBC_2.17
+calls=9 0
++1 90 9
+cfn=(8) malloc_usable_size
+calls=4 0
+-1 20
+
+fn=(2)
+0 50
+
+fn=(3)
+0 20
+cfn=(7) malloc
+calls=2 3
+0 60
+
+fn=(4)
+17 15
+cfn=(7)
+calls=1 3
++2 30
+
+fn=(5)
+5 15 3 3
+
+fn=(6)
+5 90 9
+
+fn=(7)
+3 90
+
+fn=(8)
+3 20
+
+totals: 400 12 3
+"""
+
+
+def test_a_profile_counts_each_allocation_once_and_no_clock_reads():
+    profile = callgrind.parse(PROFILE.splitlines(keepends=True))
+    assert profile.totals() == {"instructions": 400, "allocations": 3, "system_calls": 3}
+    assert profile.instructions["apply"] == 150
+    assert profile.inclusive_instructions["apply"] == 400
+    assert profile.calls["malloc"] == 3
+    assert profile.allocation_sites == {"apply": 3}
+    assert profile.system_calls == {"fdatasync": 3}
+
+
+@pytest.mark.parametrize("name", ["mi_malloc", "mi_malloc_aligned", "posix_memalign", "operator new(unsigned long)"])
+def test_other_allocators_count_alike(name):
+    assert callgrind.parse(PROFILE.replace("(7) malloc", f"(7) {name}").splitlines()).allocations == 3
+
+
+@pytest.mark.parametrize(
+    ("removed", "message"), [("totals: 400 12 3", "incomplete"), ("3 90", "incomplete"), (" sysCount", "required")]
+)
+def test_an_incomplete_profile_is_rejected(removed, message):
+    with pytest.raises(ValueError, match=message):
+        callgrind.parse(PROFILE.replace(removed, "").splitlines())
+
+
+@pytest.mark.parametrize(("count", "fails"), [(100, False), (2199, False), (2201, True)])
+def test_a_count_fails_above_110_percent_of_its_threshold(count, fails):
+    failures = cost_thresholds.failures(
+        {"single": {"leader": {"instructions": count}}}, {"single": {"leader": {"instructions": 2000}}}
+    )
+    message = "single, leader: 2,201 instructions per entry exceed the threshold of 2,000 by more than 10%"
+    assert failures == ([message] if fails else [])
+
+
+def test_the_committed_thresholds_cover_all_checked_counts():
+    thresholds = cost_thresholds.read(cost_thresholds.PATH)
+    assert {load: {role: tuple(counts) for role, counts in roles.items()} for load, roles in thresholds.items()} == {
+        load.name: {"leader": load.checked_metrics, "follower": load.checked_metrics} for load in cost.LOADS
+    }
+
+
+def test_the_benchmark_fails_after_a_regression_until_the_thresholds_are_updated(monkeypatch, tmp_path):
+    thresholds = tmp_path / "thresholds.json"
+    thresholds.write_text('{"large": {"leader": {"instructions": 7}}}')
+    leader, follower = (callgrind.parse(PROFILE.splitlines()) for _ in range(2))
+    monkeypatch.setattr(cost_thresholds, "PATH", thresholds)
+    monkeypatch.setattr(runner, "RESULTS", tmp_path)
+    monkeypatch.setattr(cost, "_counted_cluster", lambda loads: nullcontext())
+    monkeypatch.setattr(cost, "_measure", lambda *_: [[leader, follower, follower]])
+
+    def bench(*options):
+        monkeypatch.setattr(sys, "argv", ["run.py", "cost", "--loads", "single", *options])
+        runner.main()
+
+    with pytest.raises(SystemExit, match="single, leader: 4.0 instructions per entry have no threshold"):
+        bench()
+    bench("--update-thresholds")
+    bench()
+    follower.allocations += 1
+    with pytest.raises(SystemExit, match="^single, follower: 0.04 allocations per entry exceed the threshold of 0.03"):
+        bench()
+    bench("--update-thresholds")
+    stored = json.loads(thresholds.read_text())
+    assert stored["single"]["follower"] == {"instructions": 4, "allocations": 0.04, "system_calls": 0.03}
+    assert stored["large"] == {"leader": {"instructions": 7}}
+
+
+@pytest.mark.parametrize(("server_seconds", "verdict"), [(4, "90 µs per entry; goal ≤ 90 µs: reached"), (5, "NOT")])
+def test_cpu_time_is_divided_by_all_entries_including_the_warm_up(server_seconds, verdict):
+    result = {
+        **dict.fromkeys(("entries_per_s", "payload_bytes", "p50_us", "p99_us", "p999_us", "server_peak_bytes"), 1),
+        "completed": 40_000,
+        "completed_total": 50_000,
+        "server_cpu_seconds": server_seconds,
+        "client_cpu_seconds": 0.5,
+    }
+    summary = report.summarise([result])
+    lines = report.table(rows.BENCHMARKS["latency"].rows[0], ("ours", "peer"), summary, summary).splitlines()
+    assert f"| {20 * server_seconds}.00 + 10.00 |" in lines[4]
+    assert verdict in next(line for line in lines if line.startswith("CPU"))
+
+
+def test_the_disk_probes_sync_all_they_write_and_leave_no_files(monkeypatch, tmp_path):
+    calls = []
+    write = disk.os.pwrite
+    monkeypatch.setattr(disk.os, "pwrite", lambda file, data, at: calls.append(len(data)) or write(file, data, at))
+    monkeypatch.setattr(disk.os, "fdatasync", lambda file: calls.append("sync"))
+    result = disk.SyncLatency(1024, rate=10_000, seconds=0.01, file_bytes=8192).measure(tmp_path)
+    assert (calls[0], sum(calls[1::2]), set(calls[2::2]), result["entries"]) == (8192, 100 * 1024, {"sync"}, 100)
+    calls.clear()
+    assert disk.SyncedBandwidth(seconds=600, block_bytes=4096, file_bytes_max=8192).measure(tmp_path)["bytes"] == 8192
+    assert calls == [4096, "sync", 4096, "sync"]
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.fixture(scope="module")
+def single(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("benchmarks"), size=1) as cluster:
+        yield cluster.nodes[0]
+
+
+def test_the_lock_step_client_commits_its_rounds(single):
+    stream = PutStream(single.endpoint, "rounds", cost.SCHEMA)
+    written = []
+    for values in [bytes([number]) * 1024 for number in range(64)], [b"x" * (20 << 20)]:
+        stream.send([flight_data(pa.record_batch([[value]], cost.SCHEMA)) for value in values])
+        stream.wait_for_results()
+        written += values
+        assert read(single, "rounds")["value"].to_pylist() == written
+    stream.finish()
+
+
+def test_the_lock_step_client_reports_a_rejected_stream(single):
+    with pytest.raises(ConnectionError, match="do_put failed"):
+        PutStream(single.endpoint, "system", cost.SCHEMA).finish()
+
+
+@pytest.mark.parametrize(
+    ("arguments", "partition_by"),
+    [
+        (["commit", "--clients", "2"], None),
+        (["commit", "--clients", "2", "--partitioned"], "*"),
+        (["latency", "--rate", "200", "--partitioned"], "*"),
+    ],
+)
+def test_marble_bench_commits_seeded_incompressible_values(single, arguments, partition_by):
+    def tables():
+        return {row["table"]: row["partition_by"] for row in read_system(single, "tables").to_pylist()}
+
+    command = [binary("marble-bench"), *arguments, "--endpoints", single.endpoint, "--warm-up", "0.1", "--json"]
+    # A loaded machine may complete nothing in a short run.
+    for seconds in "0.3", "10":
+        before = tables()
+        done = subprocess.run([*command, "--seconds", seconds], capture_output=True, text=True, timeout=120)
+        if done.returncode == 0:
+            break
+    assert done.returncode == 0, done.stderr
+    ((table, actual),) = tables().items() - before.items()
+    assert actual == partition_by
+    values = read(single, table)["value"].to_pylist()
+    assert len(values) == json.loads(done.stdout)["completed_total"]
+    assert len(set(values)) == min(len(values), 8192)
+    # The first output of SplitMix64 with the seed 1.
+    assert any(value.startswith((0x910A2DEC89025CC1).to_bytes(8, "little")) for value in values)
+    distinct = b"".join(set(values))
+    assert len(pa.compress(distinct, "zstd")) >= len(distinct)
