@@ -517,7 +517,7 @@ def links():
     receipt, receipts = link_frame(2, 0, 0), bytes([4])
     mark = link_frame(1, 0, 0, struct.pack(">II", 0xFFFFFFFF, 80_000))
     token = b"\x10\x0dauthorization\x16Basic YW5uOnNlY3JldA=="
-    call, known_call = frame(0x86, 0, 1), frame(0x86, 0, 1, token)
+    call, known_call = frame(0x87, 0, 1), frame(0x87, 0, 1, token)
     bulk = b"".join(body(1, codec, 100) + wait(5) + receipts for codec in [0, 1, 2, 3])
     for data in [
         b"\x00" + call + mark + receipt + link_frame(0, 0, 1, blocks[0]) + link_frame(0, 1, 1, blocks[1]),
