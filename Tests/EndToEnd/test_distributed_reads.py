@@ -11,7 +11,7 @@ import pytest
 from data import EVENTS, all_types, by_id, events, events_with_ids
 from pyarrow import flight
 from rig import placement
-from rig.client import TIMEOUT, act, connected, keyed, read, read_system, write
+from rig.client import TIMEOUT, act, connected, keyed, read, read_system, status_of, write
 from rig.processes import wait_until
 from rig.shards import partitioned
 from test_error_reasons import get, reason_of
@@ -293,6 +293,8 @@ def test_reads_continue_without_a_holder_and_fail_only_for_a_lost_shard(make_clu
     fourth.pause()
     check()
     fourth.resume()
+    # A read waits only briefly for a node that still counts as down.
+    placement.wait_settled(cluster)
     fifth.kill()
     check()
     check(consistency="stale")
@@ -328,6 +330,11 @@ def test_a_pinned_snapshot_outlasts_moves_and_a_split(make_cluster):
     index = act(first, "pin")["index"]
     # The new nodes start from a snapshot, which has no pins.
     write(first, "moved", [events(500 + each, 1).cast(KEYED) for each in range(100)])
+
+    def are_trimmed():
+        return all(status_of(node, 30)["groups"][0]["first_index"] > index for node in cluster.nodes)
+
+    wait_until(are_trimmed, 60, "the pin has left the logs")
     *_, last = placement.join(cluster, 3)
     wait_until(lambda: placement.wait_settled(cluster)["shard_count"] > shard_count, 120, "the shards are split")
     assert index not in pinned(last)

@@ -21,18 +21,21 @@ MIB = 1 << 20
 EARLIER = [Path(each) for each in os.environ.get("MARBLE_EARLIER", "").split(":") if each]
 
 
-@pytest.fixture(scope="module")
-def wan(tmp_path_factory):
+def secure_wan_cluster(directory):
     """Three nodes with two paths, TLS and tokens. The certificate names the endpoints, but not the further addresses."""
     if reason := network.unavailable_reason():
         pytest.skip(reason)
-    directory = tmp_path_factory.mktemp("multipath")
     secure = SecureCluster(directory, size=0)
     cluster = WanCluster(directory, Link(round_trip_ms=4, megabits=100), paths=2, flags=secure.flags)
     hosts = ["127.0.0.1", *(cluster.network.address(node.number) for node in cluster.nodes)]
     secure.authority.issue("node", names=",".join(f"IP:{host}" for host in hosts))
     cluster.scheme, cluster.access = secure.scheme, secure.access
-    with cluster:
+    return cluster
+
+
+@pytest.fixture(scope="module")
+def wan(tmp_path_factory):
+    with secure_wan_cluster(tmp_path_factory.mktemp("multipath")) as cluster:
         yield cluster
 
 
@@ -43,6 +46,18 @@ def cluster(wan):
     for node in wan.nodes:
         wait_for_paths_up(node, 4)
     return wan
+
+
+@pytest.fixture
+def new_cluster(tmp_path):
+    """A cluster whose paths have never failed.
+
+    A healed path is up as soon as one connection uses it again. The others may depend on the remaining path for another second.
+    """
+    with secure_wan_cluster(tmp_path) as cluster:
+        for node in cluster.nodes:
+            wait_for_paths_up(node, 4)
+        yield cluster
 
 
 def samples(node, name):
@@ -74,7 +89,8 @@ def noise(byte_count):
 
 
 @pytest.mark.parametrize("path", [0, 1])
-def test_a_silent_path_causes_no_failed_call_and_no_election(cluster, table, path):
+def test_a_silent_path_causes_no_failed_call_and_no_election(new_cluster, table, path):
+    cluster = new_cluster
     leader, term = cluster.leader(), cluster.term()
     write(leader, table, events(0, 1))
     failovers = samples(leader, "peer_path_failovers_total")
@@ -153,7 +169,7 @@ def test_a_killed_peer_is_reported_as_refusing_connections(cluster):
 
     try:
         wait_until(lambda: "connection refused" in reason(), 30, "the peer refuses connections")
-        assert samples(leader, "peer_path_up")[address(follower, 1)] == 0
+        wait_until(lambda: samples(leader, "peer_path_up")[address(follower, 1)] == 0, 30, "its paths are down")
     finally:
         follower.start()
 
