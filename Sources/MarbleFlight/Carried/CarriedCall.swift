@@ -13,7 +13,7 @@ final class CarriedCall: StreamTransport {
     private var isReading = true
     private var isTaking = false
     /// The writes that the other end hasn't taken yet, by their frames.
-    private var untaken: Deque<EventLoopPromise<Void>?> = []
+    private var untaken: Deque<WriteCompletion?> = []
     private var isOutputEnded = false
     private var isInputEnded = false
     /// Nothing more comes or goes; what has come is still handed on.
@@ -33,28 +33,28 @@ final class CarriedCall: StreamTransport {
     // MARK: Outgoing
 
     func sendHeaders(_ headers: HPACKHeaders, endStream: Bool, promise: EventLoopPromise<Void>?) {
-        guard mayWrite(endStream, promise) else { return }
+        guard mayWrite(endStream, WriteCompletion(promise)) else { return }
         connection.queue(.headers(call: id, headers, isEnd: endStream))
         if let promise { eventLoop.execute { promise.succeed() } }
         if endStream { endIfComplete() }
     }
 
-    /// The promise is fulfilled when the other end has taken the data: so a slow reader slows the writer down.
-    func sendData(_ bytes: ByteBuffer, endStream: Bool, promise: EventLoopPromise<Void>?) {
-        guard mayWrite(endStream, promise) else { return }
+    /// The write completes when the other end has taken the data: so a slow reader slows the writer down.
+    func sendData(_ bytes: ByteBuffer, endStream: Bool, completion: WriteCompletion?) {
+        guard mayWrite(endStream, completion) else { return }
         var rest = bytes
         while let part = rest.readSlice(length: connection.dataByteCountMax) {
             untaken.append(nil)
             connection.queue(.data(call: id, part, isEnd: false))
         }
-        untaken.append(promise)
+        untaken.append(completion)
         connection.queue(.data(call: id, rest, isEnd: endStream))
         if endStream { endIfComplete() }
     }
 
-    private func mayWrite(_ isEnd: Bool, _ promise: EventLoopPromise<Void>?) -> Bool {
+    private func mayWrite(_ isEnd: Bool, _ completion: WriteCompletion?) -> Bool {
         guard !isOver, !isOutputEnded else {
-            promise?.fail(ChannelError.alreadyClosed)
+            completion?.fail(ChannelError.alreadyClosed)
             return false
         }
         isOutputEnded = isEnd
@@ -83,7 +83,7 @@ final class CarriedCall: StreamTransport {
         guard !isOver else { return }
         switch frame {
         case .taken:
-            if let promise = untaken.popFirst() { promise?.succeed() }
+            if let write = untaken.popFirst() { write?.succeed() }
         case .reset(_, let code):
             end(HTTP2ErrorCode(networkCode: code))
         case .headers(_, _, let isEnd), .data(_, _, let isEnd):

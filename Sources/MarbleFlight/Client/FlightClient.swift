@@ -21,6 +21,8 @@ public final class FlightClient: Sendable {
     /// The configuration that the client was created with.
     public let configuration: FlightClientConfiguration
     private let limits: FlightStreamLimits
+    /// The headers that every call of a method begins with, by the method's ordinal.
+    private let requestHeaders: [HPACKHeaders]
     let pool: ClientPool
     /// The `authorization` header that the server returned for user and password.
     let loginAuthorization = NIOLockedValueBox<String?>(nil)
@@ -32,6 +34,15 @@ public final class FlightClient: Sendable {
         logger: Logger = Logger(label: "marble.flight.client")
     ) {
         self.configuration = configuration
+        self.requestHeaders = FlightMethod.allCases.map { method in
+            [
+                ":method": "POST", ":scheme": configuration.tls == nil ? "http" : "https",
+                ":path": method.path,
+                ":authority": configuration.authority, "te": "trailers",
+                "content-type": GRPCHeader.contentType, "user-agent": "marble-flight",
+                GRPCHeader.acceptEncoding: FlightCompression.accepted,
+            ]
+        }
         self.pool = ClientPool(
             configuration: configuration, eventLoopGroup: eventLoopGroup, logger: logger)
         self.limits = FlightStreamLimits(
@@ -117,13 +128,7 @@ public final class FlightClient: Sendable {
         stream.peerName = connection.peerName
         stream.poolConnection = connection
         stream.waitsForReady = options.waitsForReady
-        var headers: HPACKHeaders = [
-            ":method": "POST", ":scheme": configuration.tls == nil ? "http" : "https",
-            ":path": method.path,
-            ":authority": configuration.authority, "te": "trailers",
-            "content-type": GRPCHeader.contentType, "user-agent": "marble-flight",
-            GRPCHeader.acceptEncoding: FlightCompression.accepted,
-        ]
+        var headers = requestHeaders[method.ordinal]
         let compression = options.compression ?? configuration.compression
         if compression != .identity {
             headers.add(name: GRPCHeader.encoding, value: compression.rawValue)
@@ -137,7 +142,7 @@ public final class FlightClient: Sendable {
             headers.add(name: GRPCHeader.previousAttempts, value: String(options.attemptCount))
         }
         headers.append(options.metadata)
-        if !headers.contains(name: FlightCredentials.authorizationHeader),
+        if !options.metadata.headers.contains(name: FlightCredentials.authorizationHeader),
             let value = loginAuthorization.withLockedValue({ $0 })
                 ?? configuration.authorization?()
         {

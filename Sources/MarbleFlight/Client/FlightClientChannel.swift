@@ -56,8 +56,10 @@ final class FlightClientChannel: @unchecked Sendable {
         if streamCount >= Self.streamCountMax { drain() }
     }
 
-    /// On the loop's next turn, as HTTP/2 may be in the middle of a write.
     func streamEnded(_ stream: FlightStream) {
+        guard isDraining || stream.phase == .opening else { return discount(stream) }
+        // The connection may close, so this waits for the loop's next turn: HTTP/2 may be in the middle of a
+        // write.
         channel.eventLoop.assumeIsolated().execute { self.discount(stream) }
     }
 

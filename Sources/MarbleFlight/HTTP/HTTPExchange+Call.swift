@@ -29,22 +29,22 @@ extension HTTPExchange: StreamTransport {
     var remoteAddress: SocketAddress? { wire?.remoteAddress }
 
     func sendHeaders(_ headers: HPACKHeaders, endStream: Bool, promise: EventLoopPromise<Void>?) {
-        receive(promise) { $0.receive(headers, endStream: endStream) }
+        receive(WriteCompletion(promise)) { $0.receive(headers, endStream: endStream) }
     }
 
-    func sendData(_ bytes: ByteBuffer, endStream: Bool, promise: EventLoopPromise<Void>?) {
-        receive(promise) { $0.receive(bytes) }
+    func sendData(_ bytes: ByteBuffer, endStream: Bool, completion: WriteCompletion?) {
+        receive(completion) { $0.receive(bytes) }
     }
 
     private func receive(
-        _ promise: EventLoopPromise<Void>?, _ body: (inout HTTPActionCall) -> Void
+        _ completion: WriteCompletion?, _ body: (inout HTTPActionCall) -> Void
     ) {
         if case .calling(let head, var action) = phase, !action.isOver {
             body(&action)
             phase = .calling(head, action)
             if action.isOver { end() }
         }
-        promise?.succeed()
+        completion?.succeed()
     }
 
     /// Does nothing: the answer is made from the call's status.

@@ -7,6 +7,8 @@ extension HTTP2Connection {
     private static let turnMax: TimeAmount = .microseconds(400)
     /// The same in bytes of data: a read may bring a thousand small messages.
     private static let turnByteCountMax = HTTP2FrameReader.partByteCountMax
+    /// How many frames are taken between two readings of the clock.
+    private static let untimedFrameCountMax = 8
 
     func take(_ part: HTTP2DataPart) throws(HTTP2ConnectionError) {
         guard
@@ -74,13 +76,11 @@ extension HTTP2Connection {
     ///
     /// - Returns: whether it has.
     func readBody() throws(HTTP2ConnectionError) -> Bool {
-        guard !hasFailed, socket != nil, let open = reader.openData,
-            open.byteCount >= PlainSocket.byteCountMin, let stream = find(open.streamID)
+        guard let open = reader.openData, open.byteCount >= PlainSocket.byteCountMin, !hasFailed,
+            let socket, let stream = find(open.streamID)
         else { return false }
-        let byteCount = stream.fill(PlainSocket.byteCountMin...open.byteCount) {
-            socket?.read(into: $0) ?? 0
-        }
-        if let failure = socket?.takeFailure() { handler.note(failure) }
+        let byteCount = stream.fill(PlainSocket.byteCountMin...open.byteCount, by: socket.read)
+        if let failure = socket.takeFailure() { handler.note(failure) }
         guard byteCount > 0, let frame = reader.passed(byteCount) else { return false }
         try take(frame)
         answerIfLong()
@@ -92,10 +92,12 @@ extension HTTP2Connection {
     /// During a long read, writes the answers that are ready, so that the peer can work on them at the same
     /// time.
     func answerIfLong() {
-        guard
-            turnByteCount >= Self.turnByteCountMax
-                || NIODeadline.now() - turnBegan >= Self.turnMax
-        else { return }
+        if turnByteCount < Self.turnByteCountMax {
+            untimedFrameCount += 1
+            guard untimedFrameCount >= Self.untimedFrameCountMax else { return }
+            untimedFrameCount = 0
+            guard NIODeadline.now() - turnBegan >= Self.turnMax else { return }
+        }
         turnByteCount = 0
         completeReads()
         handler.writeDuringRead()

@@ -9,6 +9,7 @@ extension HTTP2Connection {
             isReading = true
             turnBegan = .now()
             turnByteCount = 0
+            untimedFrameCount = 0
         }
         reader.append(unwrapInboundIn(data))
         // If a flush fails, NIO delivers the remaining input from within it: this may be in the middle of a
@@ -24,10 +25,10 @@ extension HTTP2Connection {
         isDecoding = false
     }
 
+    /// The ``FlightConnectionHandler`` flushes after this, together with what the streams have queued.
     func channelReadComplete(context: ChannelHandlerContext) {
         completeReads()
         isReading = false
-        flushIfNeeded()
         if hasReadOnce {
             socket?.channelHasRead()
         } else {
@@ -36,6 +37,8 @@ extension HTTP2Connection {
             hasReadOnce = true
             socket = PlainSocket(context.channel)
         }
+        guard hasPassedFrame else { return }
+        hasPassedFrame = false
         context.fireChannelReadComplete()
     }
 
@@ -88,6 +91,7 @@ extension HTTP2Connection {
 
     /// Hands a frame of the connection itself (stream 0) to the handlers after this one.
     private func pass(_ payload: HTTP2Frame.FramePayload) {
+        hasPassedFrame = true
         context?.fireChannelRead(
             wrapInboundOut(HTTP2Frame(streamID: .rootStream, payload: payload)))
     }

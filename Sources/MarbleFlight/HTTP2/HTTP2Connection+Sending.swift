@@ -6,7 +6,7 @@ import NIOHTTP2
 extension HTTP2Connection {
     /// Data up to this size is copied to the buffer of the frames; larger data is written as a buffer of its
     /// own, without a copy.
-    private static let copiedByteCountMax = 4096
+    private static let copiedByteCountMax = 16 << 10
     /// How many bytes of frames without flow control, such as headers, may be written while the channel isn't
     /// writable.
     private static let untakenByteCountMax = 1 << 20
@@ -15,15 +15,16 @@ extension HTTP2Connection {
 
     // MARK: Frames of streams
 
+    /// - Parameter kind: The kind as which the headers were validated, if it is known.
     func write(
-        _ headers: HPACKHeaders, _ isEnd: Bool, of stream: HTTP2Stream,
-        _ promise: EventLoopPromise<Void>?
+        _ headers: HPACKHeaders, validAs kind: HTTP2FieldRules.Kind? = nil, _ isEnd: Bool,
+        of stream: HTTP2Stream, _ promise: EventLoopPromise<Void>?
     ) {
         guard let id = stream.id else { return }
         limits.workWasSent()
         do {
-            try output.write(promise) { bytes in
-                try encode(headers, id, isEnd, to: &bytes)
+            try output.write(WriteCompletion(promise)) { bytes in
+                try encode(headers, kind, id, isEnd, to: &bytes)
             }
         } catch {
             fail(HTTP2ConnectionError(.internalError, "headers can't be compressed: \(error)"))
@@ -31,14 +32,31 @@ extension HTTP2Connection {
         if isEnd { outputEnded(stream) }
     }
 
+    /// Writes a block of headers from the encoder's cache.
+    func write(
+        block: ByteBuffer, _ isEnd: Bool, of stream: HTTP2Stream, _ promise: EventLoopPromise<Void>?
+    ) {
+        guard let id = stream.id else { return }
+        limits.workWasSent()
+        output.write(WriteCompletion(promise)) { bytes in
+            HTTP2FrameHeader(
+                .headers, isEnd ? [.endHeaders, .endStream] : .endHeaders, on: id,
+                byteCount: block.readableBytes
+            ).write(to: &bytes)
+            bytes.writeImmutableBuffer(block)
+        }
+        if isEnd { outputEnded(stream) }
+    }
+
     /// Compresses directly into the output, after space that is reserved for the frame's header.
     private func encode(
-        _ headers: HPACKHeaders, _ id: HTTP2StreamID, _ isEnd: Bool, to bytes: inout ByteBuffer
+        _ headers: HPACKHeaders, _ kind: HTTP2FieldRules.Kind?, _ id: HTTP2StreamID, _ isEnd: Bool,
+        to bytes: inout ByteBuffer
     ) throws {
         let start = bytes.writerIndex
         bytes.writeRepeatingByte(0, count: HTTP2FrameHeader.byteCount)
         do {
-            try encoder.encode(headers: headers, to: &bytes)
+            try encoder.encode(headers, validAs: kind, to: &bytes)
         } catch {
             bytes.moveWriterIndex(to: start)
             throw error
@@ -63,7 +81,7 @@ extension HTTP2Connection {
     /// - Returns: `false`: nothing may be sent now.
     func writePart(
         of bytes: inout ByteBuffer, _ isEnd: Bool, of stream: HTTP2Stream,
-        _ promise: EventLoopPromise<Void>?
+        _ completion: WriteCompletion?
     ) -> Bool {
         guard let id = stream.id else { return false }
         var byteCount = bytes.readableBytes
@@ -86,7 +104,7 @@ extension HTTP2Connection {
         let block = link?.prepare(part, of: readyByteCount, &output)
         let payload = block?.bytes ?? part
         let isCopied = payload.readableBytes <= Self.copiedByteCountMax
-        output.write(isLast && isCopied ? promise : nil) { output in
+        output.write(isLast && isCopied ? completion : nil) { output in
             if let block {
                 output.writeHeader(of: block, on: id, isEnd: isEnd && isLast)
             } else {
@@ -98,7 +116,7 @@ extension HTTP2Connection {
         }
         if !isCopied {
             takeOutput()
-            writeToChannel(payload, isLast ? promise : nil)
+            writeToChannel(payload, isLast ? completion : nil)
         }
         if let link {
             link.frameWritten(&output)
@@ -143,7 +161,9 @@ extension HTTP2Connection {
         case .goAway(let lastStreamID, let code, let debugData):
             writeGoAway(lastStreamID, code, debugData, promise)
         case .ping(let data, let isAcknowledgement):
-            output.write(promise) { $0.writePing(data, isAcknowledgement: isAcknowledgement) }
+            output.write(WriteCompletion(promise)) {
+                $0.writePing(data, isAcknowledgement: isAcknowledgement)
+            }
             if !isAcknowledgement { pingWasSent() }
         default:
             promise?.fail(ChannelError.operationUnsupported)
@@ -160,7 +180,7 @@ extension HTTP2Connection {
     func take(_ settings: [HTTP2SettingValue]) throws(HTTP2ConnectionError) {
         let windowBefore = peer.streamWindowByteCount
         try peer.take(settings, isServer: role == .client)
-        try? encoder.setDynamicTableSize(
+        encoder.setTableByteCount(
             min(peer.headerTableByteCount, Self.headerTableByteCountMax))
         output.write { $0.writeSettingsAcknowledgement() }
         negotiateLink()
@@ -181,23 +201,44 @@ extension HTTP2Connection {
     // MARK: The socket
 
     func takeOutput() {
-        guard let (bytes, promise) = output.take(on: eventLoop) else { return }
+        guard !output.isEmpty else { return }
+        let bytes = output.take()
         // Only what is written to a channel that is unwritable already counts: it contains no data, as data
         // isn't written then.
         let wasWritable = isWritable
-        writeToChannel(bytes, promise)
+        writeToChannel(bytes, output.takeCompletion())
         guard !wasWritable, !hasFailed else { return }
         untakenByteCount += bytes.readableBytes
         guard untakenByteCount > Self.untakenByteCountMax else { return }
         fail(HTTP2ConnectionError(.enhanceYourCalm, "the peer isn't reading from the connection"))
     }
 
-    private func writeToChannel(_ bytes: ByteBuffer, _ promise: EventLoopPromise<Void>?) {
+    private func writeToChannel(_ bytes: ByteBuffer, _ completion: WriteCompletion?) {
         guard let context else {
-            promise?.fail(ChannelError.ioOnClosedChannel)
+            completion?.fail(ChannelError.ioOnClosedChannel)
             return
         }
+        channelWriteCount += 1
+        let promise = completion?.makePromise(on: eventLoop) { [self, channelWriteCount] in
+            acceptedWriteCount = channelWriteCount
+        }
         context.write(wrapOutboundOut(.byteBuffer(bytes)), promise: promise)
+    }
+
+    /// Writes directly to the socket if the channel is known to hold no earlier bytes. Otherwise, and for what
+    /// the socket doesn't accept, writes through the channel.
+    private func flushNow() {
+        if acceptedWriteCount == channelWriteCount, let socket {
+            guard !output.isEmpty else { return }
+            output.send(to: socket)
+            if output.isEmpty {
+                let completion = output.takeCompletion()
+                completion?.succeed()
+                return
+            }
+        }
+        takeOutput()
+        context?.flush()
     }
 
     func flush(context: ChannelHandlerContext) {
@@ -209,8 +250,7 @@ extension HTTP2Connection {
         if isReading || handler.isWriting {
             isFlushWaiting = true
         } else {
-            takeOutput()
-            context?.flush()
+            flushNow()
         }
     }
 
@@ -218,8 +258,7 @@ extension HTTP2Connection {
         // A flush may end streams, which may write further frames.
         while isFlushWaiting {
             isFlushWaiting = false
-            takeOutput()
-            context?.flush()
+            flushNow()
         }
     }
 

@@ -57,14 +57,18 @@ final class HTTP2Connection: ChannelDuplexHandler {
     var turnBegan = NIODeadline.now()
     /// How much data was taken since then.
     var turnByteCount = 0
+    /// How many frames were taken since the clock was last read.
+    var untimedFrameCount = 0
+    /// Whether the handlers after this one have received a frame in this read.
+    var hasPassedFrame = false
     /// Whether all that came ahead of the next read has been handed on.
     var hasReadOnce = false
-    /// For reading large messages directly: only of a connection without TLS, after its first read.
+    /// For reading and writing directly: only of a connection without TLS, after its first read.
     var socket: PlainSocket?
 
     // Sending: see `HTTP2Connection+Sending.swift`.
     var output = HTTP2Output()
-    var encoder = HPACKEncoder(allocator: ByteBufferAllocator())
+    var encoder = HTTP2FieldEncoder()
     var outboundWindow = OutboundWindow(InboundWindow.initialByteCount)
     var peer = HTTP2PeerSettings()
     /// Streams that have something to send, and wait for the connection's window or the socket.
@@ -74,6 +78,9 @@ final class HTTP2Connection: ChannelDuplexHandler {
     /// How many bytes were written since the channel became unwritable, all of them frames without data.
     var untakenByteCount = 0
     var isFlushWaiting = false
+    /// The number of writes to the channel, and how many of them the socket is known to have accepted.
+    var channelWriteCount = 0
+    var acceptedWriteCount = 0
     /// The last stream of the peer that is served, as GOAWAY has told it.
     private(set) var lastServed = HTTP2StreamID.maxID
 
@@ -203,7 +210,7 @@ final class HTTP2Connection: ChannelDuplexHandler {
         _ promise: EventLoopPromise<Void>? = nil
     ) {
         lastServed = min(lastServed, lastStreamID)
-        output.write(promise) {
+        output.write(WriteCompletion(promise)) {
             $0.writeGoAway(lastStreamID: lastServed, code, debugData)
         }
     }

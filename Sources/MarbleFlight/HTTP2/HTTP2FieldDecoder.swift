@@ -47,9 +47,7 @@ struct HTTP2FieldDecoder {
         let fields = try decodeAnew(block, as: kind)
         if remembered.count == Self.rememberedCountMax { remembered.removeFirst() }
         // Copied, as a slice would keep the large buffer that was read.
-        var copy = ByteBufferAllocator().buffer(capacity: block.readableBytes)
-        copy.writeImmutableBuffer(block)
-        remembered.append(Remembered(block: copy, kind: kind, fields: fields))
+        remembered.append(Remembered(block: block.exactCopy, kind: kind, fields: fields))
         return fields
     }
 
@@ -74,7 +72,7 @@ struct HTTP2FieldDecoder {
 extension ByteBuffer {
     /// Whether a block consists of indexed fields only: the first byte of each has its high bit set, which no
     /// other representation has (RFC 7541, 6.1). `false` also for indexes that take more than one byte.
-    fileprivate var isOfIndexes: Bool {
+    var isOfIndexes: Bool {
         withUnsafeReadableBytes { $0.allSatisfy { $0 & 0x80 != 0 } }
     }
 }

@@ -1,49 +1,47 @@
 import NIOCore
 
-/// The frames that are sent with the next flush, in one buffer, and the promises of their writes.
+/// The frames that are sent with the next flush, in one buffer, and the completions of their writes.
 struct HTTP2Output {
     /// A larger buffer isn't kept for the next frames: most connections are idle.
-    private static let keptByteCountMax = 2048
+    private static let keptByteCountMax = 8 << 10
 
     private var bytes = ByteBuffer()
-    /// Whether `bytes` has been taken; the socket may still use it.
-    private var isTaken = false
-    private var promises: [EventLoopPromise<Void>] = []
+    private var completions: [WriteCompletion] = []
 
-    /// - Parameter promise: Fulfilled when the socket has what is written now.
+    var isEmpty: Bool { bytes.readableBytes == 0 }
+
+    /// - Parameter completion: Succeeds when the socket has what is written now.
+    @inline(__always)
     mutating func write<Result>(
-        _ promise: EventLoopPromise<Void>? = nil, _ body: (inout ByteBuffer) throws -> Result
+        _ completion: WriteCompletion? = nil, _ body: (inout ByteBuffer) throws -> Result
     ) rethrows -> Result {
-        if isTaken {
-            isTaken = false
-            bytes.clear()
-        }
-        if let promise { promises.append(promise) }
+        // Reuses the buffer's memory, unless the channel still holds it.
+        if isEmpty { bytes.clear() }
+        if let completion { completions.append(completion) }
         return try body(&bytes)
     }
 
-    /// - Returns: `nil` if there is nothing to send.
-    mutating func take(
-        on eventLoop: any EventLoop
-    ) -> (bytes: ByteBuffer, promise: EventLoopPromise<Void>?)? {
-        guard !isTaken, bytes.readableBytes > 0 else { return nil }
-        let taken = bytes
-        if bytes.capacity > Self.keptByteCountMax {
-            bytes = ByteBuffer()
-        } else {
-            isTaken = true
-        }
-        return (taken, takePromise(eventLoop))
+    /// Removes as many bytes as the socket accepts.
+    mutating func send(to socket: PlainSocket) {
+        remove(bytes.withUnsafeReadableBytes { socket.write($0) })
     }
 
-    private mutating func takePromise(_ eventLoop: any EventLoop) -> EventLoopPromise<Void>? {
-        guard promises.count > 1 else { return promises.popLast() }
-        let all = promises
-        promises.removeAll(keepingCapacity: true)
-        let promise = eventLoop.makePromise(of: Void.self)
-        promise.futureResult.assumeIsolated().whenComplete { result in
-            for promise in all { promise.completeWith(result) }
-        }
-        return promise
+    /// Removes and returns all bytes.
+    mutating func take() -> ByteBuffer {
+        let taken = bytes
+        remove(taken.readableBytes)
+        return taken
+    }
+
+    private mutating func remove(_ byteCount: Int) {
+        bytes.moveReaderIndex(forwardBy: byteCount)
+        if isEmpty, bytes.capacity > Self.keptByteCountMax { bytes = ByteBuffer() }
+    }
+
+    /// Removes and returns the completions of all bytes that were written so far.
+    mutating func takeCompletion() -> WriteCompletion? {
+        guard completions.count > 1 else { return completions.popLast() }
+        defer { completions.removeAll(keepingCapacity: true) }
+        return .several(completions)
     }
 }

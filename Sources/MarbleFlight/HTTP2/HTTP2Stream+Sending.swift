@@ -7,7 +7,7 @@ import NIOHTTP2
 extension HTTP2Stream {
     enum Outgoing {
         case headers(HPACKHeaders, isEnd: Bool, EventLoopPromise<Void>?)
-        case data(ByteBuffer, isEnd: Bool, EventLoopPromise<Void>?)
+        case data(ByteBuffer, isEnd: Bool, WriteCompletion?)
     }
 
     enum Progress {
@@ -20,17 +20,22 @@ extension HTTP2Stream {
     }
 
     func sendHeaders(_ headers: HPACKHeaders, endStream: Bool, promise: EventLoopPromise<Void>?) {
-        guard begins(endStream, promise) else { return }
+        guard begins(endStream, WriteCompletion(promise)) else { return }
         let kind: HTTP2FieldRules.Kind =
             hasSentHead ? .trailers : state.isServer ? .response : .request
         hasSentHead = true
+        if unsent.isEmpty, let block = connection.encoder.cachedBlock(of: headers, as: kind),
+            connection.admits(self)
+        {
+            return connection.write(block: block, endStream, of: self, promise)
+        }
         if let reason = HTTP2FieldRules.violation(of: headers, as: kind) {
             let error = HTTP2StreamError(.internalError, "these headers can't be sent: \(reason)")
             promise?.fail(error)
             return failed(error)
         }
         if unsent.isEmpty, connection.admits(self) {
-            connection.write(headers, endStream, of: self, promise)
+            connection.write(headers, validAs: kind, endStream, of: self, promise)
         } else {
             wait(.headers(headers, isEnd: endStream, promise))
         }
@@ -43,24 +48,28 @@ extension HTTP2Stream {
     }
 
     func sendData(_ bytes: ByteBuffer, endStream: Bool, promise: EventLoopPromise<Void>?) {
-        guard begins(endStream, promise) else { return }
+        sendData(bytes, endStream: endStream, completion: WriteCompletion(promise))
+    }
+
+    func sendData(_ bytes: ByteBuffer, endStream: Bool, completion: WriteCompletion?) {
+        guard begins(endStream, completion) else { return }
         var rest = bytes
         if unsent.isEmpty, connection.admits(self) {
-            while connection.writePart(of: &rest, endStream, of: self, promise) {
+            while connection.writePart(of: &rest, endStream, of: self, completion) {
                 if rest.readableBytes == 0 { return }
                 guard isOpen else {
-                    promise?.fail(ChannelError.alreadyClosed)
+                    completion?.fail(ChannelError.alreadyClosed)
                     return
                 }
             }
         }
-        wait(.data(rest, isEnd: endStream, promise))
+        wait(.data(rest, isEnd: endStream, completion))
     }
 
-    /// Whether output is still possible; if not, fails the promise. Records whether this is the last output.
-    private func begins(_ isEnd: Bool, _ promise: EventLoopPromise<Void>?) -> Bool {
+    /// Whether output is still possible; if not, fails the write. Records whether this is the last output.
+    private func begins(_ isEnd: Bool, _ completion: WriteCompletion?) -> Bool {
         guard isOpen, !isOutputComplete else {
-            promise?.fail(ChannelError.alreadyClosed)
+            completion?.fail(ChannelError.alreadyClosed)
             return false
         }
         isOutputComplete = isEnd
@@ -80,22 +89,22 @@ extension HTTP2Stream {
             case .headers(let headers, let isEnd, let promise):
                 unsent.removeFirst()
                 connection.write(headers, isEnd, of: self, promise)
-            case .data(var bytes, let isEnd, let promise):
+            case .data(var bytes, let isEnd, let completion):
                 if bytes.readableBytes > 0 {
                     if outboundWindow.byteCount <= 0 { return .blocked }
                     if isDataSent { return .more }
                 }
                 unsent.removeFirst()
-                let isSent = connection.writePart(of: &bytes, isEnd, of: self, promise)
+                let isSent = connection.writePart(of: &bytes, isEnd, of: self, completion)
                 // Callbacks of the write may have ended the stream.
                 guard isOpen else {
                     if !isSent || bytes.readableBytes > 0 {
-                        promise?.fail(ChannelError.alreadyClosed)
+                        completion?.fail(ChannelError.alreadyClosed)
                     }
                     return .done
                 }
                 if !isSent || bytes.readableBytes > 0 {
-                    unsent.prepend(.data(bytes, isEnd: isEnd, promise))
+                    unsent.prepend(.data(bytes, isEnd: isEnd, completion))
                 }
                 if !isSent { return .more }
                 isDataSent = true
@@ -105,12 +114,13 @@ extension HTTP2Stream {
     }
 
     func dropUnsent() {
+        guard !unsent.isEmpty else { return }
         let dropped = unsent
         unsent = []
         for outgoing in dropped {
             switch outgoing {
-            case .headers(_, _, let promise), .data(_, _, let promise):
-                promise?.fail(ChannelError.alreadyClosed)
+            case .headers(_, _, let promise): promise?.fail(ChannelError.alreadyClosed)
+            case .data(_, _, let completion): completion?.fail(ChannelError.alreadyClosed)
             }
         }
     }

@@ -8,12 +8,13 @@ import NIOCore
     import Darwin
 #endif
 
-/// The socket below a channel without TLS, from which streams read large messages directly into the messages'
-/// buffers.
+/// The socket below a channel without TLS, for reads and writes that bypass the channel.
 ///
 /// A channel reads into a buffer of its own, from which a message that arrives in several reads must be
-/// copied. Used on the channel's event loop, while the channel calls its handlers.
-struct PlainSocket {
+/// copied; streams read large messages directly into the messages' buffers instead. A write through the
+/// channel needs a promise and a queue entry, which cost more than a small message does. Used on the channel's
+/// event loop.
+final class PlainSocket {
     /// Reading less directly isn't worth a system call.
     static let byteCountMin = 64 << 10
     /// How much is read at once, at most: then the peer is sent a window update.
@@ -46,7 +47,7 @@ struct PlainSocket {
 
     /// - Returns: how many bytes were read. 0: none are there, or the connection has ended, which the channel
     ///   finds out by itself; but not why, see ``takeFailure()``.
-    mutating func read(into bytes: UnsafeMutableRawBufferPointer) -> Int {
+    func read(into bytes: UnsafeMutableRawBufferPointer) -> Int {
         // The file descriptor of a closed channel may have been reused.
         guard channel.isActive, let start = bytes.baseAddress else { return 0 }
         wasAsked = true
@@ -59,13 +60,22 @@ struct PlainSocket {
         return 0
     }
 
+    /// Writes without blocking. The channel must have no pending writes, which these bytes would overtake.
+    ///
+    /// - Returns: how many bytes the socket has accepted. The caller passes the rest to the channel, which
+    ///   waits for the socket or finds that the connection has ended.
+    func write(_ bytes: UnsafeRawBufferPointer) -> Int {
+        guard channel.isActive, let start = bytes.baseAddress else { return 0 }
+        return max(0, send(handle, start, bytes.count, Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL)))
+    }
+
     /// The error that ended the connection, if a read here got it: the system reports it only once.
-    mutating func takeFailure() -> IOError? {
+    func takeFailure() -> IOError? {
         failure.take()
     }
 
     /// Makes the channel's next reads small if streams read large messages themselves now.
-    mutating func channelHasRead() {
+    func channelHasRead() {
         channelReads.usesSmallReads = wasAsked
         wasAsked = false
     }

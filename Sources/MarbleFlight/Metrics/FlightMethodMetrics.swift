@@ -7,7 +7,7 @@ import NIOCore
 /// Instruments are made when there is something to count: most servers see a few of the methods.
 final class FlightMethodMetrics: Sendable {
     /// Those of a method that was called.
-    struct Instruments: Sendable {
+    final class Instruments: Sendable {
         let open: Meter
         let duration: Timer
         let slowCalls: Counter?
@@ -18,6 +18,29 @@ final class FlightMethodMetrics: Sendable {
         let bytesQueued: Meter
         let readingPauses: Counter
         let writingPauses: Counter
+
+        fileprivate init(of metrics: FlightMethodMetrics) {
+            let (prefix, dimensions, factory) = (
+                metrics.prefix, metrics.dimensions, metrics.factory
+            )
+            func counter(_ name: String) -> Counter {
+                Counter(label: "\(prefix)_\(name)", dimensions: dimensions, factory: factory)
+            }
+            func meter(_ name: String) -> Meter {
+                Meter(label: "\(prefix)_\(name)", dimensions: dimensions, factory: factory)
+            }
+            open = meter("calls_open")
+            duration = Timer(
+                label: "\(prefix)_call_duration", dimensions: dimensions, factory: factory)
+            slowCalls = metrics.countsSlowCalls ? counter("slow_calls") : nil
+            messagesReceived = counter("messages_received")
+            messagesSent = counter("messages_sent")
+            bytesReceived = counter("bytes_received")
+            bytesSent = counter("bytes_sent")
+            bytesQueued = meter("bytes_queued")
+            readingPauses = counter("reading_pauses")
+            writingPauses = counter("writing_pauses")
+        }
     }
 
     /// A call that takes longer counts as slow.
@@ -25,7 +48,8 @@ final class FlightMethodMetrics: Sendable {
 
     private struct State {
         var instruments: Instruments?
-        var calls: [FlightStatusCode: Counter] = [:]
+        /// A few statuses, for which a linear search is faster than hashing.
+        var calls: [(code: FlightStatusCode, counter: Counter)] = []
     }
 
     private let prefix: String
@@ -48,39 +72,23 @@ final class FlightMethodMetrics: Sendable {
     var instruments: Instruments {
         state.withLockedValue { state in
             if let made = state.instruments { return made }
-            let made = make()
+            let made = Instruments(of: self)
             state.instruments = made
             return made
         }
-    }
-
-    private func make() -> Instruments {
-        func counter(_ name: String) -> Counter {
-            Counter(label: "\(prefix)_\(name)", dimensions: dimensions, factory: factory)
-        }
-        func meter(_ name: String) -> Meter {
-            Meter(label: "\(prefix)_\(name)", dimensions: dimensions, factory: factory)
-        }
-        return Instruments(
-            open: meter("calls_open"),
-            duration: Timer(
-                label: "\(prefix)_call_duration", dimensions: dimensions, factory: factory),
-            slowCalls: countsSlowCalls ? counter("slow_calls") : nil,
-            messagesReceived: counter("messages_received"), messagesSent: counter("messages_sent"),
-            bytesReceived: counter("bytes_received"), bytesSent: counter("bytes_sent"),
-            bytesQueued: meter("bytes_queued"), readingPauses: counter("reading_pauses"),
-            writingPauses: counter("writing_pauses"))
     }
 
     /// Counts a call by its status, and how long it took.
     func ended(_ error: FlightError?, after duration: TimeAmount) {
         let code = error?.code ?? .ok
         let (counter, instruments) = state.withLockedValue { state in
-            if let counter = state.calls[code] { return (counter, state.instruments) }
+            for known in state.calls where known.code == code {
+                return (known.counter, state.instruments)
+            }
             let counter = Counter(
                 label: "\(prefix)_calls",
                 dimensions: dimensions + [("status", code.description)], factory: factory)
-            state.calls[code] = counter
+            state.calls.append((code, counter))
             return (counter, state.instruments)
         }
         counter.increment()

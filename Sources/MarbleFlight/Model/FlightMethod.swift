@@ -28,14 +28,22 @@ public enum FlightMethod: String, Sendable, Hashable, CaseIterable {
 
     static let serviceName = "arrow.flight.protocol.FlightService"
     private static let servicePrefix = "/\(serviceName)/"
+    private static let paths = allCases.map {
+        (method: $0, path: $0.path, byteCount: $0.path.utf8.count)
+    }
 
     /// The value of the request's `:path`.
     public var path: String { Self.servicePrefix + rawValue }
 
     /// The method that a request's `:path` names, or `nil` for any other service or method.
     public init?(path: String) {
-        guard path.hasPrefix(Self.servicePrefix) else { return nil }
-        self.init(rawValue: String(path.dropFirst(Self.servicePrefix.count)))
+        // Strings of different lengths are slow to compare.
+        let byteCount = path.utf8.count
+        for known in Self.paths where known.byteCount == byteCount && known.path == path {
+            self = known.method
+            return
+        }
+        return nil
     }
 }
 

@@ -41,7 +41,10 @@ struct ServerCallRequest {
         } else {
             deadline = nil
         }
-        let encoding = headers.first(name: GRPCHeader.encoding) ?? "identity"
+        guard let encoding = headers.first(name: GRPCHeader.encoding) else {
+            compression = .identity
+            return
+        }
         guard let compression = FlightCompression(rawValue: encoding) else {
             throw FlightError(
                 .unimplemented,

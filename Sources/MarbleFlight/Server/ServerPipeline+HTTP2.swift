@@ -10,8 +10,10 @@ extension ServerPipeline {
         let connection = makeConnection(on: channel, reserved)
         try addHTTP2(
             to: channel, connection,
+            idleMax: configuration.connectionIdleMax.map { TimeAmount($0) },
             lifetime: .init(
-                maxIdleTime: configuration.connectionIdleMax.map { TimeAmount($0) },
+                // See `ServerIdleTimer`.
+                maxIdleTime: nil,
                 // Connections that were made together don't end together.
                 maxAge: configuration.connectionAgeMax.map {
                     TimeAmount($0 * Double.random(in: 0.9...1.1))
@@ -26,24 +28,26 @@ extension ServerPipeline {
     func configureRefusedHTTP2(_ channel: any Channel) throws {
         let timeout = TimeAmount(configuration.handshakeTimeout)
         try addHTTP2(
-            to: channel, FlightConnectionHandler(),
+            to: channel, FlightConnectionHandler(), idleMax: nil,
             lifetime: .init(
                 maxIdleTime: timeout, maxAge: timeout, maxGraceTime: timeout, keepalive: nil),
             opener: PlaintextRefusal())
     }
 
     private func addHTTP2(
-        to channel: any Channel, _ connection: FlightConnectionHandler,
+        to channel: any Channel, _ connection: FlightConnectionHandler, idleMax: TimeAmount?,
         lifetime: NIOHTTP2ServerConnectionManagementHandler.Configuration,
         opener: any HTTP2StreamOpener
     ) throws {
         let management = NIOHTTP2ServerConnectionManagementHandler(
             eventLoop: channel.eventLoop, configuration: lifetime)
+        let streams = ServerIdleTimer(
+            on: channel, limit: idleMax, next: management.http2StreamDelegate,
+            expired: connection.closeGracefully)
         _ = try HTTP2Connection.add(
             to: channel, .server, configuration.http2, handler: connection, opener: opener,
-            counter: management.http2StreamDelegate)
-        connection.serverConnection = FlightServerConnection(
-            channel, streams: management.http2StreamDelegate)
+            counter: streams)
+        connection.serverConnection = FlightServerConnection(channel, streams: streams)
         let pipeline = channel.pipeline.syncOperations
         try pipeline.addHandlers([management, ConnectionErrorHandler(logger: logger)])
         // The channel is active already, but the handler only starts its timers when it is told so.

@@ -9,12 +9,17 @@ extension FlightStream {
     /// copied into one buffer. Messages sent after the stream has ended are dropped. A message that
     /// exceeds the size limit fails the call with `RESOURCE_EXHAUSTED`.
     public func send(_ data: FlightData) {
-        if isOutsideEventLoop { return eventLoop.execute { self.send(data) } }
+        if isOutsideEventLoop { return sendOnEventLoop(data) }
         guard phase != .closed, ending == .none else { return }
         guard data.byteCount <= limits.sentMessageByteCountMax else { return refuse(data) }
         outgoing.append(data, as: outboundKind)
         meter.queued(messageCount: 1)
         messageQueued()
+    }
+
+    @inline(never)
+    private func sendOnEventLoop(_ data: FlightData) {
+        eventLoop.execute { self.send(data) }
     }
 
     /// Queues messages in order.
@@ -125,22 +130,22 @@ extension FlightStream {
     private func writeMessages(_ transport: any StreamTransport, endStream: Bool) {
         let byteCount = outgoing.byteCount
         guard byteCount > 0 else {
-            if endStream { transport.sendData(ByteBuffer(), endStream: true, promise: nil) }
+            if endStream { transport.sendData(ByteBuffer(), endStream: true, completion: nil) }
             return
         }
         unwrittenByteCount += byteCount
         meter.writing(byteCount: byteCount)
-        let written = eventLoop.makePromise(of: Void.self)
-        written.futureResult.assumeIsolated().whenComplete { [self] _ in
-            bytesWritten(byteCount)
-        }
+        let written = WriteCompletion.messages(of: self, byteCount: byteCount)
         // The queue is emptied before the writes: they may change the writability, and the delegate may send
         // more then.
+        if let buffer = outgoing.takeSmall() {
+            return transport.sendData(buffer, endStream: endStream, completion: written)
+        }
         let buffers = outgoing.take()
         for (index, buffer) in buffers.enumerated() {
             let isLast = index == buffers.count - 1
             transport.sendData(
-                buffer, endStream: endStream && isLast, promise: isLast ? written : nil)
+                buffer, endStream: endStream && isLast, completion: isLast ? written : nil)
         }
     }
 
@@ -176,7 +181,7 @@ extension FlightStream {
         return written
     }
 
-    private func bytesWritten(_ byteCount: Int) {
+    func bytesWritten(_ byteCount: Int) {
         unwrittenByteCount -= byteCount
         showPendingByteCount()
         meter.written(byteCount: byteCount)

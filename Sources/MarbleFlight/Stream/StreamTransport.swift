@@ -11,7 +11,7 @@ protocol StreamTransport: AnyObject {
     /// Queues headers, or trailers. They leave with the next ``flush()``.
     func sendHeaders(_ headers: HPACKHeaders, endStream: Bool, promise: EventLoopPromise<Void>?)
     /// Queues data. It leaves with the next ``flush()``, as far as the peer's windows allow.
-    func sendData(_ bytes: ByteBuffer, endStream: Bool, promise: EventLoopPromise<Void>?)
+    func sendData(_ bytes: ByteBuffer, endStream: Bool, completion: WriteCompletion?)
     /// Ends the stream at once, with a code that says why.
     func reset(_ code: HTTP2ErrorCode)
     func flush()

@@ -18,6 +18,7 @@ enum GRPCHeader {
 
     /// Whether a content type is gRPC's, with or without a subtype (`+proto`) or parameters.
     static func isGRPC(_ type: String) -> Bool {
+        if type == contentType { return true }
         // Media types are compared without case; hardly anyone makes use of it.
         guard type.hasPrefix(contentType) || type.lowercased().hasPrefix(contentType) else {
             return false
@@ -31,11 +32,16 @@ extension HPACKHeaders {
     /// By default, gRPC's own libraries accept 8 KiB for all trailers together.
     private static let messageByteCountMax = 4 << 10
 
+    private static let statusOK: HPACKHeaders = [GRPCHeader.status: "0"]
+
     /// Trailers with a status; `nil` is `OK`.
     init(status error: FlightError?) {
+        guard let error else {
+            self = Self.statusOK
+            return
+        }
         self.init()
-        add(name: GRPCHeader.status, value: String((error?.code ?? .ok).rawValue))
-        guard let error else { return }
+        add(name: GRPCHeader.status, value: String(error.code.rawValue))
         let message = PercentEncoding.encode(error.message, byteCountMax: Self.messageByteCountMax)
         add(name: GRPCHeader.message, value: message)
         add(name: GRPCHeader.reason, value: error.reason.rawValue)
@@ -58,6 +64,7 @@ extension HPACKHeaders {
         guard let text = first(name: GRPCHeader.status) else {
             return .withoutStatus
         }
+        if text == "0" { return nil }
         let code = Int(text).flatMap { FlightStatusCode(rawValue: $0) } ?? .unknown
         guard code != .ok else { return nil }
         var error = FlightError(
@@ -73,8 +80,9 @@ extension HPACKHeaders {
     func responseRefusal() -> FlightError? {
         let status = first(name: ":status") ?? "none"
         if status == "200" {
-            let encoding = first(name: GRPCHeader.encoding) ?? "identity"
-            guard FlightCompression(rawValue: encoding) == nil else { return contentTypeRefusal() }
+            guard let encoding = first(name: GRPCHeader.encoding),
+                FlightCompression(rawValue: encoding) == nil
+            else { return contentTypeRefusal() }
             return FlightError(
                 .internal, "the server compresses with \(encoding), which this client didn't offer")
         }

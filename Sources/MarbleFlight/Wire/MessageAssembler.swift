@@ -282,7 +282,7 @@ struct MessageAssembler {
 
 extension ByteBuffer {
     /// The readable bytes in memory of their own.
-    fileprivate var exactCopy: ByteBuffer {
+    var exactCopy: ByteBuffer {
         var copy = ByteBufferAllocator().buffer(capacity: readableBytes)
         copy.writeImmutableBuffer(self)
         return copy

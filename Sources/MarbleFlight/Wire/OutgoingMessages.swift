@@ -10,6 +10,8 @@ struct OutgoingMessages {
     /// A field from this size on is sent as its own buffer.
     static let separateByteCountMin = 64 << 10
     private static let prefixByteCount = 5
+    /// A larger buffer isn't kept for the next messages: most streams are idle.
+    private static let keptByteCountMax = 4 << 10
 
     private var full: [ByteBuffer] = []
     private var tail = ByteBuffer()
@@ -24,10 +26,12 @@ struct OutgoingMessages {
     }
 
     mutating func append(_ data: FlightData, as kind: FlightMessageKind) {
-        if let compressor { return append(data, as: kind, compressor) }
-        if tail.capacity == 0 {
-            tail.reserveCapacity(max(256, min(expectedByteCount, 1 << 20)))
+        if tail.readableBytes == 0 {
+            // Reuses the buffer's memory, unless the transport still holds it.
+            let small = data.byteCount < Self.separateByteCountMin ? data.byteCount : 0
+            tail.clear(minimumCapacity: max(small + 64, min(expectedByteCount, 1 << 20)))
         }
+        if let compressor { return append(data, as: kind, compressor) }
         if case .whole = kind {
             let message = data.appMetadata
             appendPrefix(messageByteCount: message.readableBytes)
@@ -60,7 +64,16 @@ struct OutgoingMessages {
         }
     }
 
-    /// Hands over the buffers in order, and starts anew.
+    /// Removes and returns all messages if they are in one small buffer, which is kept for reuse.
+    mutating func takeSmall() -> ByteBuffer? {
+        guard full.isEmpty, tail.capacity <= Self.keptByteCountMax else { return nil }
+        let taken = tail
+        tail.moveReaderIndex(to: tail.writerIndex)
+        byteCount = 0
+        return taken
+    }
+
+    /// Removes and returns the buffers in order.
     mutating func take() -> [ByteBuffer] {
         var buffers: [ByteBuffer] = []
         swap(&buffers, &full)
