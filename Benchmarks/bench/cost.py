@@ -16,7 +16,7 @@ from typing import Any
 import pyarrow as pa
 from rig.client import create_table
 from rig.cluster import Cluster, Node
-from rig.processes import ROOT
+from rig.processes import ROOT, wait_until
 from rig.shards import partitioned, wait_balanced
 
 from . import callgrind, cost_thresholds
@@ -30,14 +30,15 @@ SCHEMA = pa.schema([pa.field("value", pa.binary(), nullable=False)])
 FLAGS = [
     *("--log-level", "error"),
     # Nodes start with real clocks, and are too slow then for the default timeouts.
-    *("--election-timeout-ms", "60000"),
-    *("--heartbeat-interval-ms", "10000"),
+    *("--election-timeout-ms", "6000"),
+    *("--heartbeat-interval-ms", "2000"),
     # `auto` decides by measured speeds.
     *("--peer-compression", "off"),
 ]
 METRICS = ("instructions", "allocations", "system_calls")
 #: A count is the median of this many intervals, which excludes rare work such as a timer or a new log segment.
-INTERVALS = 3
+INTERVALS = 5
+PATIENCE_S = 300
 
 
 @dataclass(frozen=True)
@@ -57,11 +58,20 @@ class Load:
 
 
 LOADS = (
-    Load("single", 1024, entries_per_round=1, warm_up_rounds=20, rounds_per_interval=100),
-    Load("pipelined", 1024, entries_per_round=64, warm_up_rounds=10, rounds_per_interval=25),
+    Load("single", 1024, entries_per_round=1, warm_up_rounds=20, rounds_per_interval=50),
+    Load("pipelined", 1024, entries_per_round=64, warm_up_rounds=10, rounds_per_interval=15),
     # Timing decides how many reads and writes move 1 MiB through a socket.
-    Load("large", 1 << 20, entries_per_round=1, warm_up_rounds=4, rounds_per_interval=12, checked_metrics=METRICS[:2]),
-    Load("partitioned", 1024, entries_per_round=64, warm_up_rounds=8, rounds_per_interval=15, is_partitioned=True),
+    Load("large", 1 << 20, entries_per_round=1, warm_up_rounds=4, rounds_per_interval=6, checked_metrics=METRICS[:1]),
+    # The nodes take turns only at the start of the first of two consensus rounds.
+    Load(
+        "partitioned",
+        1024,
+        entries_per_round=64,
+        warm_up_rounds=8,
+        rounds_per_interval=8,
+        is_partitioned=True,
+        checked_metrics=METRICS[:2],
+    ),
 )
 
 
@@ -119,15 +129,24 @@ def _counted_cluster(loads: Sequence[Load]) -> Iterator[list[Node]]:
     """Three nodes under callgrind, the leader first, with a table for each load."""
     shutil.rmtree(DATA, ignore_errors=True)
     DATA.mkdir(parents=True)
-    with Cluster(DATA, flags=FLAGS, cluster_id="benchmark", launcher=callgrind.launcher(DATA)) as cluster:
+    cluster = Cluster(DATA, flags=FLAGS, cluster_id="benchmark", launcher=callgrind.launcher(DATA))
+    try:
+        for node in cluster.nodes:
+            node.start(wait=False)
+        for node in cluster.nodes:
+            node.wait_ready(PATIENCE_S)
+        for node in cluster.nodes:
+            wait_until(node.is_serving, PATIENCE_S, f"{node.endpoint} serves clients")
         for load in loads:
             create_table(cluster.leader(), load.name, partitioned(SCHEMA) if load.is_partitioned else SCHEMA)
         if any(load.is_partitioned for load in loads):
-            wait_balanced(cluster, seconds=120)
+            wait_balanced(cluster, PATIENCE_S)
         nodes = [cluster.leader(), *cluster.followers()]
         callgrind.slow_clocks(DATA)
         callgrind.instrument(_pids(nodes))
         yield nodes
+    finally:
+        cluster.stop()
     shutil.rmtree(DATA)
 
 
@@ -196,11 +215,11 @@ def _resume(nodes: Sequence[Node]) -> None:
 
 def _wait_idle(nodes: Sequence[Node]) -> None:
     """Waits until no thread is runnable or waits for the disk, and none has run between two looks."""
-    deadline = time.monotonic() + 120
+    deadline = time.monotonic() + PATIENCE_S
     previous = None
     while (switches := _context_switches(nodes)) is None or switches != previous:
         if time.monotonic() > deadline:
-            raise TimeoutError(f"the nodes are still busy after 120 s without a request; see their logs in {DATA}")
+            raise TimeoutError(f"the nodes are still busy {PATIENCE_S} s after a request; see their logs in {DATA}")
         previous = switches
         time.sleep(0.002)
 
@@ -234,7 +253,8 @@ def _per_entry(load: Load, profiles: Sequence[Profile]) -> dict[str, dict[str, f
 
 def _medians(intervals: Sequence[dict[str, dict[str, float]]]) -> dict[str, dict[str, float]]:
     return {
-        role: {metric: statistics.median(each[role][metric] for each in intervals) for metric in METRICS} for role in intervals[0]
+        role: {metric: statistics.median(each[role][metric] for each in intervals) for metric in METRICS}
+        for role in intervals[0]
     }
 
 

@@ -40,10 +40,11 @@ class Side:
 
     def measure(self, arguments):
         """Runs a load; its JSON, and what it cost in the load generator and in all servers."""
+        # First, because it may compile the generator, which is not the client's CPU time.
+        command = [str(each) for each in self.load(arguments)]
         servers = self.servers()
         before = sum(server.cpu_seconds() for server in servers)
         client_before = _children_cpu_seconds()
-        command = [str(each) for each in self.load(arguments)]
         done = subprocess.run(
             command,
             capture_output=True,

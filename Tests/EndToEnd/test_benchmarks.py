@@ -132,16 +132,16 @@ def test_the_benchmark_fails_after_a_regression_until_the_thresholds_are_updated
         monkeypatch.setattr(sys, "argv", ["run.py", "cost", "--loads", "single", *options])
         runner.main()
 
-    with pytest.raises(SystemExit, match="single, leader: 4.0 instructions per entry have no threshold"):
+    with pytest.raises(SystemExit, match="single, leader: 8.0 instructions per entry have no threshold"):
         bench()
     bench("--update-thresholds")
     bench()
     follower.allocations += 1
-    with pytest.raises(SystemExit, match="^single, follower: 0.04 allocations per entry exceed the threshold of 0.03"):
+    with pytest.raises(SystemExit, match="^single, follower: 0.08 allocations per entry exceed the threshold of 0.06"):
         bench()
     bench("--update-thresholds")
     stored = json.loads(thresholds.read_text())
-    assert stored["single"]["follower"] == {"instructions": 4, "allocations": 0.04, "system_calls": 0.03}
+    assert stored["single"]["follower"] == {"instructions": 8, "allocations": 0.08, "system_calls": 0.06}
     assert stored["large"] == {"leader": {"instructions": 7}}
 
 
