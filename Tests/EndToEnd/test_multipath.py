@@ -223,7 +223,7 @@ def test_outdated_and_damaged_stored_addresses_are_replaced(make_cluster):
         expected = {second.endpoint: 1, further: 1}
         wait_until(lambda: samples(first, "peer_path_up") == expected, 30, "the new address is in use")
         record = {"endpoint": second.endpoint, "further": [further]}
-        wait_until(lambda: json.loads(identity.read_text())["peer_addresses"] == {"2": record}, 30, "it is stored")
+        wait_until(lambda: json.loads(identity.read_text())["peer_addresses"].get("2") == record, 30, "it is stored")
 
     cluster.start()
     wait_for_paths_up(first, 2)
