@@ -5,6 +5,8 @@ from pathlib import Path
 
 PATH = Path(__file__).resolve().parent.parent / "cost-thresholds.json"
 TOLERANCE = 0.10
+#: Smaller increases per entry pass. On a loaded machine, timers add up to two system calls to a round of 64 entries.
+NOISE = {"system_calls": 0.05}
 
 #: Counts per entry, by load, role and metric.
 Counts = dict[str, dict[str, dict[str, float]]]
@@ -38,6 +40,6 @@ def failures(measured: Counts, thresholds: Counts) -> list[str]:
                 subject = f"{load}, {role}: {_rounded(count):,} {metric.replace('_', ' ')} per entry"
                 if threshold is None:
                     messages.append(f"{subject} have no threshold")
-                elif count > threshold * (1 + TOLERANCE):
+                elif count - threshold > max(threshold * TOLERANCE, NOISE.get(metric, 0)):
                     messages.append(f"{subject} exceed the threshold of {threshold:,} by more than {TOLERANCE:.0%}")
     return messages

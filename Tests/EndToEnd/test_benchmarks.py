@@ -112,6 +112,15 @@ def test_a_count_fails_above_110_percent_of_its_threshold(count, fails):
     assert failures == ([message] if fails else [])
 
 
+@pytest.mark.parametrize(
+    ("metric", "count", "fails"),
+    [("system_calls", 0.17, False), ("system_calls", 0.19, True), ("allocations", 0.17, True)],
+)
+def test_only_system_calls_have_an_allowance_for_timers(metric, count, fails):
+    measured, thresholds = ({"pipelined": {"follower": {metric: each}}} for each in (count, 0.13))
+    assert len(cost_thresholds.failures(measured, thresholds)) == fails
+
+
 def test_the_committed_thresholds_cover_all_checked_counts():
     thresholds = cost_thresholds.read(cost_thresholds.PATH)
     assert {load: {role: tuple(counts) for role, counts in roles.items()} for load, roles in thresholds.items()} == {
