@@ -68,7 +68,7 @@ class PutStream:
             b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
             + _frame(SETTINGS, 0, 0, struct.pack(">HI", INITIAL_WINDOW_SIZE, LARGEST_WINDOW))
             + _frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", LARGEST_WINDOW - DEFAULT_WINDOW))
-            + _frame(HEADERS, END_HEADERS, STREAM, hpack.Encoder().encode(headers))
+            + _frame(HEADERS, END_HEADERS, STREAM, hpack.Encoder().encode(headers.items()))
         )
         # A FlightDescriptor of the type PATH.
         self._send(flight_data(schema, b"\x08\x01" + _field(3, table.encode())))
@@ -123,9 +123,9 @@ class PutStream:
         elif kind == PING and not flags & ACK:
             self._socket.sendall(_frame(PING, ACK, 0, payload))
         elif kind == HEADERS:
-            headers = dict(self._decoder.decode(payload))
+            headers = dict(self._decoder.decode(payload, raw=True))
             self._is_finished = bool(flags & END_STREAM)
-            if self._is_finished and headers.get("grpc-status") != "0":
+            if self._is_finished and headers.get(b"grpc-status") != b"0":
                 raise ConnectionError(f"do_put failed: {headers}")
         elif kind in (RST_STREAM, GOAWAY):
             raise ConnectionError(f"the node aborted do_put with the HTTP/2 frame {kind}: {payload!r}")
