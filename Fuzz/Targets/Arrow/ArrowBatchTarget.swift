@@ -36,6 +36,7 @@ enum ArrowBatchTarget {
         let schema = ArrowSchema(fields)
         let rowCount = Int(input.number(UInt16.self))
         let (header, body) = encode(fields, rowCount: rowCount, &input)
+        if codec == nil { checkJoining(ArrowBuffer(header), ArrowBuffer(body), schema) }
         do throws(ArrowError) {
             let batch = try ArrowIPC.decodeRecordBatch(
                 header: ArrowBuffer(compressed(header, codec)), body: ArrowBuffer(body),
@@ -45,6 +46,32 @@ enum ArrowBatchTarget {
         } catch {
             return .refused
         }
+    }
+
+    /// One replica may join a message that another decodes, so both must reach the same result.
+    private static func checkJoining(
+        _ header: ArrowBuffer, _ body: ArrowBuffer, _ schema: ArrowSchema
+    ) {
+        guard
+            var joiner = ArrowMessageJoiner(schema: schema, keyColumns: [], expectedMessageCount: 3)
+        else { return }
+        let batch = try? ArrowIPC.decodeRecordBatch(header: header, body: body, schema: schema)
+        let expected: ArrowMessageJoiner.Size? = batch.flatMap {
+            $0.rowCount == 0 ? nil : .init(rowCount: $0.rowCount, byteCount: $0.byteCount)
+        }
+        let bytes = ArrowBuffer(header.bytes + body.bytes)
+        for _ in 0..<3 {
+            precondition(
+                joiner.add(
+                    bytes, header: 0..<header.count, body: header.count..<bytes.count,
+                    if: { _ in true }) == expected,
+                "joining and decoding disagree about a message")
+        }
+        guard let batch, expected != nil else { return }
+        let joined: ArrowRecordBatch = joiner.joined()
+        ArrowChecks.check(schema, [joined])
+        precondition(
+            joined == (try? .concatenate([batch, batch, batch])), "joining has changed the rows")
     }
 
     /// The same metadata, which says besides that the buffers are compressed.
