@@ -67,6 +67,12 @@ package protocol File: AnyObject, Sendable {
     /// written since the last success, and a second try would prove nothing.
     func sync() throws(FileSystemError)
 
+    /// Lets the system reuse the memory that caches synced bytes which are unlikely to be read. It is only advice.
+    func evictFromCache(_ range: Range<UInt64>)
+
+    /// Frees bytes at the end of a file that has no name any more, not even a hard link. Returns whether some are left to be freed.
+    func shrinkIfUnlinked(by byteCount: UInt64) -> Bool
+
     func byteCount() throws(FileSystemError) -> UInt64
 
     /// The file's bytes as they are now. The system reads them from the disk when they are looked at, and
@@ -76,6 +82,12 @@ package protocol File: AnyObject, Sendable {
 
     /// Closes the file; later calls fail. Closing twice is fine.
     func close()
+}
+
+extension File {
+    package func evictFromCache(_ range: Range<UInt64>) {}
+
+    package func shrinkIfUnlinked(by byteCount: UInt64) -> Bool { false }
 }
 
 /// A held lock. Ends with `release()`, or when the last reference goes.

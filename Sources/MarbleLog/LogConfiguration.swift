@@ -18,7 +18,7 @@ package struct LogConfiguration: Sendable, Equatable {
 
     package init(
         directory: String, identity: UInt64 = 0, segmentByteCount: Int = 64 << 20,
-        recordByteCountMax: Int = 65 << 20, bufferByteCountKept: Int = 4 << 20
+        recordByteCountMax: Int = 65 << 20, bufferByteCountKept: Int = 8 << 20
     ) {
         self.directory = directory
         self.identity = identity

@@ -23,13 +23,14 @@ extension ReplicatedLog {
     /// - Parameter covered: for each group, the last entry that a durable snapshot covers. In closed segments, of the
     ///   entries up to there only the headers are looked at: what they carry is checked when they are read.
     /// - Parameter filler: told what to fill with zeros, and stopped when the log is closed.
+    /// - Parameter reclaimer: gets the files of deleted segments.
     /// - Throws: `.damaged` when durable bytes have changed, with the file, the offset and what is
     ///   known of the entry; `.locked`, `.foreignLog`, `.unsupportedVersion`, `.ioFailure`,
     ///   `.noSpace`, `.misuse`.
     package static func open(
         fileSystem: any FileSystem, configuration: LogConfiguration,
         covered: [UInt64: UInt64] = [:],
-        filler: SegmentFiller? = nil
+        filler: SegmentFiller? = nil, reclaimer: SegmentReclaimer? = nil
     ) throws(LogError) -> sending ReplicatedLog {
         try configuration.check()
         let lock: any FileLock
@@ -48,7 +49,7 @@ extension ReplicatedLog {
         ).recover(numbers: names.compactMap(LogFormat.segmentNumber).sorted(), end: end)
         let log = ReplicatedLog(
             fileSystem: fileSystem, configuration: configuration, lock: lock,
-            recovery: recovered.summary, filler: filler)
+            recovery: recovered.summary, filler: filler, reclaimer: reclaimer)
         log.files.end = end
         try log.resume(recovered)
         return log

@@ -86,6 +86,7 @@ extension ReplicatedLog {
             do { try files.adoptSpare(as: segments[position].number) } catch { throw poison(error) }
         }
         segments[position].byteCount = end
+        files.synced(through: end)
         syncCount += 1
         writtenByteCount += UInt64(buffer.byteCount)
         sequence += 1

@@ -51,14 +51,15 @@ package final class ReplicatedLog {
 
     init(
         fileSystem: any FileSystem, configuration: LogConfiguration, lock: any FileLock,
-        recovery: LogRecovery, filler: SegmentFiller?
+        recovery: LogRecovery, filler: SegmentFiller?, reclaimer: SegmentReclaimer?
     ) {
         self.fileSystem = fileSystem
         self.configuration = configuration
         self.lock = lock
         self.recovery = recovery
         files = SegmentFiles(
-            fileSystem: fileSystem, configuration: configuration, filler: filler)
+            fileSystem: fileSystem, configuration: configuration, filler: filler,
+            reclaimer: reclaimer)
         buffer = WriteBuffer(capacityKept: configuration.bufferByteCountKept)
     }
 

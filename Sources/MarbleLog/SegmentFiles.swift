@@ -7,6 +7,7 @@ struct SegmentFiles {
     private let directory: String
     private let segmentByteCount: Int
     private let filler: SegmentFiller?
+    private let reclaimer: SegmentReclaimer?
     private var current: (any File)?
     private var spare: (any File)?
     /// Why there is no spare.
@@ -14,15 +15,22 @@ struct SegmentFiles {
     private var closed: [(number: UInt64, file: any File)] = []
     /// What the directory says of the log's end.
     var end: LogEnd?
+    /// The current segment has left the page cache up to this offset.
+    private var evictedByteCount: Int = 0
 
+    /// The end of the log stays in the page cache for the readers that follow it, such as an archiver.
+    private static let cachedByteCount: Int = 4 << 20
+    private static let evictionByteCount: Int = 2 << 20
     /// Closed segments that are kept open for reading.
     private static let closedCountMax = 32
 
     init(
-        fileSystem: any FileSystem, configuration: LogConfiguration, filler: SegmentFiller?
+        fileSystem: any FileSystem, configuration: LogConfiguration, filler: SegmentFiller?,
+        reclaimer: SegmentReclaimer?
     ) {
         self.fileSystem = fileSystem
         self.filler = filler
+        self.reclaimer = reclaimer
         directory = configuration.directory
         segmentByteCount = configuration.segmentByteCount
     }
@@ -55,6 +63,7 @@ struct SegmentFiles {
             spareFailure = nil
             filler?.setSpare(sparePath, byteCount: segmentByteCount)
         } catch {
+            if reclaimer?.reclaimAll() == true { return try makeSpare() }
             let failure = Self.failure(error)
             spareFailure = failure
             throw failure
@@ -68,6 +77,16 @@ struct SegmentFiles {
         }
         filler?.claim(through: end, isOpeningSegment: isOpeningSegment)
         return file
+    }
+
+    /// The current segment is durable up to an offset. The log is rarely read, so its older pages leave the cache: the next writes
+    /// then reuse that memory, instead of displacing table files or touching pages that a hypervisor must supply first.
+    mutating func synced(through offset: Int) {
+        let end: Int =
+            (offset - Self.cachedByteCount) / Self.evictionByteCount * Self.evictionByteCount
+        guard end > evictedByteCount else { return }
+        current?.evictFromCache(UInt64(evictedByteCount)..<UInt64(end))
+        evictedByteCount = end
     }
 
     /// Reserves more space for the file that the next write goes to.
@@ -93,8 +112,9 @@ struct SegmentFiles {
             // opened.
             spare?.close()
             spare = nil
+            current?.evictFromCache(0..<LogFormat.segmentByteCountLimit)
             current?.close()
-            current = nil
+            (current, evictedByteCount) = (nil, 0)
             try fileSystem.syncDirectory(directory)
             // Opened again, so that errors name the file by the name that it has now.
             current = try open(path(number), .readWrite)
@@ -178,16 +198,26 @@ struct SegmentFiles {
         if let position = closed.firstIndex(where: { $0.number == number }) {
             closed.remove(at: position).file.close()
         }
-        do {
+        // On a full disk, the space is needed now.
+        let file: (any File)? =
+            reclaimer != nil && hasSpare ? try? fileSystem.open(path(number), .readWrite) : nil
+        do throws(FileSystemError) {
             try fileSystem.remove(path(number))
-            try fileSystem.syncDirectory(directory)
+            do throws(FileSystemError) { try fileSystem.syncDirectory(directory) } catch {
+                // The file may have taken the last descriptor.
+                guard error.code == .tooManyOpenFiles, let file else { throw error }
+                file.close()
+                return try fileSystem.syncDirectory(directory)
+            }
         } catch {
             throw LogError(error)
         }
+        if let file { reclaimer?.add(file) }
     }
 
     mutating func closeAll() {
         filler?.stop()
+        _ = reclaimer?.reclaimAll()
         current?.close()
         spare?.close()
         for open in closed { open.file.close() }

@@ -46,10 +46,14 @@ package final class SegmentFiller: Sendable {
         /// The log may have written the current segment up to here.
         var claimed = 0
         var claimedSinceSlice = 0
+        /// How many further calls of `fillSlice` write nothing.
+        var pauseCount: Int = 0
         var slice: Slice?
         var isAsleep = true
         var isStopped = false
     }
+
+    private static let pauseCountMax: Int = 32
 
     private let fileSystem: any FileSystem
     private let limits: Limits
@@ -97,7 +101,11 @@ package final class SegmentFiller: Sendable {
                 state.current = spare
                 state.claimed = 0
             }
-            state.claimedSinceSlice += max(0, end - state.claimed)
+            let byteCount: Int = max(0, end - state.claimed)
+            // A large sync takes several of the filler's intervals, in which the log only seems to be idle.
+            let multiple: Int = byteCount / limits.claimedByteCountMax
+            if multiple > 1 { state.pauseCount = min(4 * multiple, Self.pauseCountMax) }
+            state.claimedSinceSlice += byteCount
             state.claimed = max(state.claimed, end)
             guard let slice = state.slice, slice.file === state.current?.file else { return false }
             return slice.range.lowerBound < end
@@ -173,7 +181,8 @@ package final class SegmentFiller: Sendable {
             state.isAsleep = true
             return nil
         }
-        guard claimed <= limits.claimedByteCountMax else { return nil }
+        state.pauseCount = max(state.pauseCount - 1, 0)
+        guard claimed <= limits.claimedByteCountMax, state.pauseCount == 0 else { return nil }
         state.slice = slice
         return slice
     }

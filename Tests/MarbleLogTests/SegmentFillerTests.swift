@@ -122,6 +122,19 @@ struct SegmentFillerTests {
         #expect(try zeros(fileSystem, "/segment") == [16 << 10..<24 << 10])
     }
 
+    @Test("stays away for several intervals after a large sync")
+    func largeSync() throws {
+        let fileSystem = VirtualFileSystem()
+        try dirtyFile(fileSystem, "/segment")
+        let filler = SegmentFiller(fileSystem: fileSystem, limits: Self.limits()) {}
+        filler.setCurrent("/segment", byteCount: Self.segmentByteCount, claimed: 0)
+        filler.claim(through: 20 << 10, isOpeningSegment: false)
+        for _ in 0..<7 { #expect(filler.fillSlice()) }
+        #expect(try zeros(fileSystem, "/segment") == [])
+        #expect(filler.fillSlice())
+        #expect(try zeros(fileSystem, "/segment") == [24 << 10..<32 << 10])
+    }
+
     private final class Filling: Sendable {
         let isDone = Atomic<Bool>(false)
     }

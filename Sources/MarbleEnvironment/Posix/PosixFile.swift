@@ -94,6 +94,24 @@ final class PosixFile: File {
         #endif
     }
 
+    #if os(Linux)
+        func evictFromCache(_ range: Range<UInt64>) {
+            // A length of zero would mean the rest of the file.
+            guard !range.isEmpty, let descriptor = try? openDescriptor(.sync) else { return }
+            _ = posix_fadvise(
+                descriptor, off_t(clamping: range.lowerBound),
+                off_t(clamping: range.upperBound - range.lowerBound), POSIX_FADV_DONTNEED)
+        }
+    #endif
+
+    func shrinkIfUnlinked(by byteCount: UInt64) -> Bool {
+        var status = stat()
+        guard let descriptor = try? openDescriptor(.truncate), fstat(descriptor, &status) == 0,
+            status.st_nlink == 0, status.st_size > byteCount
+        else { return false }
+        return ftruncate(descriptor, status.st_size - off_t(byteCount)) == 0
+    }
+
     func byteCount() throws(FileSystemError) -> UInt64 {
         let descriptor = try openDescriptor(.byteCount)
         var status = stat()

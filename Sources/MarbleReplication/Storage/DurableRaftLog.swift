@@ -28,20 +28,21 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
     ///   - identity: whose log it is; segments of another identity are refused.
     ///   - covered: for each group, the last entry that a durable snapshot covers. What the entries up to there
     ///     carry is checked when they are read.
-    ///   - fillsSegments: a thread writes zeros ahead of the log, which makes its syncs faster.
+    ///   - fillsSegments: a thread writes zeros ahead of the log, and frees deleted segments, which makes its syncs faster.
     package init(
         fileSystem: any FileSystem, directory: String, identity: UInt64 = 0,
         segmentByteCount: Int = 64 << 20, covered: [RaftGroupID: RaftIndex] = [:],
         fillsSegments: Bool = false
     ) throws(RaftError) {
-        let (filler, zeros) = fillsSegments ? Self.makeFiller(fileSystem) : (nil, nil)
+        let (filler, reclaimer, zeros) =
+            fillsSegments ? Self.makeFiller(fileSystem) : (nil, nil, nil)
         self.zeros = zeros
         do {
             log = try ReplicatedLog.open(
                 fileSystem: fileSystem,
                 configuration: LogConfiguration(
                     directory: directory, identity: identity, segmentByteCount: segmentByteCount),
-                covered: covered, filler: filler)
+                covered: covered, filler: filler, reclaimer: reclaimer)
             cutByteCount = log.recovery.cutByteCount
             log.forgetRecovery()
         } catch {
@@ -79,17 +80,20 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
 
     private static func makeFiller(
         _ fileSystem: any FileSystem
-    ) -> (SegmentFiller, SerialWorker<Void>) {
-        // Weak: the worker holds the filler.
+    ) -> (SegmentFiller, SegmentReclaimer, SerialWorker<Void>) {
+        // Weak: the worker holds the filler and the reclaimer.
         let worker = NIOLockedValueBox(WeakWorker())
-        let filler = SegmentFiller(fileSystem: fileSystem) {
-            worker.withLockedValue { $0.worker }?.submit(())
-        }
+        let wake: @Sendable () -> Void = { worker.withLockedValue { $0.worker }?.submit(()) }
+        let filler = SegmentFiller(fileSystem: fileSystem, wake: wake)
+        let reclaimer = SegmentReclaimer(wake: wake)
         let zeros = SerialWorker<Void>(
             name: "marble-zeros", retryInterval: Self.fillInterval
-        ) { _ in filler.fillSlice() }
+        ) { _ in
+            let hasReclaimed: Bool = reclaimer.reclaimStep()
+            return filler.fillSlice() || hasReclaimed
+        }
         worker.withLockedValue { $0.worker = zeros }
-        return (filler, zeros)
+        return (filler, reclaimer, zeros)
     }
 
     private struct WeakWorker: Sendable {

@@ -13,8 +13,8 @@ package final class LogWriter: Sendable {
 
     /// Writes of more bytes or entries are left to the thread: while it writes and syncs, the loop
     /// takes in what comes after them.
-    private static let promptByteCountMax = 16 << 10
-    private static let promptEntryCountMax = 4
+    private static let promptByteCountMax: Int = 64 << 10
+    private static let promptEntryCountMax: Int = 64
 
     /// - Parameter syncTimer: is told how long each sync took.
     package init(

@@ -186,6 +186,8 @@ final class SnapshotWriter {
             unsyncedByteCount = 0
             try file.sync()
         } catch { throw SnapshotStore.failure(error) }
+        // Most snapshots are replaced without ever being read. The ranges overlap, because only whole pages are evicted.
+        file.evictFromCache(byteCount - min(byteCount, UInt64(4 * Self.syncStep))..<byteCount)
         pause()
     }
 }
