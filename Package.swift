@@ -373,7 +373,8 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleCluster", "MarbleEnvironment",
                 "MarbleFlight", "MarbleProtobuf", "MarbleRaft", "MarbleReplication",
-                "TestCertificates", "TestPorts", lifecycle, locks, logging, nioCore, nioPosix,
+                "TestCertificates", "TestPorts", embedded, lifecycle, locks, logging, nioCore,
+                nioPosix,
             ],
             swiftSettings: testSettings),
         .testTarget(

@@ -8,7 +8,7 @@ extension RaftGroup: LogWriterClient {
         eventLoop.execute {
             guard let driver = self.driver, !self.isStopped else { return }
             driver.logPersisted(sequence: sequence, through: lastIndex, now: Self.now())
-            self.flush()
+            self.takeTurn()
         }
     }
 

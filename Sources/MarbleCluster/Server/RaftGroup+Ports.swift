@@ -26,10 +26,16 @@ extension RaftGroup: RaftDriverPorts {
         guard !hasFailed() else { return }
         if !isShard { metrics.entriesApplied.increment(by: entries.count) }
         // The driver isn't called back from within its call.
-        eventLoop.execute { self.didApply(outcomes) }
+        if isInTurn {
+            promptOutcomes = outcomes
+        } else {
+            eventLoop.execute { self.didApply(outcomes) }
+        }
     }
 
     var snapshotByteCount: Int? { fileStateMachine?.snapshotByteCount }
+
+    var isWritingFiles: Bool { fileStateMachine?.isWritingFiles ?? false }
 
     var skippedShards: ShardSet? { shardedStateMachine?.skippedShards }
 

@@ -63,7 +63,16 @@ final class RaftGroup: @unchecked Sendable {
     private let forwardingStateMachine: (any ForwardingStateMachine)?
     /// Jobs that the apply thread has in hand.
     var applyJobCount = 0
-    static let promptEntryCountMax = 16
+    static let promptEntryCountMax: Int = 128
+    /// The outcomes of entries that were applied on the loop, until the driver has returned and can take them.
+    var promptOutcomes: [ByteBuffer]?
+    /// Whether the current flush is a task of its own, so that no caller is in the middle of something.
+    private(set) var isInTurn = false
+    let proposals = ProposalQueue()
+    /// Kept to reuse its memory.
+    private var takenProposals: [ProposalQueue.Proposal] = []
+    /// Until when queued proposals wait for others.
+    private var proposalDeadline: RaftInstant?
     private static let maintenanceInterval = TimeAmount.seconds(1)
     private var isFlushScheduled = false
     /// Proposals that have come since the last flush.
@@ -76,8 +85,7 @@ final class RaftGroup: @unchecked Sendable {
     private var readCheck: ReadCheck?
     private var maintenance: RepeatedTask?
     var isMaintaining = false
-    private var timer: Scheduled<Void>?
-    private var timerDeadline: RaftInstant?
+    private var timer: DeadlineTimer?
     /// How often in a row a snapshot wasn't installed.
     private var installFailureCount = 0
     var isStopped = false
@@ -133,6 +141,7 @@ final class RaftGroup: @unchecked Sendable {
         if isShard { configuration.core.controlByteCountMax /= 8 }
         driver = RaftDriver(
             configuration: configuration, recovered: recovered, ports: self, now: Self.now())
+        timer = DeadlineTimer(eventLoop: eventLoop) { self.timerFired() }
         loggedMembers = (driver.members.members, recovered.members.isEmpty)
         published.withLockedValue {
             $0.term = recovered.hardState.term
@@ -159,10 +168,11 @@ final class RaftGroup: @unchecked Sendable {
         guard !isStopped else { return }
         isStopped = true
         published.withLockedValue { $0.isStopped = true }
-        timer?.cancel()
+        timer.take()?.stop()
         maintenance?.cancel()
         readCheck?.stop()
         driver?.stop()
+        takeProposals(now: Self.now())
         // A snapshot that is being made may wait for a file, on a full disk for ever.
         fileStateMachine?.close()
         guard !isShard else { return }
@@ -217,6 +227,30 @@ final class RaftGroup: @unchecked Sendable {
         scheduleFlush()
     }
 
+    /// Proposes commands in the order of the calls, from any thread. The owner is never called from within the call.
+    func enqueue(_ proposal: ProposalQueue.Proposal) {
+        guard proposals.append(proposal) else { return }
+        eventLoop.execute {
+            if self.takeProposals(now: Self.now()) { return self.takeTurn() }
+            if let deadline = self.proposalDeadline { self.timer?.wake(by: deadline) }
+        }
+    }
+
+    /// Passes the queued proposals to the driver, unless they should wait for others. Returns whether there were any.
+    @discardableResult
+    private func takeProposals(now: RaftInstant) -> Bool {
+        var taken: [ProposalQueue.Proposal] = exchange(&takenProposals, with: [])
+        proposalDeadline = proposals.take(
+            into: &taken, isRoundOpen: !isStopped && driver?.isRoundOpen == true, now: now)
+        for proposal in taken { propose(proposal, now: now) }
+        defer {
+            taken.removeAll(keepingCapacity: true)
+            takenProposals = taken
+        }
+        return !taken.isEmpty
+    }
+
+    /// Proposes commands without delay.
     func propose(
         _ payloads: [ByteBuffer], owner: any RaftProposalOwner, firstToken: UInt64,
         in sequence: RaftProposalSequence? = nil, haveLinks: Bool = false
@@ -228,20 +262,27 @@ final class RaftGroup: @unchecked Sendable {
                     haveLinks: haveLinks)
             }
         }
-        if !isShard { metrics.proposals.increment(by: payloads.count) }
-        guard let driver, !isStopped else {
-            let tokens = (0..<UInt64(payloads.count)).map { firstToken + $0 }
-            return owner.proposalsFailed(tokens, Self.notRunning)
-        }
-        driver.propose(
-            payloads, owner: owner, firstToken: firstToken, in: sequence, haveLinks: haveLinks,
-            now: Self.now())
+        propose(
+            ProposalQueue.Proposal(
+                payloads: payloads, owner: owner, firstToken: firstToken, sequence: sequence,
+                haveLinks: haveLinks), now: Self.now())
         gatheredProposalCount += payloads.count
         if gatheredProposalCount >= Self.earlyFlushCount, logWriter.isIdle {
             flush()
         } else {
             scheduleFlush()
         }
+    }
+
+    private func propose(_ proposal: ProposalQueue.Proposal, now: RaftInstant) {
+        if !isShard { metrics.proposals.increment(by: proposal.payloads.count) }
+        guard let driver, !isStopped else {
+            let tokens = (0..<UInt64(proposal.payloads.count)).map { proposal.firstToken + $0 }
+            return proposal.owner.proposalsFailed(tokens, Self.notRunning)
+        }
+        driver.propose(
+            proposal.payloads, owner: proposal.owner, firstToken: proposal.firstToken,
+            in: proposal.sequence, haveLinks: proposal.haveLinks, now: now)
     }
 
     func readIndex(_ completion: @escaping @Sendable (Result<RaftIndex, RaftError>) -> Void) {
@@ -263,8 +304,22 @@ final class RaftGroup: @unchecked Sendable {
         isFlushScheduled = true
         eventLoop.execute {
             self.isFlushScheduled = false
-            self.flush()
+            self.takeTurn()
         }
+    }
+
+    /// Flushes from a task of the loop. Unlike `flush`, it may call the owners of proposals.
+    func takeTurn() {
+        guard let driver, !isStopped else { return }
+        if let deadline = proposalDeadline, case let now = Self.now(),
+            !driver.isRoundOpen || deadline <= now
+        {
+            takeProposals(now: now)
+        }
+        isInTurn = true
+        flush()
+        isInTurn = false
+        if let outcomes = promptOutcomes.take() { didApply(outcomes) }
     }
 
     func flush() {
@@ -278,7 +333,7 @@ final class RaftGroup: @unchecked Sendable {
         publishLease(driver.core.leaseEnd)
         publishReads(driver.readProgress)
         // `RaftShards` ticks the leaders of shards together, so that their heartbeats share a packet.
-        if !isShard || driver.core.role != .leader { armTimer(driver.nextDeadline) }
+        if !isShard || driver.core.role != .leader { timer?.wake(by: nextDeadline) }
         if let index = driver.core.contradictedIndex {
             link?.diverged(at: index, from: driver.core)
         }
@@ -321,16 +376,20 @@ final class RaftGroup: @unchecked Sendable {
         published.withLockedValue { $0.reads = progress }
     }
 
-    private func armTimer(_ deadline: RaftInstant) {
-        if let armed = timerDeadline, armed <= deadline { return }
-        timer?.cancel()
-        timerDeadline = deadline
-        timer = eventLoop.scheduleTask(
-            deadline: .uptimeNanoseconds(deadline.nanoseconds)
-        ) {
-            self.timerDeadline = nil
-            self.tick()
+    private var nextDeadline: RaftInstant {
+        let deadline: RaftInstant = driver.nextDeadline
+        return min(deadline, proposalDeadline ?? deadline)
+    }
+
+    private func timerFired() {
+        guard let driver, !isStopped else { return }
+        let (now, deadline) = (Self.now(), nextDeadline)
+        guard deadline <= now else {
+            if !isShard || driver.core.role != .leader { timer?.wake(by: deadline) }
+            return
         }
+        if driver.nextDeadline <= now { driver.tick(now: now) }
+        takeTurn()
     }
 
     /// Lets the driver do what is due.

@@ -135,6 +135,7 @@ final class RaftPeers: @unchecked Sendable {
     private func updateLinks() {
         let estimates = links.estimates
         guard !estimates.isEmpty else { return }
+        group?.proposals.setRoundTrips(estimates.values.map(\.roundTrip))
         inputToAllGroups { driver in
             for (peer, estimate) in estimates { driver.setLink(estimate, to: peer) }
         }

@@ -17,11 +17,15 @@ public import NIOCore
 /// ```
 public final class RaftServer: Sendable {
     /// The parts of a running node.
-    struct Running {
+    final class Running: Sendable {
         let group: RaftGroup
         let shards: RaftShards
         let peers: RaftPeers
         let lock: any FileLock
+
+        init(group: RaftGroup, shards: RaftShards, peers: RaftPeers, lock: any FileLock) {
+            (self.group, self.shards, self.peers, self.lock) = (group, shards, peers, lock)
+        }
     }
 
     enum Phase {
@@ -201,7 +205,9 @@ public final class RaftServer: Sendable {
         guard let group else { throw RaftGroup.notRunning }
         return try await withCheckedThrowingContinuation { continuation in
             let owner = SingleProposal(continuation) { self.naming($0) }
-            group.propose([payload], owner: owner, firstToken: 0)
+            group.enqueue(
+                ProposalQueue.Proposal(
+                    payloads: [payload], owner: owner, firstToken: 0, haveLinks: false))
         }
     }
 
@@ -223,10 +229,10 @@ public final class RaftServer: Sendable {
             Task { owner.proposalsFailed(tokens, RaftGroup.notRunning) }
             return
         }
-        group.eventLoop.execute {
-            group.propose(
-                payloads, owner: owner, firstToken: firstToken, in: sequence, haveLinks: haveLinks)
-        }
+        group.enqueue(
+            ProposalQueue.Proposal(
+                payloads: payloads, owner: owner, firstToken: firstToken, sequence: sequence,
+                haveLinks: haveLinks))
     }
 
     /// A linearizable read barrier on any node (ReadIndex, thesis §6.4). Returns once the state

@@ -84,6 +84,7 @@ struct EntryTail {
         var taken = 0
         var index = first
         let end = min(last + 1, endIndex)
+        output.reserveCapacity(output.count + min(Int(end - first), 1024))
         while index < end {
             let entry = items[Int(index - firstIndex)].entry
             let size = entry.payload.readableBytes

@@ -42,16 +42,20 @@ extension RaftDriver {
 
     /// When a stall will have to be noticed; nil while nothing waits, or it has been noticed.
     var stallDeadline: RaftInstant? {
-        guard !isStalled, let since = [writeWaitsSince, applyWaitsSince].compactMap(\.self).min()
-        else { return nil }
-        return since.advanced(by: stallLimit)
+        isStalled ? nil : waitsSince?.advanced(by: stallLimit)
+    }
+
+    private var waitsSince: RaftInstant? {
+        guard let writeWaitsSince, let applyWaitsSince else {
+            return writeWaitsSince ?? applyWaitsSince
+        }
+        return min(writeWaitsSince, applyWaitsSince)
     }
 
     /// A node that hangs shouldn't lead.
     func noteStall() {
         if applying == nil, applyWaitsSince != nil, isReceivingLinkedEntry { applyWaitsSince = now }
-        let waits = [writeWaitsSince, applyWaitsSince].compactMap(\.self)
-        let hasStalled = waits.contains { $0.advanced(by: stallLimit) <= now }
+        let hasStalled: Bool = waitsSince.map { $0.advanced(by: stallLimit) <= now } ?? false
         guard hasStalled != isStalled else { return }
         isStalled = hasStalled
         updateImpairment()
@@ -109,11 +113,10 @@ extension RaftDriver {
             return
         }
         if route.omitsEntries { return ship([], for: send, through: send.previousIndex) }
-        guard let message = core.appendMessage(for: send, through: last) else { return }
+        guard let message = core.makeAppend(for: send, through: last) else { return }
         switch route.lane {
         case .control:
-            outboxes[send.to]?.messages.append(message)
-            outboxes[send.to]?.entries.append(contentsOf: entries)
+            outboxes.add(message, entries: entries)
         case .bulk:
             if let repeated = route.repeated { repeatOnBulkLane(repeated) }
             // One message per append, so that the peer stores each while the next is in transit.
@@ -255,7 +258,9 @@ extension RaftDriver {
 
     private func handToStateMachine(_ entries: [RaftEntry]) {
         guard let last = entries.last else { return }
-        let commands = entries.filter { $0.kind == .command }
+        let commands: [RaftEntry] =
+            entries.allSatisfy { $0.kind == .command }
+            ? entries : entries.filter { $0.kind == .command }
         // After a restart, entries are applied without being written again.
         noteFreeing(commands)
         applying = (commands, last.index)
@@ -331,10 +336,11 @@ extension RaftDriver {
     // MARK: Full disks
 
     func noteFreeing(_ entries: [RaftEntry]) {
-        let last = entries.last {
-            $0.kind == .command && configuration.spaceEffect($0.payload) == .frees
+        let spaceEffect: @Sendable (ByteBuffer) -> RaftSpaceEffect = configuration.spaceEffect
+        let last: Int? = entries.indices.last {
+            entries[$0].kind == .command && spaceEffect(entries[$0].payload) == .frees
         }
-        if let last { spaceRecovery.noteFreeing(at: last.index) }
+        if let last { spaceRecovery.noteFreeing(at: entries[last].index) }
     }
 
     /// Frees the space of dropped and deleted data on a full disk. To be called once a second.
@@ -384,10 +390,18 @@ extension RaftDriver {
     /// for that, unless the log would get much longer meanwhile.
     private func isWorthIt(namingFiles byteCount: UInt64, entryCount: UInt64) -> Bool {
         let byteCountSmall = configuration.snapshotByteCountSmall
-        return byteCount <= byteCountSmall / 16
-            || byteCountSinceSnapshot >= 2 * byteCount
-            || byteCountSinceSnapshot >= max(byteCount, 2 * configuration.snapshotByteDistance)
+        let distance: UInt64 = configuration.snapshotByteDistance
+        if byteCount <= byteCountSmall / 16 || byteCountSinceSnapshot >= 8 * byteCount
+            || byteCountSinceSnapshot >= max(byteCount, 4 * distance)
+        {
+            return true
+        }
+        let isLarge: Bool =
+            byteCountSinceSnapshot >= 2 * byteCount
+            || byteCountSinceSnapshot >= max(byteCount, 2 * distance)
             || byteCount <= byteCountSmall && entryCount / 10 >= configuration.snapshotDistance
+        // The snapshot would have to wait for those files, and then compete with the next ones for the disk.
+        return isLarge && !ports.isWritingFiles
     }
 
     /// Makes a snapshot however little was applied since the last one, if anything was, and no member is installing

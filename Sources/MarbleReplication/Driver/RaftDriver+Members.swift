@@ -60,9 +60,7 @@ extension RaftDriver {
 
     /// Makes room for messages to a node.
     func open(_ peer: RaftNodeID) {
-        guard peer != core.nodeID, outboxes[peer] == nil else { return }
-        outboxes[peer] = RaftBatch()
-        peers = outboxes.keys.sorted()
+        if peer != core.nodeID { outboxes.open(peer) }
     }
 
     /// Tells the ports of changed members, and forgets those that nobody needs any more.
@@ -71,7 +69,9 @@ extension RaftDriver {
         while memberEntries.count > 1, memberEntries[1].index <= oldestNeeded {
             memberEntries.removeFirst()
         }
+        guard !areMembersUnchanged else { return }
         let isSettled = areMembersSettled
+        areMembersUnchanged = isSettled
         guard members != announcedMembers || isSettled != areAnnouncedMembersSettled else {
             return
         }

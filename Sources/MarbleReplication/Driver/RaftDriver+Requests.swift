@@ -18,6 +18,9 @@ extension RaftDriver {
         owner.proposalsFailed((0..<UInt64(payloads.count)).map { firstToken + $0 }, error)
     }
 
+    /// Whether this node leads, and has entries that aren't committed yet.
+    package var isRoundOpen: Bool { core.role == .leader && core.commitIndex < core.lastIndex }
+
     /// Returns why the commands aren't taken, if they aren't.
     private func take(
         _ payloads: [ByteBuffer], _ owner: any RaftProposalOwner, _ firstToken: UInt64,
@@ -169,9 +172,10 @@ extension RaftDriver {
         core.setLink(estimate, to: peer)
     }
 
-    /// About how many bytes of this leader's log a member has yet to acknowledge.
+    /// About how many bytes of this leader's log a member has yet to acknowledge; unlimited if some have left memory.
     package func unacknowledgedByteCount(of member: RaftNodeID) -> Int {
-        tail.byteCount(after: core.progress(of: member)?.matchIndex ?? 0)
+        let matchIndex: RaftIndex = core.progress(of: member)?.matchIndex ?? 0
+        return matchIndex + 1 < tail.firstIndex ? .max : tail.byteCount(after: matchIndex)
     }
 
     /// Every other member knows this node by its data directory, or not at all: it may vote.

@@ -119,11 +119,13 @@ package final class RaftDriver {
     package private(set) var configuration: Configuration
     var tail: EntryTail
     var output = RaftOutput()
-    var outboxes: [RaftNodeID: RaftBatch] = [:]
+    var outboxes = PeerOutboxes()
     /// Members, and whoever else has called, in a fixed order.
-    var peers: [RaftNodeID] = []
+    var peers: [RaftNodeID] { outboxes.peers }
     /// What the core's memberships were made of: the last one that is applied, and those after it.
-    var memberEntries: [MembersEntry]
+    var memberEntries: [MembersEntry] { didSet { areMembersUnchanged = false } }
+    /// Whether the ports know the members, and these are settled.
+    var areMembersUnchanged = false
     /// The last members that the ports were told of, and whether these were committed.
     var announcedMembers: RaftMembers?
     var areAnnouncedMembersSettled = true
@@ -354,7 +356,9 @@ package final class RaftDriver {
     private func store(_ entries: ArraySlice<RaftEntry>, accepted: ClosedRange<RaftIndex>) {
         proposals.truncated(from: accepted.lowerBound)
         if tail.endIndex != accepted.lowerBound { makeTailEnd(at: accepted.lowerBound) }
-        memberEntries.removeAll { $0.index >= accepted.lowerBound }
+        while memberEntries.last.map({ $0.index >= accepted.lowerBound }) == true {
+            memberEntries.removeLast()
+        }
         for entry in entries where accepted.contains(entry.index) {
             tail.append(entry)
             if entry.hasMembers, let members = RaftMembers(payload: entry.payload) {
@@ -367,18 +371,11 @@ package final class RaftDriver {
     package func flush(now: RaftInstant) {
         self.now = now
         reads.issue(now: now, core: &core)
-        while core.hasOutput {
-            core.takeOutput(into: &output)
-            handleOutput()
-        }
+        while core.takeAnyOutput(into: &output) { handleOutput() }
         releaseMessages()
         announceMembers()
         cutReleasedLog()
-        for peer in peers {
-            guard let batch = outboxes[peer], !batch.messages.isEmpty else { continue }
-            outboxes[peer] = RaftBatch()
-            _ = ports.send(batch, to: peer)
-        }
+        outboxes.drain { batch, peer in _ = ports.send(batch, to: peer) }
         if core.needsSnapshot, applying == nil { makeSnapshot() }
         startApply()
         evictTail()
@@ -394,7 +391,7 @@ package final class RaftDriver {
         }
         if let entry = output.membership { append(members.settled, at: entry) }
         if let persist = output.persist { write(persist) }
-        for message in output.messages { outboxes[message.to]?.messages.append(message) }
+        for message in output.messages { outboxes.add(message) }
         for message in output.messagesAfterPersist {
             waitingMessages.append((lastWriteSequence, message))
         }
@@ -453,13 +450,21 @@ package final class RaftDriver {
         while let first = waitingMessages.first, first.sequence <= persistedSequence {
             waitingMessages.removeFirst()
             let message = first.message.acknowledging(atMost: persistedEntryLimit)
-            outboxes[message.to]?.messages.append(message)
+            outboxes.add(message)
         }
     }
 
     /// What is durable can be read from the log again, for a peer or to be applied.
     private func evictTail() {
         tail.evict(through: core.persistedIndex, byteCountMax: configuration.tailByteCountMax)
+        // Few of the entries that nobody waits for are kept, so that new ones reuse their memory. A shard's wait for the root.
+        let keptByteCount: Int = configuration.tailByteCountMax / 32
+        guard tail.byteCount > keptByteCount + keptByteCount / 16,
+            !configuration.retainsUnreleasedEntries
+        else { return }
+        tail.evict(
+            through: min(core.persistedIndex, appliedIndex, core.leastMatchIndex(of: peers)),
+            byteCountMax: keptByteCount)
     }
 
     static let lostLeadership = RaftError(
@@ -469,6 +474,30 @@ package final class RaftDriver {
         write may or may not take effect, now or later: retry it with a session
         """
     )
+}
+
+/// These are `mutating` only so that the core stays in place. The compiler copies all of it for a call into another module that
+/// borrows a property of a class.
+extension RaftCore {
+    @inline(never)
+    fileprivate mutating func takeAnyOutput(into output: inout RaftOutput) -> Bool {
+        guard hasOutput else { return false }
+        takeOutput(into: &output)
+        return true
+    }
+
+    /// The last entry that all of these peers have; unlimited on a follower.
+    @inline(never)
+    fileprivate mutating func leastMatchIndex(of peers: [RaftNodeID]) -> RaftIndex {
+        var least: RaftIndex = .max
+        for peer in peers { least = min(least, progress(of: peer)?.matchIndex ?? .max) }
+        return least
+    }
+
+    @inline(never)
+    mutating func makeAppend(for send: RaftSend, through last: RaftIndex) -> RaftMessage? {
+        appendMessage(for: send, through: last)
+    }
 }
 
 extension RaftMessage {

@@ -64,6 +64,8 @@ package protocol RaftDriverPorts: AnyObject {
     func apply(_ entries: [RaftEntry], through: RaftIndex)
     /// About how many bytes a snapshot would have that is made now; nil if only the last one's can tell.
     var snapshotByteCount: Int? { get }
+    /// `RaftFileStateMachine.isWritingFiles`.
+    var isWritingFiles: Bool { get }
     /// `RaftShardedStateMachine.skippedShards`; nil for any other state machine.
     var skippedShards: ShardSet? { get }
     /// Capture the state machine at its applied index (= `index`) and make it durable; answered by
@@ -83,6 +85,7 @@ package protocol RaftDriverPorts: AnyObject {
 
 extension RaftDriverPorts {
     package var snapshotByteCount: Int? { nil }
+    package var isWritingFiles: Bool { false }
     package var skippedShards: ShardSet? { nil }
 
     package func makeCheckpoint(_ checkpoint: RaftCheckpoint) {}

@@ -18,7 +18,7 @@ package struct RaftLink: Sendable, Equatable {
 
     /// The shard that an attachment is the placeholder for; nil if it is an entry.
     package static func shard(ofPlaceholder attachment: ByteBuffer) -> Int? {
-        attachment.readableBytes == 1 ? attachment.readableBytesView.first.map(Int.init) : nil
+        attachment.withUnsafeReadableBytes { $0.count == 1 ? Int($0[0]) : nil }
     }
 }
 
@@ -61,26 +61,30 @@ package struct RaftLinks: Sendable, Equatable {
 
     /// Separates a payload into its command and its trailer; nil if it has no valid trailer.
     package static func split(_ payload: ByteBuffer) -> (command: ByteBuffer, trailer: RaftLinks)? {
-        var rest = payload
-        guard rest.readableBytes >= endByteCount,
-            var end = rest.getSlice(at: rest.writerIndex - endByteCount, length: endByteCount),
-            let (rootTerm, count, code) = end.readMultipleIntegers(
-                endianness: .little, as: (UInt64, UInt32, UInt32).self),
-            let kind = Kind(rawValue: code),
-            Int(count) <= (rest.readableBytes - endByteCount) / linkByteCount,
-            let command = rest.readSlice(
-                length: rest.readableBytes - endByteCount - Int(count) * linkByteCount)
+        let trailer: RaftLinks? = payload.withUnsafeReadableBytes(trailer(of:))
+        guard let trailer else { return nil }
+        var command: ByteBuffer = payload
+        command.moveWriterIndex(
+            to: payload.writerIndex - endByteCount - trailer.links.count * linkByteCount)
+        return (command, trailer)
+    }
+
+    private static func trailer(of bytes: UnsafeRawBufferPointer) -> RaftLinks? {
+        func number(at offset: Int) -> UInt64 {
+            UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+        }
+        let end: Int = bytes.count - endByteCount
+        guard end >= 0, let kind = Kind(rawValue: UInt32(number(at: end + 8) >> 32)),
+            case let count = Int(number(at: end + 8) & 0xFFFF_FFFF), count <= end / linkByteCount
         else { return nil }
         var links: [RaftLink] = []
-        links.reserveCapacity(Int(count))
-        for _ in 0..<count {
-            guard
-                let (shard, index, term) = rest.readMultipleIntegers(
-                    endianness: .little, as: (UInt64, UInt64, UInt64).self),
-                shard < ShardPool.countMax
-            else { return nil }
-            links.append(RaftLink(shard: Int(shard), index: index, term: term))
+        links.reserveCapacity(count)
+        for start in stride(from: end - count * linkByteCount, to: end, by: linkByteCount) {
+            guard case let shard = number(at: start), shard < ShardPool.countMax else { return nil }
+            links.append(
+                RaftLink(
+                    shard: Int(shard), index: number(at: start + 8), term: number(at: start + 16)))
         }
-        return (command, RaftLinks(kind, rootTerm: rootTerm, links: links))
+        return RaftLinks(kind, rootTerm: number(at: end), links: links)
     }
 }

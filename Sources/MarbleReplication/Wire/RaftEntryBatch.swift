@@ -23,7 +23,7 @@ package enum RaftEntryBatch {
         let payloadByteCount = entries.reduce(0) { $0 + $1.payload.readableBytes }
         let headerByteCount = RecordBatchHeaderEncoder.byteCount(
             nodeCount: 5, bufferCount: bufferCount)
-        var header = ByteBuffer()
+        var header = ByteBufferAllocator().buffer(capacity: headerByteCount)
         var bodyByteCount = 0
         header.writeWithUnsafeMutableBytes(minimumWritableBytes: headerByteCount) { target in
             var encoder = RecordBatchHeaderEncoder(
@@ -41,19 +41,30 @@ package enum RaftEntryBatch {
             return headerByteCount
         }
         var body = ByteBufferAllocator().buffer(capacity: bodyByteCount)
-        for _ in entries { body.writeInteger(group, endianness: .little) }
-        for entry in entries { body.writeInteger(entry.index, endianness: .little) }
-        for entry in entries { body.writeInteger(entry.term, endianness: .little) }
-        for entry in entries { body.writeInteger(entry.kindCode) }
-        body.writeRepeatingByte(0, count: padding(after: count))
-        var offset: Int64 = 0
-        body.writeInteger(offset, endianness: .little)
-        for entry in entries {
-            offset += Int64(entry.payload.readableBytes)
-            body.writeInteger(offset, endianness: .little)
+        body.writeWithUnsafeMutableBytes(minimumWritableBytes: bodyByteCount) { target in
+            let kinds: Int = 24 * count
+            let offsets: Int = kinds + count + padding(after: count)
+            let values: Int = offsets + 8 * (count + 1)
+            func store(_ number: UInt64, at position: Int) {
+                target.storeBytes(of: number.littleEndian, toByteOffset: position, as: UInt64.self)
+            }
+            target[kinds + count..<offsets + 8].initializeMemory(as: UInt8.self, repeating: 0)
+            var end: Int = values
+            for row in entries.indices {
+                store(group, at: 8 * row)
+                store(entries[row].index, at: 8 * (count + row))
+                store(entries[row].term, at: 8 * (2 * count + row))
+                target[kinds + row] = entries[row].kindCode
+                entries[row].payload.withUnsafeReadableBytes { payload in
+                    UnsafeMutableRawBufferPointer(rebasing: target[end..<end + payload.count])
+                        .copyMemory(from: payload)
+                    end += payload.count
+                }
+                store(UInt64(end - values), at: offsets + 8 * (row + 1))
+            }
+            target[end..<bodyByteCount].initializeMemory(as: UInt8.self, repeating: 0)
+            return bodyByteCount
         }
-        for entry in entries { body.writeImmutableBuffer(entry.payload) }
-        body.writeRepeatingByte(0, count: padding(after: payloadByteCount))
         return (header, body)
     }
 
@@ -80,12 +91,13 @@ package enum RaftEntryBatch {
         let count = batch.rowCount
         guard count > 0 else { return [] }
         let columns = batch.columns
-        let offsets = columns[4].offsets
+        let (groups, indexes, terms) = (columns[0].values, columns[1].values, columns[2].values)
+        let (kinds, offsets) = (columns[3].values, columns[4].offsets)
         let valuesStart = body.offset(of: columns[4].values)
         var entries: [RaftEntry] = []
         entries.reserveCapacity(count)
         for row in 0..<count {
-            let kindCode = columns[3].values.load(UInt8.self, at: row)
+            let kindCode = kinds.load(UInt8.self, at: row)
             let start = Int(offsets.load(Int64.self, at: row))
             let end = Int(offsets.load(Int64.self, at: row + 1))
             guard
@@ -96,10 +108,10 @@ package enum RaftEntryBatch {
                     .malformed, "a Raft entry's payload extends beyond its message")
             }
             let entry = RaftEntry(
-                index: columns[1].values.load(UInt64.self, at: row),
-                term: columns[2].values.load(UInt64.self, at: row), kindCode: kindCode,
+                index: indexes.load(UInt64.self, at: row),
+                term: terms.load(UInt64.self, at: row), kindCode: kindCode,
                 payload: payload)
-            guard let entry, columns[0].values.load(UInt64.self, at: row) == group else {
+            guard let entry, groups.load(UInt64.self, at: row) == group else {
                 throw RaftError(
                     .malformed,
                     """

@@ -16,12 +16,32 @@ package struct RaftEnvelope: Sendable {
     // MARK: Encoding
 
     package func encoded() -> ByteBuffer {
-        var writer = ProtobufWriter()
-        if let hello { writer.message(1, Self.encode(hello)) }
-        writer.unsigned(2, group)
-        for message in messages { writer.message(3, Self.encode(message)) }
-        if let foreign { writer.message(4, foreign) }
-        return writer.buffer
+        let greeting: ByteBuffer? = hello.map(Self.encode)
+        let byteCountMax: Int =
+            3 * Self.fieldByteCountMax + (greeting?.readableBytes ?? 0)
+            + (foreign?.readableBytes ?? 0) + messages.reduce(0) { $0 + Self.byteCountMax(of: $1) }
+        var buffer = ByteBufferAllocator().buffer(capacity: byteCountMax)
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: byteCountMax) { bytes in
+            var writer = ProtobufFieldWriter(bytes)
+            if let greeting { writer.field(1, greeting) }
+            writer.unsigned(2, group)
+            for message in messages {
+                writer.message(3, byteCountMax: Self.byteCountMax(of: message)) {
+                    Self.encode(message, to: &$0)
+                }
+            }
+            if let foreign { writer.field(4, foreign) }
+            return writer.byteCount
+        }
+        return buffer
+    }
+
+    /// A key of up to two bytes, and a number or a length.
+    private static let fieldByteCountMax: Int = 2 + ProtobufFieldWriter.varintByteCountMax
+
+    private static func byteCountMax(of message: RaftMessage) -> Int {
+        guard case .appendRequest(let append) = message.body else { return 21 * fieldByteCountMax }
+        return (21 + 3 * append.termRuns.count) * fieldByteCountMax
     }
 
     private static func encode(_ hello: RaftHello) -> ByteBuffer {
@@ -61,9 +81,8 @@ package struct RaftEnvelope: Sendable {
         return writer.buffer
     }
 
-    private static func encode(_ message: RaftMessage) -> ByteBuffer {
+    private static func encode(_ message: RaftMessage, to writer: inout ProtobufFieldWriter) {
         let fields = RaftMessageFields(message.body)
-        var writer = ProtobufWriter()
         writer.unsigned(1, fields.kind.rawValue)
         writer.unsigned(2, message.from)
         writer.unsigned(3, message.to)
@@ -78,10 +97,10 @@ package struct RaftEnvelope: Sendable {
         writer.unsigned(12, fields.flag ? 1 : 0)
         writer.unsigned(13, fields.isCounted ? 1 : 0)
         for run in fields.termRuns {
-            var item = ProtobufWriter()
-            item.unsigned(1, run.firstIndex)
-            item.unsigned(2, run.term)
-            writer.message(14, item.buffer)
+            writer.message(14, byteCountMax: 2 * fieldByteCountMax) { item in
+                item.unsigned(1, run.firstIndex)
+                item.unsigned(2, run.term)
+            }
         }
         writer.unsigned(15, message.isImpaired ? 1 : 0)
         writer.unsigned(16, message.releasedIndex)
@@ -89,7 +108,6 @@ package struct RaftEnvelope: Sendable {
         writer.unsigned(18, message.readEvidence.isCounted ? 1 : 0)
         writer.unsigned(19, message.readEvidence.isPoll ? 1 : 0)
         writer.unsigned(20, message.readEvidence.commitIndex)
-        return writer.buffer
     }
 
     // MARK: Decoding

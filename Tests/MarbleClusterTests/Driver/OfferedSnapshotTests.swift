@@ -16,6 +16,7 @@ struct OfferedSnapshotTests {
         var snapshots: [RaftIndex] = []
         var compactedThrough: RaftIndex = 0
         var snapshotByteCount: Int?
+        var isWritingFiles = false
 
         func write(_ write: RaftLogWrite) {
             writes.append(write)
@@ -238,6 +239,18 @@ struct OfferedSnapshotTests {
         leader.ports.snapshotByteCount = 0
         leader.write(count: 1)
         #expect(leader.ports.compactedThrough >= 30)
+    }
+
+    @Test func `a large snapshot is postponed while files are being written, but not for ever`() {
+        let leader = Leader {
+            $0.snapshotByteCountSmall = 1600
+            $0.snapshotByteDistance = 3000
+        }
+        (leader.ports.snapshotByteCount, leader.ports.isWritingFiles) = (5000, true)
+        leader.write(count: 115)
+        #expect(leader.ports.compactedThrough == 0)
+        leader.write(count: 6)
+        #expect(leader.ports.compactedThrough >= 115)
     }
 
     @Test func `a snapshot doesn't wait for files while the log gets much longer`() {
