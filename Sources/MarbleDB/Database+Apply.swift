@@ -18,14 +18,28 @@ extension Database {
             capacity: entries.count * AppliedOutcome.fixedByteCount)
         var ends: [Int] = []
         ends.reserveCapacity(entries.count)
-        for entry in entries {
+        let joiner = UpsertJoiner(
+            catalog: catalog, storage: storage, rows: rows, sequencer: sequencer,
+            changeFeed: changeFeed)
+        while ends.count < entries.count {
+            let entry: RaftEntry = entries[ends.count]
             precondition(
                 entry.index > lastApplied,
                 "entry \(entry.index) was applied before; the last one was \(lastApplied)")
-            watches.willApply(entry, after: lastApplied, catalog: catalog)
-            if entry.kind == .command { apply(entry).write(to: &buffer) }
-            ends.append(buffer.writerIndex)
-            setLastApplied(entry.index)
+            // A watch needs the state before each entry.
+            let joined: [JoinedChanges.Entry] =
+                watches.isEmpty ? joiner.apply(entries[ends.count...]) : []
+            for change in joined {
+                AppliedOutcome(index: change.index, term: entry.term, rowCount: change.rows.count)
+                    .write(to: &buffer)
+                ends.append(buffer.writerIndex)
+            }
+            if joined.isEmpty {
+                watches.willApply(entry, after: lastApplied, catalog: catalog)
+                if entry.kind == .command { apply(entry).write(to: &buffer) }
+                ends.append(buffer.writerIndex)
+            }
+            setLastApplied(joined.last?.index ?? entry.index)
         }
         if failure == nil { changeFeed.publish(through: lastApplied) }
         pins.releaseExpired()

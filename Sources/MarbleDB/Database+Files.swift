@@ -52,7 +52,11 @@ extension Database: RaftFileStateMachine {
     package var memoryLimit: Int { memoryBudget.load(ordering: .relaxed) }
 
     package static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect {
-        switch CommandFormat.operation(of: Verdict.command(in: command)) {
+        var operation: CommandOperation? = CommandFormat.operation(of: command)
+        if operation == .checked {
+            operation = CommandFormat.operation(of: Verdict.command(in: command))
+        }
+        switch operation {
         case .delete, .dropTable, .truncateTable, .compactTable, .compactUnkeyedTable: return .frees
         case .pin, .unpin, .adoptShards: return .neutral
         case .transaction:

@@ -41,6 +41,30 @@ package struct ProtobufFieldWriter {
         byte(UInt8(truncatingIfNeeded: rest))
     }
 
+    /// A varint field; zero is left out.
+    @inlinable
+    package mutating func unsigned(_ number: UInt64, _ value: UInt64) {
+        guard value != 0 else { return }
+        varint(number << 3)
+        varint(value)
+    }
+
+    /// A nested message, whose fields `body` writes.
+    @inlinable
+    package mutating func message(
+        _ number: UInt64, byteCountMax: Int, _ body: (inout ProtobufFieldWriter) -> Void
+    ) {
+        withUnsafeTemporaryAllocation(byteCount: byteCountMax, alignment: 1) { space in
+            var nested = ProtobufFieldWriter(space)
+            body(&nested)
+            fieldPrefix(number, byteCount: nested.offset)
+            precondition(bytes.count - offset >= nested.offset)
+            UnsafeMutableRawBufferPointer(rebasing: bytes[offset...])
+                .copyMemory(from: UnsafeRawBufferPointer(rebasing: space[..<nested.offset]))
+            offset += nested.offset
+        }
+    }
+
     /// The key and length of a length-delimited field.
     @inlinable
     package mutating func fieldPrefix(_ number: UInt64, byteCount: Int) {

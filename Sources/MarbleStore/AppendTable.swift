@@ -23,6 +23,9 @@ package final class AppendTable: ShardStore {
     private let staged = Mutex<[RowChunk]>([])
 
     package init(schema: ArrowSchema, configuration: StoreConfiguration) {
+        var configuration: StoreConfiguration = configuration
+        // A merge delays commits by the time that it copies, and larger chunks gain nothing without a key.
+        configuration.fullChunkByteCount = min(configuration.fullChunkByteCount, 512 << 10)
         self.schema = schema
         self.configuration = configuration
     }
@@ -46,6 +49,11 @@ package final class AppendTable: ShardStore {
         noteChange(rowCount: batch.rowCount, byteCount: append(batch, version: version))
     }
 
+    package func upsert(_ joined: JoinedRows) {
+        _ = append(joined.rows, version: joined.version)
+        noteChange(rowCount: joined.rows.rowCount, byteCount: joined.byteCount)
+    }
+
     package func restore(_ batch: ArrowRecordBatch, version: UInt64) {
         _ = append(batch, version: version)
     }
@@ -61,7 +69,7 @@ package final class AppendTable: ShardStore {
         // What came before lies before: it must be merged now if this chunk ends its waiting.
         if level != .incoming { mergeIncoming() }
         if level == .full { mergeSmall() }
-        let (incoming, small) = content.withLock { content in
+        let incoming: ChunkWeight = content.withLock { content in
             let chunk = RowChunk(rows, level: level)
             content.capture.chunks.append(chunk)
             content.capture.rowCount += batch.rowCount
@@ -71,10 +79,10 @@ package final class AppendTable: ShardStore {
             case .small: content.small.add(chunk)
             case .full, .sealed: content.smallStart += 1
             }
-            return (content.incoming, content.small)
+            return content.incoming
         }
         if configuration.isDue(incoming: incoming) { mergeIncoming() }
-        if configuration.isDue(small: small) { mergeSmall() }
+        if configuration.isDue(small: content.withLock { $0.small }) { mergeSmall() }
         return rows.byteCount
     }
 

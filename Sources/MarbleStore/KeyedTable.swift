@@ -76,6 +76,14 @@ package final class KeyedTable: ShardStore, @unchecked Sendable {
     }
 
     package func upsert(_ batch: ArrowRecordBatch, version: UInt64) {
+        upsert(batch, countedByteCount: batch.byteCount, version: version)
+    }
+
+    package func upsert(_ joined: JoinedRows) {
+        upsert(joined.rows, countedByteCount: joined.byteCount, version: joined.version)
+    }
+
+    private func upsert(_ batch: ArrowRecordBatch, countedByteCount: Int, version: UInt64) {
         tidyUp()
         guard batch.rowCount > 0 else { return content.withLock { $0.version = version } }
         let byteCount = batch.byteCount
@@ -100,7 +108,7 @@ package final class KeyedTable: ShardStore, @unchecked Sendable {
         }
         _ = publish(sorted, batchKeys, at: place, version: version)
         // As the batch came: all nodes seal at the same entry, also those that don't sort.
-        noteChange(rowCount: batch.rowCount, byteCount: byteCount)
+        noteChange(rowCount: batch.rowCount, byteCount: countedByteCount)
     }
 
     /// Whether a batch becomes a full chunk, and its keys ascend and all come behind those that the memory has.

@@ -72,6 +72,9 @@ package protocol TableStore: AnyObject, Sendable {
 
 /// A store with one memtable and one set of files: an ordinary table, or a shard of a partitioned one.
 package protocol ShardStore: TableStore {
+    /// Has the same effect as an `upsert` of each of the batches that were joined.
+    func upsert(_ joined: JoinedRows)
+
     /// Takes over a run of a snapshot, in the order of the snapshot. Before any other change.
     func restore(_ run: StoredRun) throws(StoreError)
 
@@ -81,6 +84,23 @@ package protocol ShardStore: TableStore {
 
     /// Takes over what a snapshot says of `changes`, after its rows.
     func restore(_ changes: UnsealedChanges)
+}
+
+/// The rows of several upserts to one shard, or to an ordinary table.
+package struct JoinedRows: Sendable {
+    package var shard: Int
+    package var rows: ArrowRecordBatch
+    /// The sum of the batches' own sizes, which is what counts towards the next seal.
+    package var byteCount: Int
+    /// The log index of the last upsert.
+    package var version: UInt64
+
+    package init(shard: Int, rows: ArrowRecordBatch, byteCount: Int, version: UInt64) {
+        self.shard = shard
+        self.rows = rows
+        self.byteCount = byteCount
+        self.version = version
+    }
 }
 
 /// What becomes of rows that are staged.

@@ -142,6 +142,18 @@ def test_a_large_batch_is_seen_whole_or_not_at_all(cluster, table, key):
         assert read(node, table).num_rows == 3 * batch.num_rows
 
 
+def test_a_refusal_directly_after_a_large_batch_is_reported(cluster, table):
+    large = blobs(18)
+    create_table(cluster.leader(), table, large.schema, ["id"])
+    # The last part of the large batch and the insert are usually applied together.
+    for _ in range(4):
+        with connected(cluster.leader()) as client, pytest.raises(REFUSED, match="exists already"):
+            writer, _ = client.do_put(flight.FlightDescriptor.for_path(table), large.schema, TIMEOUT)
+            writer.write_batch(large)
+            writer.write_with_metadata(large.slice(0, 1), b'{"operation": "insert"}')
+            writer.close()
+
+
 def kill_while_growing(node, byte_count, writer):
     """Kills a node once so much more is on its disk, or the writer has ended."""
     before = node.stored_bytes()

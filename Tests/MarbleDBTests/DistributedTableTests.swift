@@ -437,6 +437,73 @@ import Testing
         #expect(try !hasPart(keeping: []))
     }
 
+    @Test(arguments: [["id"], []], [false, true])
+    func `small writes have the same effect when they are applied together`(
+        key: [String], isDistributed: Bool
+    ) throws {
+        let (single, joined) = try (
+            Cluster(partitionBy: key.first ?? "*", key: key),
+            Cluster(partitionBy: key.first ?? "*", key: key)
+        )
+        if isDistributed { for cluster in [single, joined] { try cluster.distribute() } }
+        var random = SeededGenerator(seed: 5)
+        let writer = try single.writer(single.any)
+        var index: UInt64 = 10
+        for round in 0..<12 {
+            if round == 6, isDistributed {
+                for cluster in [single, joined] {
+                    cluster.nodes[3].database.localShards.beginFetch(of: 0)
+                }
+            }
+            let records = try (0..<40).map { _ in
+                let ids = (0...random.next() % 8 / 6).map { _ in Int(random.next() % 200) }
+                let (header, body) = DatabaseFixtures.message(
+                    DatabaseFixtures.batch(Self.rows(ids, price: Double(round))))
+                return try writer.pieces(
+                    dataHeader: header, dataBody: body, appMetadata: ByteBuffer(), streamID: 1,
+                    seed: random.next())!
+            }
+            for (one, other) in zip(single.nodes.map(\.database!), joined.nodes.map(\.database!)) {
+                let skipped = one.skippedShards ?? []
+                let entries = zip(index..., records).map { index, record in
+                    var entry = RaftEntry(
+                        index: index, term: 1, kind: .command, payload: record.command)
+                    entry.attachments = record.pieces.map {
+                        skipped[$0.shard]
+                            ? RaftLink(shard: $0.shard, index: 1, term: 1).placeholder : $0.payload
+                    }
+                    return entry
+                }
+                #expect(other.apply(entries) == entries.flatMap { one.apply([$0]) })
+                #expect(try Self.state(of: other) == Self.state(of: one))
+            }
+            index += 40
+        }
+        for (one, other) in zip(single.nodes, joined.nodes) {
+            for node in [one, other] { node.finishJobs() }
+            for node in [one, other] { node.database.storage.placeFiles() }
+            #expect(
+                one.database.storage.tableFiles.map(\.file.name)
+                    == other.database.storage.tableFiles.map(\.file.name))
+        }
+        #expect(!joined.any.storage.tableFiles.isEmpty)
+    }
+
+    /// What a node has of the table: its counters, its rows by shard, and its changes.
+    private static func state(of database: Database) throws -> [String] {
+        let table = try database.catalog.find("t")
+        let shards = try #require(table.store.capture().shards)
+        let changes = try #require(database.changeFeed.changes(of: table.writeID, after: 9))
+        return [
+            "\(shards.ledger as Any) \(shards.changes) \(database.storage.memtableByteCount)",
+            "\(shards.captures.map(\.rowCount)) \(shards.captures.map(\.version))",
+        ]
+            + changes.map {
+                "\($0.index) \($0.byteCount) \($0.batchShards) \($0.missingShards) \($0.shardCount) "
+                    + "\($0.batches.map { DatabaseFixtures.rows($0).map(\.id) })"
+            }
+    }
+
     @Test func `a stream that is open across a snapshot follows a later split`() throws {
         let cluster = try Cluster()
         try cluster.distribute()

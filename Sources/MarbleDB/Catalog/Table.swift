@@ -26,6 +26,8 @@ final class Table: Sendable {
     let store: any TableStore
     /// The store, if the table is partitioned.
     let partitioned: PartitionedTable?
+    /// The store, if it isn't.
+    let ordinary: (any ShardStore)?
 
     var partitioning: Partitioning? { partitioned?.partitioning }
 
@@ -74,6 +76,7 @@ final class Table: Sendable {
         self.writeID = writeID
         self.store = store
         partitioned = store as? PartitionedTable
+        ordinary = store as? any ShardStore
         self.formerColumns = formerColumns
         name = definition.name
         schema = definition.schema

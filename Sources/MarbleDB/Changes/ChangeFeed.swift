@@ -47,6 +47,9 @@ final class ChangeFeed: Sendable {
     /// What subscribers haven't taken yet may have so many times the memory of other changes.
     private static let unreadFactor = 4
 
+    /// Changes are discarded in about this many steps per turnover of the budget.
+    private static let stepCount: Int = 64
+
     private let state: Mutex<State>
 
     /// - Parameter byteCountMax: about how much memory all changes together may take that no subscriber waits for.
@@ -62,6 +65,14 @@ final class ChangeFeed: Sendable {
     // MARK: Applying
 
     func add(_ change: TableChange, to tableID: UInt64) {
+        add(record: ChangeHistory.Record(change), to: tableID)
+    }
+
+    func add(_ changes: JoinedChanges, to tableID: UInt64) {
+        add(record: ChangeHistory.Record(changes), to: tableID)
+    }
+
+    private func add(record change: ChangeHistory.Record, to tableID: UInt64) {
         state.withLock { state in
             state.histories[tableID, default: ChangeHistory(after: state.begin)].append(change)
             state.byteCount += change.byteCount
@@ -70,8 +81,8 @@ final class ChangeFeed: Sendable {
         }
     }
 
-    /// The table with the most loses half of it, so that one which is written all the time doesn't drive out what others
-    /// have. Its subscribers may still take what they haven't yet, as long as that isn't too much; the last entry in
+    /// The table with the most loses its oldest changes, so that one which is written all the time doesn't drive out what
+    /// others have. The steps are small, because freeing delays commits. Its subscribers may still take what they haven't yet, as long as that isn't too much; the last entry in
     /// any case, or nobody could follow a table that is written in large batches.
     private static func shrink(_ state: inout State) {
         // Its ID alone: were its changes held here too, removing some would copy them all.
@@ -86,18 +97,20 @@ final class ChangeFeed: Sendable {
         }
         state.holds = state.holds.filter { $0.value.expiration > .now }
         let held = state.holds.values.compactMap { $0.indexes[largest] }.min()
+        let step: Int = state.byteCountMax / stepCount
         state.histories[largest]?.shrink(
-            to: before / 2, keepingAfter: min(lastRemovable, held ?? .max))
+            to: max(before / 2, before - (state.byteCount - state.byteCountMax) - step),
+            keepingAfter: min(lastRemovable, held ?? .max))
         if held != nil, state.byteCount / unreadFactor > state.byteCountMax,
             let indexBeforeLast = state.histories[largest]?.indexBeforeLast
         {
-            // A hold trails its subscribers. Halving could discard what one that keeps up is about to fetch.
+            // A hold trails its subscribers. Discarding more could remove what one that keeps up is about to fetch.
             let excess = state.byteCount - state.byteCountMax * unreadFactor
             state.histories[largest]?.shrink(to: before - excess, keepingAfter: indexBeforeLast)
         }
         state.byteCount -= before - (state.histories[largest]?.byteCount ?? 0)
         // Looking again at each change would take long where there are many tables.
-        state.shrinksAt = max(state.byteCountMax, state.byteCount + state.byteCountMax / 8)
+        state.shrinksAt = max(state.byteCountMax, state.byteCount + step)
     }
 
     /// Shows the changes of all entries up to this one.

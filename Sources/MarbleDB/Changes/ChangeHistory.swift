@@ -24,6 +24,11 @@ struct TableChange: Sendable {
     var missingShards: ShardSet = []
     /// How many shards the table had; 0 if every node has the whole change.
     var shardCount = 0
+
+    /// What the objects around the values of a change take.
+    static func overhead(batchCount: Int, of table: Table) -> Int {
+        256 * (1 + batchCount * table.schema.fields.count)
+    }
 }
 
 /// The newest changes of a table with the same columns, as far back as they are kept.
@@ -35,12 +40,35 @@ struct ChangeHistory {
         var end: RaftIndex
     }
 
+    /// What is kept, and discarded, as a whole.
+    struct Record {
+        enum Content {
+            case single(TableChange)
+            case joined(JoinedChanges)
+        }
+
+        let content: Content
+        /// Of the last change.
+        let index: RaftIndex
+        let byteCount: Int
+
+        init(_ change: TableChange) {
+            (content, index, byteCount) = (.single(change), change.index, change.byteCount)
+        }
+
+        init(_ changes: JoinedChanges) {
+            content = .joined(changes)
+            index = changes.entries[changes.entries.count - 1].index
+            byteCount = changes.entries.reduce(0) { $0 + $1.byteCount }
+        }
+    }
+
     /// Nil for the columns that the table has.
     var former: Former?
     /// The IDs of the histories with the table's former columns, the oldest first.
     var predecessors: [UInt64] = []
 
-    private var changes = CircularBuffer<TableChange>()
+    private var changes = CircularBuffer<Record>()
     /// All changes after this entry are here.
     private(set) var begin: RaftIndex
     /// Whether all changes are here that the table ever had.
@@ -53,7 +81,7 @@ struct ChangeHistory {
         self.isWhole = isWhole
     }
 
-    mutating func append(_ change: TableChange) {
+    mutating func append(_ change: Record) {
         byteCount += change.byteCount
         changes.append(change)
     }
@@ -87,17 +115,29 @@ struct ChangeHistory {
         }
         var found: [TableChange] = []
         var byteCount = 0
-        while low < changes.count, self[low].index <= end {
-            let change = self[low]
-            if byteCount >= limit, change.index != found.last?.index { return (found, false) }
-            found.append(change)
-            byteCount += change.byteCount
-            low += 1
+        func isFull(before next: RaftIndex) -> Bool {
+            byteCount >= limit && next != found.last?.index
+        }
+        for position in low..<changes.count {
+            switch self[position].content {
+            case .single(let change):
+                guard change.index <= end else { return (found, true) }
+                if isFull(before: change.index) { return (found, false) }
+                found.append(change)
+                byteCount += change.byteCount
+            case .joined(let joined):
+                for entry in joined.entries where entry.index > index {
+                    guard entry.index <= end else { return (found, true) }
+                    if isFull(before: entry.index) { return (found, false) }
+                    found.append(joined.change(entry))
+                    byteCount += entry.byteCount
+                }
+            }
         }
         return (found, true)
     }
 
-    private subscript(_ position: Int) -> TableChange {
+    private subscript(_ position: Int) -> Record {
         changes[changes.index(changes.startIndex, offsetBy: position)]
     }
 }

@@ -160,6 +160,16 @@ enum CommandDecoder {
             tableIDs: (0..<Int(count)).map { load(bytes, tablesStart + 8 * $0, as: UInt64.self) })
     }
 
+    /// The name of a write's session.
+    static func session(_ prefix: borrowing Prefix, _ bytes: ArrowBuffer) throws(DatabaseError)
+        -> String?
+    {
+        guard prefix.text.count <= CommandFormat.sessionByteCountMax else {
+            throw damaged("its session's name has \(prefix.text.count) bytes")
+        }
+        return prefix.text.isEmpty ? nil : try text(bytes, prefix.text)
+    }
+
     private static func write(
         _ prefix: Prefix, _ bytes: ArrowBuffer
     ) throws(DatabaseError) -> WriteCommand {
@@ -168,12 +178,9 @@ enum CommandDecoder {
         else {
             throw damaged("its layout \(prefix.layout) is unknown")
         }
-        guard prefix.text.count <= CommandFormat.sessionByteCountMax else {
-            throw damaged("its session's name has \(prefix.text.count) bytes")
-        }
         return WriteCommand(
             operation: prefix.operation, layout: layout, tableID: prefix.tableID,
-            session: prefix.text.isEmpty ? nil : try text(bytes, prefix.text),
+            session: try session(prefix, bytes),
             sequence: prefix.sequence, retriesRefused: prefix.layout & flag != 0,
             streamID: prefix.streamID, part: prefix.part,
             condition: prefix.condition, rowCount: prefix.rowCount,

@@ -23,10 +23,23 @@ enum CommandEncoder {
             buffer.writeString(session)
             pad(&buffer, after: textByteCount)
         }
-        buffer.writeImmutableBuffer(header)
-        pad(&buffer, after: header.readableBytes)
-        buffer.writeImmutableBuffer(body)
+        append(header: header, body: body, to: &buffer)
         return buffer
+    }
+
+    /// Appends an Arrow message in one step, because this runs for every batch.
+    private static func append(header: ByteBuffer, body: ByteBuffer, to buffer: inout ByteBuffer) {
+        let bodyStart: Int =
+            header.readableBytes + CommandFormat.padding(after: header.readableBytes)
+        let end: Int = bodyStart + body.readableBytes
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: end) { target in
+            header.withUnsafeReadableBytes { target.copyMemory(from: $0) }
+            for position in header.readableBytes..<bodyStart { target[position] = 0 }
+            body.withUnsafeReadableBytes {
+                UnsafeMutableRawBufferPointer(rebasing: target[bodyStart...]).copyMemory(from: $0)
+            }
+            return end
+        }
     }
 
     /// A piece up to its body, with room for that.
@@ -204,14 +217,27 @@ enum CommandEncoder {
             + headerByteCount + bodyByteCount
             + 2 * CommandFormat.alignment
         var buffer = ByteBufferAllocator().buffer(capacity: capacity)
-        buffer.writeMultipleIntegers(
-            condition != nil
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { bytes in
+            func store<Number: FixedWidthInteger & BitwiseCopyable>(
+                _ number: Number, at offset: Int
+            ) {
+                bytes.storeBytes(of: number.littleEndian, toByteOffset: offset, as: Number.self)
+            }
+            bytes[CommandFormat.versionOffset] =
+                condition != nil
                 ? CommandFormat.conditionVersion
-                : streamID == nil ? CommandFormat.version : CommandFormat.streamVersion,
-            operation.rawValue, layout, part?.role.rawValue ?? 0, UInt32(headerByteCount),
-            tableID, sequence, UInt32(rowCount), UInt32(textByteCount), endianness: .little)
-        if let streamID = streamID ?? condition.map({ _ in 0 }) {
-            buffer.writeInteger(streamID, endianness: .little)
+                : streamID == nil ? CommandFormat.version : CommandFormat.streamVersion
+            bytes[CommandFormat.operationOffset] = operation.rawValue
+            bytes[CommandFormat.layoutOffset] = layout
+            bytes[CommandFormat.partOffset] = part?.role.rawValue ?? 0
+            store(UInt32(headerByteCount), at: CommandFormat.headerByteCountOffset)
+            store(tableID, at: CommandFormat.tableIDOffset)
+            store(sequence, at: CommandFormat.sequenceOffset)
+            store(UInt32(rowCount), at: CommandFormat.rowCountOffset)
+            store(UInt32(textByteCount), at: CommandFormat.textByteCountOffset)
+            guard streamID != nil || condition != nil else { return CommandFormat.prefixByteCount }
+            store(streamID ?? 0, at: CommandFormat.streamOffset)
+            return CommandFormat.prefixByteCount + CommandFormat.streamByteCount
         }
         if let part {
             buffer.writeMultipleIntegers(part.number, UInt32(0), endianness: .little)
@@ -225,7 +251,8 @@ enum CommandEncoder {
     }
 
     private static func pad(_ buffer: inout ByteBuffer, after byteCount: Int) {
-        buffer.writeRepeatingByte(0, count: CommandFormat.padding(after: byteCount))
+        let count: Int = CommandFormat.padding(after: byteCount)
+        if count > 0 { buffer.writeRepeatingByte(0, count: count) }
     }
 
     private static func writeText(_ text: String, to buffer: inout ByteBuffer) {

@@ -77,8 +77,9 @@ enum CommandFormat {
 
     /// Nil if the payload is too short, or the operation is unknown.
     static func operation(of payload: ByteBuffer) -> CommandOperation? {
-        payload.getInteger(at: payload.readerIndex + operationOffset, as: UInt8.self)
-            .flatMap(CommandOperation.init(rawValue:))
+        payload.withUnsafeReadableBytes { bytes in
+            bytes.count > operationOffset ? CommandOperation(rawValue: bytes[operationOffset]) : nil
+        }
     }
 
     static func padding(after byteCount: Int) -> Int {

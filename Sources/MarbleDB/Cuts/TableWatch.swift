@@ -78,6 +78,8 @@ final class TableWatches: Sendable {
     private let isWatched = Atomic(false)
     fileprivate let waiting = DispatchQueue(label: "marble.watches")
 
+    var isEmpty: Bool { !isWatched.load(ordering: .relaxed) }
+
     /// Called before each entry is applied, while `Database.applying` is held.
     func willApply(_ entry: RaftEntry, after lastApplied: RaftIndex, catalog: SharedCatalog) {
         guard isWatched.load(ordering: .relaxed) else { return }

@@ -72,6 +72,30 @@ package final class TableStorage: Sendable {
         handOverJobs(of: largest)
     }
 
+    /// How much can be written to a table before it, or another table, is sealed.
+    struct Headroom {
+        var rowCount: Int = .max
+        var byteCount: Int = .max
+        var memoryByteCount: Int = .max
+
+        func holds(rowCount: Int, byteCount: Int) -> Bool {
+            rowCount < self.rowCount && byteCount < self.byteCount
+                && UnsealedChanges(rowCount: rowCount, byteCount: byteCount).memoryByteCount
+                    < memoryByteCount
+        }
+    }
+
+    func headroom(of table: Table) -> Headroom {
+        guard files != nil else { return Headroom() }
+        let changes: UnsealedChanges = table.store.changes
+        let (numerator, denominator) = table.partitioned?.sealScale ?? (1, 1)
+        return Headroom(
+            rowCount: baseConfiguration.sealedRowCount / denominator * numerator - changes.rowCount,
+            byteCount: baseConfiguration.sealedByteCount / denominator * numerator
+                - changes.byteCount,
+            memoryByteCount: Self.unsealedByteCountMax - memtableByteCount)
+    }
+
     /// Changes a table, and notes what that does to its memory.
     func changing<Failure>(_ table: Table, _ change: () throws(Failure) -> Void) throws(Failure) {
         let unsealedByteCount = table.store.changes.memoryByteCount

@@ -31,6 +31,35 @@ final class WriteSequencer: Sendable {
         sessions.withLock { $0.hasRefused(session: session, sequence: sequence) }
     }
 
+    /// What decides whether a write is carried out.
+    struct Origin {
+        var streamID: UInt64?
+        var session: String?
+        var sequence: UInt64
+    }
+
+    /// Whether `apply` would carry out a whole batch: its stream hasn't been refused, and its session doesn't know it.
+    func isNew(_ origin: Origin, term: RaftTerm) -> Bool {
+        guard refusedStreams.withLock({ $0.refusedIndex(of: origin.streamID, term: term) }) == nil
+        else { return false }
+        guard let session = origin.session else { return true }
+        return sessions.withLock { sessions in
+            do throws(DatabaseError) {
+                return try sessions.outcome(session: session, sequence: origin.sequence) == nil
+            } catch {
+                return false
+            }
+        }
+    }
+
+    /// Records the outcome of a session's write that was carried out without `apply`.
+    func remember(_ outcome: AppliedOutcome, of origin: Origin) {
+        guard let session = origin.session else { return }
+        sessions.withLock {
+            $0.remember(outcome, session: session, sequence: origin.sequence, at: outcome.index)
+        }
+    }
+
     /// What comes behind a refused batch in a client's stream has no effect, nor is it remembered for its
     /// session: the client will send it again.
     func apply(_ command: WriteCommand, _ entry: RaftEntry) -> AppliedOutcome {

@@ -79,6 +79,7 @@ package enum Verdict: Sendable {
 
     /// A payload without its verdict; unchanged if that is malformed.
     static func command(in payload: ByteBuffer) -> ByteBuffer {
-        (try? split(payload).command) ?? payload
+        guard CommandFormat.operation(of: payload) == .checked else { return payload }
+        return (try? split(payload).command) ?? payload
     }
 }

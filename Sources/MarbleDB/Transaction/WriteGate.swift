@@ -79,8 +79,8 @@ package final class WriteGate: Sendable {
     }
 
     private struct State {
-        /// By owner, in the order of their tokens.
-        var unsettled: [ObjectIdentifier: CircularBuffer<Unsettled>] = [:]
+        /// In log order, which is also the order of each owner's tokens.
+        var unsettled = CircularBuffer<Unsettled>()
         var lastNumber: UInt64 = 0
         /// In the order of their requests.
         var reservations: [Reservation] = []
@@ -88,13 +88,12 @@ package final class WriteGate: Sendable {
         var held: [Entry] = []
 
         func unsettled(after number: UInt64) -> [Unsettled] {
-            unsettled.values.flatMap { $0.reversed().prefix { $0.number > number } }
+            Array(unsettled.reversed().prefix { $0.number > number })
         }
 
         mutating func propose(_ entry: Entry) {
             lastNumber += 1
-            unsettled[entry.proposal.owner, default: CircularBuffer()]
-                .append(Unsettled(number: lastNumber, entry: entry))
+            unsettled.append(Unsettled(number: lastNumber, entry: entry))
             entry.proposal.propose()
         }
 
@@ -140,22 +139,22 @@ package final class WriteGate: Sendable {
     /// Forgets proposals that were applied or have failed. The owner calls it before it acts on their outcomes.
     package func settle(_ tokens: ClosedRange<UInt64>, of owner: ObjectIdentifier) {
         let grants = state.withLock { state -> [@Sendable () -> Void] in
-            guard var queue = state.unsettled.removeValue(forKey: owner) else { return [] }
             // Proposals are applied in order, but a later one may fail while earlier ones are still in the log.
             var earlier: [Unsettled] = []
-            while let first = queue.first, first.entry.proposal.lastToken <= tokens.upperBound {
-                queue.removeFirst()
-                guard tokens.contains(first.entry.proposal.lastToken) else {
+            while let first = state.unsettled.popFirst() {
+                let isOwn: Bool = first.entry.proposal.owner == owner
+                let lastToken: UInt64 = first.entry.proposal.lastToken
+                if isOwn, tokens.contains(lastToken) {
+                    for position in state.reservations.indices {
+                        state.reservations[position].awaited.remove(first.number)
+                    }
+                } else {
                     earlier.append(first)
-                    continue
                 }
-                for position in state.reservations.indices {
-                    state.reservations[position].awaited.remove(first.number)
-                }
+                if isOwn, lastToken >= tokens.upperBound { break }
             }
-            for kept in earlier.reversed() { queue.prepend(kept) }
-            if !queue.isEmpty { state.unsettled[owner] = queue }
-            return state.takeGrants()
+            for kept in earlier.reversed() { state.unsettled.prepend(kept) }
+            return state.reservations.isEmpty ? [] : state.takeGrants()
         }
         for grant in grants { grant() }
     }

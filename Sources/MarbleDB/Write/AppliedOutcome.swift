@@ -61,18 +61,30 @@ struct AppliedOutcome: Sendable, Equatable {
     }
 
     func write(to buffer: inout ByteBuffer) {
-        let message = failure?.message ?? ""
-        let reasonNumber = failure?.reason.flatMap(Self.storedReasons.firstIndex).map { $0 + 1 }
-        buffer.writeMultipleIntegers(
-            UInt8(failure == nil ? 0 : 1), failure?.code.rawValue ?? 0,
-            UInt16(message.utf8.count), UInt32(clamping: reasonNumber ?? rowCount), index, term,
-            endianness: .little)
-        if failure != nil { buffer.writeString(message) }
+        guard let failure else { return write(head: UInt64(UInt32(clamping: rowCount)) << 32, to: &buffer) }
+        let reasonNumber: Int? = failure.reason.flatMap(Self.storedReasons.firstIndex).map { $0 + 1 }
+        write(
+            head: 1 | UInt64(failure.code.rawValue) << 8
+                | UInt64(UInt16(failure.message.utf8.count)) << 16
+                | UInt64(UInt32(clamping: reasonNumber ?? rowCount)) << 32, to: &buffer)
+        buffer.writeString(failure.message)
+    }
+
+    /// - Parameter head: the fields before the index.
+    private func write(head: UInt64, to buffer: inout ByteBuffer) {
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.fixedByteCount) { bytes in
+            bytes.storeBytes(of: head.littleEndian, as: UInt64.self)
+            bytes.storeBytes(of: index.littleEndian, toByteOffset: 8, as: UInt64.self)
+            bytes.storeBytes(of: term.littleEndian, toByteOffset: 16, as: UInt64.self)
+            return Self.fixedByteCount
+        }
     }
 
     /// Reads an outcome, and leaves what follows it.
     init(reading buffer: inout ByteBuffer) throws(DatabaseError) {
-        let malformed = DatabaseError(.internalError, "the bytes are not a valid command outcome")
+        var malformed: DatabaseError {
+            DatabaseError(.internalError, "the bytes are not a valid command outcome")
+        }
         guard
             let (kind, code, messageByteCount, count, index, term) =
                 buffer.readMultipleIntegers(

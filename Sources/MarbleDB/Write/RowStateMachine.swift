@@ -100,7 +100,8 @@ final class RowStateMachine: Sendable {
                 ShardSet(shards: write.missingShards), shardCount
             )
             change.byteCount =
-                write.byteCount + Self.overhead(batchCount: command.pieces?.count ?? 0, of: table)
+                write.byteCount
+                + TableChange.overhead(batchCount: command.pieces?.count ?? 0, of: table)
         }
         changeFeed.add(change, to: table.writeID)
         return rowCount
@@ -258,17 +259,13 @@ final class RowStateMachine: Sendable {
             index: index,
             operation: operation == .delete ? .delete : operation == .insert ? .insert : .upsert,
             batches: rows,
-            byteCount: batches.reduce(Self.overhead(batchCount: batches.count, of: table)) {
+            byteCount: batches.reduce(TableChange.overhead(batchCount: batches.count, of: table)) {
                 $0 + $1.byteCount
             })
     }
 
-    /// What the objects around the values of a change take.
-    private static func overhead(batchCount: Int, of table: Table) -> Int {
-        256 * (1 + batchCount * table.schema.fields.count)
-    }
-
-    private static let promptByteCountMax = 64 << 10
+    private static let promptByteCountMax: Int = 128 << 10
+    private static let promptWriteCountMax: Int = 16
 
     /// A few small batches for tables that needn't merge for them.
     func isPrompt(_ entries: [RaftEntry]) -> Bool {
@@ -282,6 +279,9 @@ final class RowStateMachine: Sendable {
         var byteCount = 0
         var (batchCount, rowCount) = (0, 0)
         var tableIDs: [UInt64] = []
+        // Upserts that are applied together cost little more than one. Other writes take microseconds each.
+        var separateCount: Int = 0
+        var joinedTableID: UInt64?
         func count(_ batchRowCount: Int, for tableID: UInt64) {
             batchCount += 1
             rowCount += batchRowCount
@@ -289,7 +289,16 @@ final class RowStateMachine: Sendable {
         }
         for entry in entries {
             byteCount += entry.byteCount
-            guard byteCount <= Self.promptByteCountMax,
+            let upsert: (tableID: UInt64, rowCount: Int)? = SmallUpsert.peek(entry)
+            if upsert == nil || upsert?.tableID != joinedTableID { separateCount += 1 }
+            joinedTableID = upsert?.tableID
+            guard byteCount <= Self.promptByteCountMax, separateCount <= Self.promptWriteCountMax
+            else { return false }
+            if let upsert {
+                count(upsert.rowCount, for: upsert.tableID)
+                continue
+            }
+            guard
                 let prefix = try? CommandDecoder.prefix(
                     of: ArrowBuffer(Verdict.command(in: entry.payload)))
             else { return false }

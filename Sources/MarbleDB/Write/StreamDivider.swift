@@ -63,13 +63,17 @@ package struct StreamDivider {
             && options.condition == nil
         let byteCount = checked.message.body.readableBytes
         if !isGrouping || pendingByteCount + byteCount > Self.groupByteCountMax { try finish() }
+        guard isGrouping else {
+            return groups.append(
+                Group(write: try writer.pieces(of: checked, streamID: streamID, seed: seed)))
+        }
         pending.append(checked)
         pendingByteCount += byteCount
-        if !isGrouping { try finish() }
     }
 
     /// Divides the batches that wait for others.
     package mutating func finish() throws(DatabaseError) {
+        guard !pending.isEmpty else { return }
         let batches = pending
         (pending, pendingByteCount) = ([], 0)
         // Batches that can't be divided together go one by one, so that an error names the right one.

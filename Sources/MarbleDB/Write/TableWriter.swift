@@ -188,9 +188,12 @@ public final class TableWriter: Sendable {
 
     typealias Message = (header: ByteBuffer, body: ByteBuffer)
     /// A valid batch with the table's types, and its bytes.
-    typealias Checked = (
-        batch: ArrowRecordBatch, message: Message, layout: BatchLayout, options: WriteOptions
-    )
+    struct Checked {
+        var batch: ArrowRecordBatch
+        var message: Message
+        var layout: BatchLayout
+        var options: WriteOptions
+    }
 
     /// False for an empty message. One that says something, but not about a batch, is refused.
     private func hasBatch(
@@ -241,7 +244,7 @@ public final class TableWriter: Sendable {
         }
         let batch = try target.decode(
             header: header, body: ArrowBuffer(message.body), layout: way.layout)
-        return (batch, message, way.layout, options)
+        return Checked(batch: batch, message: message, layout: way.layout, options: options)
     }
 
     /// Whether the message is a dictionary batch.

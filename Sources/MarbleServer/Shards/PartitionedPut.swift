@@ -90,11 +90,12 @@ final class PartitionedPut: @unchecked Sendable {
     }
 
     private func answer(_ receipts: [WriteReceipt], then error: FlightError?) {
+        var text = ByteBuffer()
         for var receipt in receipts {
-            let rowCounts = groups.removeFirst()
-            for rowCount in rowCounts.isEmpty ? [receipt.rowCount] : rowCounts {
-                receipt.rowCount = rowCount
-                var text = ByteBufferAllocator().buffer(capacity: 64)
+            let rowCounts: [Int] = groups.removeFirst()
+            for batch in 0..<max(rowCounts.count, 1) {
+                if !rowCounts.isEmpty { receipt.rowCount = rowCounts[batch] }
+                text.clear()
                 receipt.writePutResult(into: &text)
                 stream.sendPutResult(appMetadata: text)
                 nextResult += 1

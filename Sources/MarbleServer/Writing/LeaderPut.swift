@@ -24,6 +24,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
             + " client; read them while writing")
 
     private let stream: FlightStream
+    private let eventLoop: any EventLoop
     private let writer: TableWriter
     private let raft: RaftServer
     private let gate: WriteGate
@@ -42,10 +43,13 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     private var held: [FlightData] = []
     private var isHolding = false
     private var isWritingLarge = false
+    private var hasLargeBatches = false
     /// The number of the next batch of the stream; also the token of its proposal.
     private var nextBatch: UInt64
     /// The batch whose PutResult comes next.
     private var nextResult: UInt64
+    /// Reused for every PutResult, which the stream copies.
+    private var resultText = ByteBuffer()
     /// Byte counts of the proposals from `firstInFlight` on; 0 once answered.
     private var inFlight = CircularBuffer<Int>(initialCapacity: 64)
     private var firstInFlight: UInt64
@@ -64,6 +68,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
         firstBatch: UInt64, replay: PutReplay?, handOver: @escaping (FlightError) -> Void
     ) {
         self.stream = stream
+        eventLoop = stream.eventLoop
         self.writer = writer
         self.raft = raft
         (gate, budget, largePutTurns) = (writes.gate, writes.budget, writes.largePutTurns)
@@ -158,18 +163,19 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
 
     func proposalsApplied(_ results: [RaftProposalResult]) {
         gate.settle(results.lazy.map(\.token), of: self)
-        stream.eventLoop.execute { self.applied(results) }
+        // This doesn't reenter the driver, because proposals are queued. It must not overtake the result of a large batch, which
+        // comes in a task of its own.
+        if eventLoop.inEventLoop, !hasLargeBatches { return applied(results) }
+        eventLoop.execute { self.applied(results) }
     }
 
     func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
         gate.settle(tokens, of: self)
-        stream.eventLoop.execute { self.failed(tokens, FlightError(error.ofProposal)) }
+        eventLoop.execute { self.failed(tokens, FlightError(error.ofProposal)) }
     }
 
     private func applied(_ results: [RaftProposalResult]) {
-        var text = ByteBuffer()
-        var ends: [Int] = []
-        if !isClosed { ends.reserveCapacity(results.count) }
+        let firstResult: UInt64 = nextResult
         let byteCountBefore = inFlightByteCount
         for result in results {
             answered(result.token)
@@ -179,8 +185,9 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
             do {
                 switch try WriteOutcome(decoding: result.outcome) {
                 case .done(let receipt):
-                    receipt.writePutResult(into: &text)
-                    ends.append(text.writerIndex)
+                    resultText.clear()
+                    receipt.writePutResult(into: &resultText)
+                    stream.sendPutResult(appMetadata: resultText)
                     nextResult += 1
                 case .failed(let error): fail(result.token, FlightError(error))
                 }
@@ -189,8 +196,10 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
             }
         }
         committed(byteCountBefore - inFlightByteCount)
-        replay?.answered(ends.count)
-        send(text, ends: ends)
+        replay?.answered(Int(nextResult - firstResult))
+        if stream.pendingByteCount > Self.unreadResultByteCountMax {
+            fail(nextBatch, Self.unreadResults)
+        }
         if inFlightCount == 0, !isWritingLarge { writeHeld() }
         proceed()
     }
@@ -198,18 +207,6 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     /// Records bytes of the stream that have been committed.
     func committed(_ byteCount: Int) {
         window.committed(byteCount, now: .now(), roundTrip: raft.longestRoundTrip)
-    }
-
-    /// Sends the PutResults that lie behind each other in `text`.
-    private func send(_ text: ByteBuffer, ends: [Int]) {
-        var start = 0
-        for end in ends {
-            guard let result = text.getSlice(at: start, length: end - start) else { return }
-            stream.sendPutResult(appMetadata: result)
-            start = end
-        }
-        guard stream.pendingByteCount > Self.unreadResultByteCountMax else { return }
-        fail(nextBatch, Self.unreadResults)
     }
 
     private func failed(_ tokens: [UInt64], _ error: FlightError) {
@@ -273,7 +270,7 @@ extension LeaderPut {
     /// Writes a batch that may be too large for one entry. What comes behind it is held until all of it has
     /// been proposed.
     private func write(_ message: FlightData, streamID: UInt64) {
-        isWritingLarge = true
+        (isWritingLarge, hasLargeBatches) = (true, true)
         LargePut(
             message, of: self, stream: stream, writer: writer, raft: raft, gate: gate,
             budget: budget,

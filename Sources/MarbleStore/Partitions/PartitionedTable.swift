@@ -45,6 +45,17 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
     /// From any thread. A split changes it.
     package var partitioning: Partitioning { currentPartitioning.withLock { $0 } }
 
+    // These spare the writer a copy of `copies`.
+
+    /// For the writer.
+    package var shardCount: Int { copies.copies.count }
+
+    /// Whether this node has the current rows of a shard. For the writer.
+    package func holds(_ shard: Int) -> Bool { copies[shard] != nil }
+
+    /// Whether this node has or fetches a shard. For the writer.
+    package func isFollowing(_ shard: Int) -> Bool { copies.isFollowing(shard) }
+
     // MARK: Writes
 
     /// Applies a change whose rows are already divided, to all shards or to none.
@@ -76,12 +87,33 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
         return rowCount
     }
 
-    /// A node has about 12 shards however many there are, so with more of them the table takes more rows between seals.
+    /// Has the same effect as several upserts that cause no seal, to shards that this node either has or doesn't follow.
+    ///
+    /// - Parameter counted: the size of all writes, including those to other nodes' shards.
+    package func upsert(
+        _ pieces: [JoinedRows], writeCount: Int, counted: UnsealedChanges, version: UInt64
+    ) {
+        let isSlow: Bool = pieces.reduce(0) { $0 + $1.rows.rowCount } >= Self.slowRowCount
+        try? publishing(isSlow: isSlow, version: version) {
+            copies.ledger?.stepCount += UInt64(writeCount)
+            copies.ledger?.changes.rowCount += counted.rowCount
+            copies.ledger?.changes.byteCount += counted.byteCount
+            for piece in pieces { copies[piece.shard]?.upsert(piece) }
+        }
+    }
+
+    /// How many times as many rows the table takes between seals as an ordinary one. A node has about 12 shards however many
+    /// there are. For the writer.
+    package var sealScale: (numerator: Int, denominator: Int) {
+        (copies.ledger == nil ? 12 : max(copies.copies.count, 12), 12)
+    }
+
     private func isSealDue(_ changes: UnsealedChanges) -> Bool {
-        let count = copies.ledger == nil ? 12 : max(copies.copies.count, 12)
+        let (numerator, denominator) = sealScale
         return configuration.isSealDue(
             UnsealedChanges(
-                rowCount: changes.rowCount * 12 / count, byteCount: changes.byteCount * 12 / count))
+                rowCount: changes.rowCount * denominator / numerator,
+                byteCount: changes.byteCount * denominator / numerator))
     }
 
     /// Divides a batch, and applies it.
@@ -247,7 +279,10 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
     package var hasOpenJobs: Bool { copies.stores.contains { $0.hasOpenJobs } }
 
     package var failure: StoreError? {
-        splitFailure ?? copies.stores.lazy.compactMap(\.failure).first { _ in true }
+        // Only a table with a key reads its files in order to write.
+        guard splitFailure == nil, !keyColumns.isEmpty else { return splitFailure }
+        for store in copies.stores { if let failure = store.failure { return failure } }
+        return nil
     }
 
     // MARK: Copies

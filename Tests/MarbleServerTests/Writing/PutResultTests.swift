@@ -1,3 +1,4 @@
+import MarbleDB
 import NIOCore
 import Testing
 
@@ -7,7 +8,10 @@ import Testing
     @Test(arguments: [0, 1, 9, 10, 99, 100, 12_345, UInt64.max])
     func `decimal digits are the number's`(number: UInt64) {
         var buffer = ByteBuffer()
-        buffer.writeDecimal(number)
-        #expect(String(buffer: buffer) == String(number))
+        WriteReceipt(index: number, term: number, rowCount: Int(clamping: number))
+            .writePutResult(into: &buffer)
+        #expect(
+            String(buffer: buffer)
+                == #"{"index":\#(number),"term":\#(number),"rows":\#(Int(clamping: number))}"#)
     }
 }

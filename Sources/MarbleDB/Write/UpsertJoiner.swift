@@ -1,0 +1,143 @@
+import MarbleArrow
+import MarbleRaft
+import MarbleReplication
+import MarbleStore
+
+/// Applies consecutive small upserts to one table as a single batch per shard. Each entry keeps its own index, outcome and change.
+///
+/// Nodes receive the log in different portions, so the state must not depend on which entries were joined. The entries are
+/// therefore counted with their own sizes, and a sequence ends before any entry that would fail, repeat a session's write, seal a
+/// table, or affect a shard that is being moved. Those are applied by themselves.
+struct UpsertJoiner {
+    let catalog: SharedCatalog
+    let storage: TableStorage
+    let rows: RowStateMachine
+    let sequencer: WriteSequencer
+    let changeFeed: ChangeFeed
+
+    /// Applies as many of the first entries as can be joined, and returns their changes; none if the first must be applied by
+    /// itself.
+    func apply(_ entries: ArraySlice<RaftEntry>) -> [JoinedChanges.Entry] {
+        guard entries.count > 1,
+            let tableID = SmallUpsert.peek(entries[entries.startIndex])?.tableID,
+            SmallUpsert.peek(entries[entries.startIndex + 1])?.tableID == tableID,
+            let table = catalog.withLock({ $0.byID[tableID] }), table.writeID == tableID
+        else { return [] }
+        let term: RaftTerm = entries[entries.startIndex].term
+        rows.dropStagedBatch { $0.term != term }
+        let unsealedByteCount: Int = table.store.changes.memoryByteCount
+        var joined = JoinedUpserts(
+            table, headroom: storage.headroom(of: table), expectedCount: entries.count)
+        entries.withUnsafeBufferPointer { entries in
+            for position in entries.indices {
+                guard entries[position].term == term,
+                    let upsert = SmallUpsert(entries[position], to: table),
+                    sequencer.isNew(upsert.origin, term: term), let change = joined.add(upsert)
+                else { break }
+                if upsert.origin.session != nil {
+                    sequencer.remember(
+                        AppliedOutcome(
+                            index: change.index, term: term, rowCount: change.rows.count),
+                        of: upsert.origin)
+                }
+            }
+        }
+        guard let changes = joined.write() else { return [] }
+        storage.changed(table, unsealedByteCount: unsealedByteCount)
+        changeFeed.add(changes, to: tableID)
+        return changes.entries
+    }
+}
+
+/// The upserts that have been accepted so far.
+private struct JoinedUpserts {
+    private final class Shard {
+        var joiner: ArrowMessageJoiner
+        var version: RaftIndex = 0
+
+        init(joiner: ArrowMessageJoiner) { self.joiner = joiner }
+    }
+
+    private let table: Table
+    private let headroom: TableStorage.Headroom
+    private let isDistributed: Bool
+    private let overhead: Int
+    private let expectedCount: Int
+    /// An ordinary table has one.
+    private var shards: [Shard?]
+    private var entries: [JoinedChanges.Entry] = []
+    /// What the entries count towards the next seal.
+    private var total = ArrowMessageJoiner.Size(rowCount: 0, byteCount: 0)
+
+    init(_ table: Table, headroom: TableStorage.Headroom, expectedCount: Int) {
+        self.table = table
+        self.headroom = headroom
+        self.expectedCount = min(expectedCount, 256)
+        isDistributed = table.isDistributed
+        overhead = TableChange.overhead(batchCount: 1, of: table)
+        shards = Array(repeating: nil, count: table.partitioned?.shardCount ?? 1)
+        entries.reserveCapacity(self.expectedCount)
+    }
+
+    /// Nil if the upsert must be applied by itself.
+    @inline(__always)
+    mutating func add(_ upsert: borrowing SmallUpsert) -> JoinedChanges.Entry? {
+        let (headroom, total, recorded) = (headroom, total, upsert.recordedSize)
+        // Nodes that have different shards count what the entry records, instead of the rows that they have.
+        let ledgerSize: ArrowMessageJoiner.Size? = isDistributed ? recorded : nil
+        func fits(_ size: ArrowMessageJoiner.Size) -> Bool {
+            let counted: ArrowMessageJoiner.Size = ledgerSize ?? size
+            return size.rowCount == recorded?.rowCount ?? size.rowCount
+                && headroom.holds(
+                    rowCount: total.rowCount + counted.rowCount,
+                    byteCount: total.byteCount + counted.byteCount)
+        }
+        var (firstRow, size): (Int, ArrowMessageJoiner.Size?) = (0, nil)
+        if upsert.bytes.count > 0 {
+            guard let shard = shards[upsert.shard] ?? openShard(upsert.shard) else { return nil }
+            size = shard.joiner.add(
+                upsert.bytes, header: upsert.header, body: upsert.body, if: fits)
+            guard let size else { return nil }
+            (firstRow, shard.version) = (shard.joiner.total.rowCount - size.rowCount, upsert.index)
+        }
+        guard let counted = ledgerSize ?? size, size != nil || fits(counted) else { return nil }
+        self.total.rowCount += counted.rowCount
+        self.total.byteCount += counted.byteCount
+        let entry = JoinedChanges.Entry(
+            index: upsert.index, shard: upsert.shard, rows: firstRow..<firstRow + counted.rowCount,
+            byteCount: overhead + counted.byteCount)
+        entries.append(entry)
+        return entry
+    }
+
+    private mutating func openShard(_ number: Int) -> Shard? {
+        shards[number] = ArrowMessageJoiner(
+            schema: table.schema, keyColumns: table.keyPositions,
+            expectedMessageCount: table.isKeyed ? expectedCount / shards.count : expectedCount
+        ).map(Shard.init)
+        return shards[number]
+    }
+
+    /// Writes the rows to the table; nil if there are none.
+    func write() -> JoinedChanges? {
+        guard let last = entries.last else { return nil }
+        var pieces: [JoinedRows] = []
+        for case (let number, let shard?) in shards.enumerated() where shard.version > 0 {
+            pieces.append(
+                JoinedRows(
+                    shard: number, rows: shard.joiner.joined(),
+                    byteCount: shard.joiner.total.byteCount,
+                    version: shard.version))
+        }
+        if let store = table.partitioned {
+            store.upsert(
+                pieces, writeCount: entries.count,
+                counted: UnsealedChanges(rowCount: total.rowCount, byteCount: total.byteCount),
+                version: last.index)
+        } else {
+            for piece in pieces { table.ordinary?.upsert(piece) }
+        }
+        return JoinedChanges(
+            pieces: pieces, entries: entries, shardCount: isDistributed ? shards.count : 0)
+    }
+}
