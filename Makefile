@@ -1,6 +1,8 @@
 # What a person types here; each target installs what it needs (Scripts/setup.sh says what).
 
 .DEFAULT_GOAL := help
+# Swift's dynamic exclusivity checks take a fifth of the instructions of a commit. The tests' build keeps them.
+RELEASE := swift build -c release -Xswiftc -enforce-exclusivity=unchecked
 .PHONY: help demo build test test-all test-unit test-e2e test-partitioned test-rdma package upgrade simulate mutants model sanitize fuzz chaos bench docs reference format clean
 
 help: ## show this
@@ -11,7 +13,7 @@ demo: ## build without TLS and authentication, and run three nodes on localhost:
 
 build: ## build the complete program, .build/release/marble
 	@Scripts/setup.sh build
-	swift build -c release --product marble
+	$(RELEASE) --product marble
 
 test: ## linters, unit tests, simulator, end-to-end tests
 	@Scripts/test.sh
@@ -35,13 +37,13 @@ test-rdma: ## build, and run three nodes over Soft-RoCE in emulated machines (De
 package: ## build a Debian package and an archive for other Linux in .build/packages, and test them in a fresh Debian (DUCKDB=PATH: DuckDB's release library)
 	@Scripts/setup.sh package
 	@Scripts/libduckdb.sh
-	swift build -c release --product marble
+	$(RELEASE) --product marble
 	@Scripts/package.sh
 	@Scripts/package-check.sh
 
 simulate: ## run clusters in virtual time under faults for DURATION=600 seconds, from SEED=1 on
 	@Scripts/setup.sh build
-	swift build -c release --product marble-sim
+	$(RELEASE) --product marble-sim
 	@.build/release/marble-sim --commits --seeds 200 --seed $(or $(SEED),1) --steps 5000
 	@.build/release/marble-sim --shards --seeds 300 --seed $(or $(SEED),1) --steps 20000
 	@.build/release/marble-sim --shards --distributed --seeds 100 --seed $(or $(SEED),1) --steps 20000
@@ -60,7 +62,7 @@ sanitize: ## run the unit tests under the thread and the address sanitizer, on a
 
 upgrade: ## run earlier releases beside this version, node by node
 	@Scripts/setup.sh test
-	swift build -c release --product marble
+	$(RELEASE) --product marble
 	@Scripts/upgrade.sh
 
 fuzz: ## feed hostile bytes to all that takes bytes from outside, DURATION=60 seconds each (NAME=arrow-stream: only that)
@@ -69,13 +71,13 @@ fuzz: ## feed hostile bytes to all that takes bytes from outside, DURATION=60 se
 
 chaos: ## kill, freeze, cut off, slow down, replace, add and remove real nodes for DURATION=60 seconds, and check what clients saw (NODES=3 or 5 voters; GROW_TO=7 nodes, or 0; PATHS=2 network paths, or 1; SEED: the same faults again); needs root
 	@Scripts/setup.sh chaos
-	swift build -c release --product marble
-	swift build -c release --product marble-bench
+	$(RELEASE) --product marble
+	$(RELEASE) --product marble-bench
 	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) --grow-to $(or $(GROW_TO),7) --paths $(or $(PATHS),2) $(if $(SEED),--seed $(SEED))
 
 bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, partitions, sql, import, transactions, commit, latency or failover: only that; NAME=cost: instructions, allocations and system calls per entry against their thresholds; NAME=wan: slow links and several paths; NAME=nodes: throughput by cluster size, needs root; ARGS=--help: options)
 	@Scripts/setup.sh bench
-	swift build -c release
+	$(RELEASE)
 	@.venv/bin/python Benchmarks/run.py $(NAME) $(ARGS)
 
 docs: ## make the documentation of the libraries
@@ -84,7 +86,7 @@ docs: ## make the documentation of the libraries
 
 reference: ## write the tables that are declared in the code into docs/
 	@Scripts/setup.sh build
-	swift build -c release --product marble
+	$(RELEASE) --product marble
 	@python3 Scripts/reference.py .build/release/marble
 	@python3 Scripts/module_table.py
 

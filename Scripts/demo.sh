@@ -8,7 +8,7 @@ Scripts/setup.sh demo &
 setup=$!
 if [ -e .build/release/NIOSSL.build/NIOSSLHandler.swift.o ]; then
     # `make build` has been here: keep its binary complete.
-    build=(swift build -c release --product marble)
+    build=(swift build -c release -Xswiftc -enforce-exclusivity=unchecked --product marble)
 else
     [ -e .build/release/marble ] ||
         echo "demo: building MarbleDB without TLS and authentication (make build includes them); this takes several minutes"
