@@ -18,7 +18,12 @@ extension DatabaseError {
                 """,
                 reason: .duplicateKey)
         case .noKey: self.init(.failedPrecondition, error.message, reason: .noPrimaryKey)
-        case .piecesTooLarge:
+        case .keyMissing:
+            self.init(
+                .failedPrecondition,
+                "table \"\(table)\": \(error.message); nothing of the batch was written; send that column too, or merge only existing keys",
+                reason: .schemaMismatch)
+        case .piecesTooLarge, .rowsTooLarge:
             self.init(
                 .resourceExhausted,
                 "table \"\(table)\": \(error.message); nothing of the batch was written; send smaller batches"

@@ -182,8 +182,11 @@ package struct SQLStoredRows: Codable, Sendable {
     package var batch: Int
     package var row: Int
     package var rowCount: Int
+    /// The positions of the stream's columns in the file, where they may have other names.
+    package var columns: [Int]
 
-    package init(path: String, batch: Int, row: Int, rowCount: Int) {
+    package init(path: String, batch: Int, row: Int, rowCount: Int, columns: [Int]) {
+        self.columns = columns
         self.path = path
         self.batch = batch
         self.row = row

@@ -166,7 +166,7 @@ package final class SQLTables: FlightService {
             // The state keeps the file where it is.
             let rows = SQLStoredRows(
                 path: "\(directory)/\(place.file)", batch: place.batch, row: place.row,
-                rowCount: batch.rowCount)
+                rowCount: batch.rowCount, columns: place.columns)
             try await writer.write(FlightData(appMetadata: try ByteBuffer(json: rows)))
         }
     }

@@ -28,6 +28,21 @@ package final class AppendTable: ShardStore {
         configuration.fullChunkByteCount = min(configuration.fullChunkByteCount, 512 << 10)
         self.schema = schema
         self.configuration = configuration
+        content.withLock { $0.changes.lastRunID = configuration.columns?.runIDFloor ?? 0 }
+    }
+
+    package func successor(with columns: ColumnHistory) -> AppendTable {
+        var configuration: StoreConfiguration = configuration
+        configuration.columns = columns
+        var moved: Content = content.withLock { content in
+            defer { (content.openJobs, content.newJobs) = ([], []) }
+            return content
+        }
+        moved.capture = columns.adapt(moved.capture)
+        moved.changes.lastRunID = max(moved.changes.lastRunID, columns.runIDFloor)
+        let next = AppendTable(schema: columns.schema, configuration: configuration)
+        next.content.withLock { [moved] in $0 = moved }
+        return next
     }
 
     package func capture() -> TableCapture {
@@ -227,7 +242,10 @@ package final class AppendTable: ShardStore {
         guard let files = configuration.files else { return }
         content.withLock { content in
             let inputs = content.capture.runs
-            guard inputs.count > 1 else { return }
+            guard
+                inputs.count > 1
+                    || inputs.contains(where: { configuration.hasDroppedColumns(inRun: $0.id) })
+            else { return }
             let id = content.changes.nextRunID()
             let capture = content.capture.only(inputs)
             content.capture.runs = [
@@ -245,7 +263,7 @@ package final class AppendTable: ShardStore {
     private func target(_ files: TableFilesConfiguration) -> RunJob.Target {
         RunJob.Target(
             namePrefix: files.namePrefix, schema: schema, keyColumns: [],
-            directory: files.directory,
+            columns: configuration.columns, directory: files.directory,
             current: { nil })
     }
 
@@ -262,9 +280,9 @@ package final class AppendTable: ShardStore {
         content.withLock { content in
             // A merge may take long, and what was sealed since needn't wait for it.
             for job in content.openJobs {
-                guard let output = job.takeFollowed(), content.place(output.rows, of: job) else {
-                    continue
-                }
+                guard var rows = job.takeFollowed()?.rows else { continue }
+                rows.chunks = configuration.adapt(rows.chunks, ofRun: job.runID)
+                guard content.place(rows, of: job) else { continue }
                 content.openJobs.removeAll { $0 === job }
             }
         }
@@ -272,7 +290,7 @@ package final class AppendTable: ShardStore {
 
     package func restore(_ run: StoredRun) throws(StoreError) {
         let chunks = try run.parts.map { (part) throws(StoreError) in
-            try part.chunks(part.liveness)
+            configuration.adapt(try part.chunks(part.liveness), ofRun: part.runID)
         }
         let merged = try run.merged()
         content.withLock { content in
@@ -293,7 +311,7 @@ package final class AppendTable: ShardStore {
             content.startLastRun(
                 RunJob(
                     runID: run.id, inputs: run.parts.map { RunJob.Input(id: $0.runID) },
-                    capture: merged, target: target(files)))
+                    capture: merged, target: target(files).ofRun(run.id)))
         }
     }
 

@@ -133,7 +133,8 @@ extension KeyedTable {
         configuration.files.map { files in
             RunJob.Target(
                 namePrefix: files.namePrefix, schema: schema, keyColumns: keyColumns,
-                directory: files.directory, current: { [weak self] in self?.capture() })
+                columns: configuration.columns, directory: files.directory,
+                current: { [weak self] in self?.capture() })
         }
     }
 
@@ -181,7 +182,8 @@ extension KeyedTable {
             let runs = content.runs.map {
                 MergePolicy.Run(
                     id: $0.id, rowCount: $0.rowCount, liveCount: content.liveCount(of: $0),
-                    sealCount: $0.sealCount)
+                    sealCount: $0.sealCount,
+                    hasDroppedColumns: configuration.hasDroppedColumns(inRun: $0.id))
             }
             let chosen =
                 all ? MergePolicy.all(runs) : MergePolicy.choose(runs, sealCount: sealCount)
@@ -233,7 +235,8 @@ extension KeyedTable {
         let before = capture()
         guard let inputs = before.inputsInPlace(of: job) else { return false }
         try output.follow(inputs)
-        let rows = output.rows
+        var rows = output.rows
+        rows.chunks = configuration.adapt(rows.chunks, ofRun: job.runID)
         let places = rows.chunks.map { _ in takePlace(for: nil) }
         let replaced = job.isMerge ? job.inputs.map(\.id) : [job.runID]
         let freed = content.withLock { content in
@@ -271,7 +274,7 @@ extension KeyedTable {
     package func restore(_ run: StoredRun) throws(StoreError) {
         var parts: [RunPart] = []
         for part in run.parts {
-            let chunks = try part.chunks(part.liveness)
+            let chunks = configuration.adapt(try part.chunks(part.liveness), ofRun: part.runID)
             let places = chunks.map { _ in takePlace(for: nil) }
             content.withLock { content in
                 for (place, chunk) in zip(places, chunks) {
@@ -291,7 +294,7 @@ extension KeyedTable {
         start(
             RunJob(
                 runID: run.id, inputs: run.parts.map { RunJob.Input(id: $0.runID) },
-                capture: merged, target: target))
+                capture: merged, target: target.ofRun(run.id)))
     }
 
     package func restore(_ changes: UnsealedChanges) { unsealed = changes }

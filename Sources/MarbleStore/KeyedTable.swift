@@ -58,6 +58,28 @@ package final class KeyedTable: ShardStore, @unchecked Sendable {
         self.schema = schema
         self.keyColumns = keyColumns
         self.configuration = configuration
+        unsealed.lastRunID = configuration.columns?.runIDFloor ?? 0
+    }
+
+    package func successor(with columns: ColumnHistory) -> KeyedTable {
+        precondition(staged == nil, "the columns change while rows are staged")
+        var configuration: StoreConfiguration = configuration
+        configuration.columns = columns
+        let next = KeyedTable(
+            schema: columns.schema, keyColumns: columns.keyColumns, configuration: configuration)
+        let adapted: TableCapture = columns.adapt(capture())
+        next.content.withLock { $0 = adapted }
+        swap(&next.index, &index)
+        swap(&next.keys, &keys)
+        swap(&next.stale, &stale)
+        swap(&next.unindexedKeys, &unindexedKeys)
+        swap(&next.openJobs, &openJobs)
+        swap(&next.newJobs, &newJobs)
+        (next.memoryPrefixes, next.freePlaces) = (memoryPrefixes, freePlaces)
+        (next.incoming, next.small, next.hollow) = (incoming, small, hollow)
+        (next.unsealed, next.failure) = (unsealed, failure)
+        next.unsealed.lastRunID = max(unsealed.lastRunID, columns.runIDFloor)
+        return next
     }
 
     package func capture() -> TableCapture {

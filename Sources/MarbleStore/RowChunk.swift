@@ -1,4 +1,5 @@
 import MarbleArrow
+import MarbleQuery
 import Synchronization
 
 /// Some rows of a table: an immutable batch, and which of its rows still count.
@@ -15,7 +16,7 @@ struct RowChunk: Sendable {
         case sealed
     }
 
-    let rows: ChunkRows
+    private(set) var rows: ChunkRows
     var level: Level
     /// nil while all rows live.
     private(set) var liveness: RowLiveness?
@@ -29,6 +30,14 @@ struct RowChunk: Sendable {
 
     var rowCount: Int {
         rows.rowCount
+    }
+
+    /// The same rows, read through another map.
+    func mapped(by map: ColumnMap?) -> RowChunk {
+        guard let map else { return self }
+        var mapped: RowChunk = self
+        mapped.rows = ChunkRows(rows, mappedBy: map)
+        return mapped
     }
 
     /// Takes a row out of the table; it must live.
@@ -109,6 +118,8 @@ final class ChunkRows: Sendable {
     /// Kept for rows in memory only.
     let keys: ChunkKeys?
     let byteCount: Int
+    /// Nil if the rows are stored with the table's current columns. Positions in this class's interface are the table's.
+    let columnMap: ColumnMap?
     private let order = Mutex<KeyOrder?>(nil)
     /// Made by the first who looks for a key among rows in memory.
     private let filter = Mutex<KeyFilter?>(nil)
@@ -122,6 +133,7 @@ final class ChunkRows: Sendable {
         self.keyColumns = keyColumns
         self.keys = keys
         byteCount = batch.byteCount
+        columnMap = nil
     }
 
     /// Rows of a file, which lie in the order of their keys.
@@ -131,6 +143,17 @@ final class ChunkRows: Sendable {
         self.keyColumns = keyColumns
         keys = nil
         self.byteCount = byteCount
+        columnMap = nil
+    }
+
+    /// The same rows after the table's columns have changed.
+    init(_ rows: ChunkRows, mappedBy map: ColumnMap) {
+        source = rows.source
+        rowCount = rows.rowCount
+        keyColumns = map.history.keyColumns
+        keys = rows.keys
+        byteCount = rows.byteCount
+        columnMap = map
     }
 
     /// nil for rows in memory.
@@ -140,6 +163,27 @@ final class ChunkRows: Sendable {
 
     /// The rows. Those of a file may be read only after `check(columns:oncePerRound:)`.
     var batch: ArrowRecordBatch {
+        guard let columnMap else { return storedBatch }
+        do throws(ArrowError) { return try columnMap.columns.viewed(storedBatch) } catch {
+            preconditionFailure("\(rowCount) rows can't be mapped to the table's columns: \(error)")
+        }
+    }
+
+    /// What is known of the columns' values; nil for rows in memory.
+    var statistics: [ColumnStatistics?]? {
+        stored.map {
+            columnMap?.columns.statistics($0.statistics, rowCount: rowCount) ?? $0.statistics
+        }
+    }
+
+    /// Where a file has some of the table's columns; nil if it lacks one of them.
+    func storedPositions(of columns: [Int]) -> [Int]? {
+        guard let version = columnMap?.columns else { return columns }
+        let positions: [Int] = columns.compactMap(version.storedPosition(of:))
+        return positions.count == columns.count ? positions : nil
+    }
+
+    private var storedBatch: ArrowRecordBatch {
         switch source {
         case .memory(let batch): batch
         case .file(let stored): stored.batch
@@ -152,7 +196,16 @@ final class ChunkRows: Sendable {
     ///   - columns: positions in the schema; nil for all.
     ///   - oncePerRound: leaves out what was checked a moment ago, for single rows.
     func check(columns: [Int]?, oncePerRound: Bool = false) throws(StoreError) {
-        try stored?.check(columns: columns, oncePerRound: oncePerRound)
+        guard let version = columnMap?.columns else {
+            try stored?.check(columns: columns, oncePerRound: oncePerRound)
+            return
+        }
+        try stored?.check(
+            columns: (columns ?? Array(version.sources.indices))
+                .compactMap(version.storedPosition(of:)), oncePerRound: oncePerRound)
+        do throws(ArrowError) { _ = try version.viewed(storedBatch) } catch {
+            throw StoreError(.gather, "rows can't be mapped to the table's columns", cause: error)
+        }
     }
 
     /// The keys, read anew for rows of a file.

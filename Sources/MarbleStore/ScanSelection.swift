@@ -60,7 +60,7 @@ struct ScanSelection {
             let stored = chunk.rows.stored
             var isNeeded = true
             if let stored {
-                isNeeded = condition?.mayMatch(stored.statistics) ?? true
+                isNeeded = condition?.mayMatch(chunk.rows.statistics ?? []) ?? true
                 let file = ObjectIdentifier(stored.file)
                 files[file] = files[file] == true || isNeeded
             }

@@ -5,6 +5,10 @@ package struct StoreError: Error, Sendable, CustomStringConvertible {
         case keyExists
         /// Two rows that were to be inserted have the same key; nothing was changed.
         case keyRepeats
+        /// A merge would have to insert a row that lacks a required value; nothing was changed.
+        case keyMissing
+        /// The result of a merge would exceed its limit; nothing was changed.
+        case rowsTooLarge
         /// The operation needs a primary key, and the table has none.
         case noKey
         /// Rows could not be gathered into a batch; `cause` says why.

@@ -8,6 +8,8 @@ package struct StoredPlace: Sendable, Equatable {
     /// The number of the batch in the file, and of its first row in that.
     package var batch: Int
     package var row: Int
+    /// The positions of the scan's columns in the file, where they may have other names.
+    package var columns: [Int]
 }
 
 /// Hands a capture's rows out in batches, in the order asked for, skipping and limiting as asked for.
@@ -154,9 +156,7 @@ package struct StoreScan {
                 try finishGather()
                 emit(
                     stretch, byteCount: byteCount,
-                    at: chunk.rows.stored.map {
-                        StoredPlace(file: $0.file.name, batch: $0.number, row: rows.lowerBound)
-                    })
+                    at: place(of: rows.lowerBound, in: chunk.rows))
                 return
             }
         }
@@ -168,6 +168,14 @@ package struct StoreScan {
             return
         }
         try append(rows, of: step.chunk)
+    }
+
+    private func place(of row: Int, in rows: ChunkRows) -> StoredPlace? {
+        guard let stored = rows.stored,
+            let positions = rows.storedPositions(of: columns ?? Array(gather.schema.fields.indices))
+        else { return nil }
+        return StoredPlace(
+            file: stored.file.name, batch: stored.number, row: row, columns: positions)
     }
 
     /// Gathers the next steps as far as they are short, and of chunks that it had rows of already.

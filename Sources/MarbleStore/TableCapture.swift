@@ -22,8 +22,8 @@ package struct TableCapture: Sendable {
         return chunks.reduce(0) { sum, chunk in
             guard let rows = chunk?.rows else { return sum }
             // Each shard has only some rows of a shared batch.
-            let mayBeShared = shards != nil && rows.stored != nil && chunk?.liveness != nil
-            let isNew = !mayBeShared || counted.insert(ObjectIdentifier(rows)).inserted
+            let shared: FileBatch? = shards != nil && chunk?.liveness != nil ? rows.stored : nil
+            let isNew = shared.map { counted.insert(ObjectIdentifier($0)).inserted } ?? true
             return isNew ? sum + rows.byteCount : sum
         }
     }

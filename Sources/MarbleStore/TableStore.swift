@@ -75,6 +75,10 @@ package protocol ShardStore: TableStore {
     /// Has the same effect as an `upsert` of each of the batches that were joined.
     func upsert(_ joined: JoinedRows)
 
+    /// Hands the rows, files and jobs over to a store with the next version of the columns, without reading any row. This store
+    /// keeps its last capture for readers, and must not be changed any more. Nothing may be staged.
+    func successor(with columns: ColumnHistory) -> Self
+
     /// Takes over a run of a snapshot, in the order of the snapshot. Before any other change.
     func restore(_ run: StoredRun) throws(StoreError)
 
@@ -134,6 +138,8 @@ package struct StoreConfiguration: Sendable {
 
     /// The shards of a partitioned table that this node begins with; nil while every node has every shard.
     package var heldShards: Set<Int>?
+    /// Nil if the table's columns have never changed.
+    package var columns: ColumnHistory?
 
     package init(hashSeed: UInt64 = .random(in: .min ... .max)) {
         self.hashSeed = hashSeed

@@ -215,11 +215,15 @@ final class NodeBatches: SQLBatchSource {
             guard let schema, rows.batch < file.batchCount else {
                 throw ArrowError(.malformed, "batch \(rows.batch) does not exist")
             }
-            let columns = schema.fields.compactMap { file.schema.index(of: $0.name) }
-            let whole = try file.batch(at: rows.batch).select(columns).with(schema: schema)
+            guard rows.columns.allSatisfy(file.schema.fields.indices.contains) else {
+                throw ArrowError(.malformed, "a column does not exist")
+            }
+            let whole = try file.batch(at: rows.batch).select(rows.columns).with(schema: schema)
             return SQLBatch(
                 rows: whole.slice(offset: rows.row, length: rows.rowCount),
-                place: .init(path: rows.path, batch: rows.batch, whole: whole, row: rows.row))
+                place: .init(
+                    path: rows.path, batch: rows.batch, columns: rows.columns, whole: whole,
+                    row: rows.row))
         } catch {
             throw FlightError(
                 .internal, "the table file \(rows.path) can't be read: \(error.message)",

@@ -10,7 +10,7 @@ final class SQLRepeatedTexts: Sendable {
     private struct Key: Hashable {
         var path: String
         var batch: Int
-        var column: String
+        var column: Int
     }
 
     /// DuckDB uses what it has found for a text only where a chunk of 2,048 rows has more than twice as many.
@@ -37,7 +37,7 @@ final class SQLRepeatedTexts: Sendable {
             batch.rows.rowCount >= place.whole.rowCount / 2
         else { return nil }
         let key = Key(
-            path: place.path, batch: place.batch, column: place.whole.schema.fields[column].name)
+            path: place.path, batch: place.batch, column: place.columns[column])
         let known = state.withLock { state -> SQLRepeatedText?? in
             if let known = state.recent[key] { return known }
             guard let known = state.former.removeValue(forKey: key) else { return nil }

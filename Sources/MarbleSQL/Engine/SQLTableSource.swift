@@ -23,6 +23,8 @@ package struct SQLBatch: Sendable {
     package struct Place: Sendable {
         var path: String
         var batch: Int
+        /// The positions of the columns in the file.
+        var columns: [Int]
         /// All rows of the file's batch, with the columns of `SQLBatch.rows`.
         var whole: ArrowRecordBatch
         /// Which of them is the first.

@@ -42,6 +42,20 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
             configuration: configuration)
     }
 
+    /// See `ShardStore.successor(with:)`.
+    package func successor(with columns: ColumnHistory) -> PartitionedTable {
+        let version: UInt64 = capture().version
+        var configuration: StoreConfiguration = configuration
+        configuration.columns = columns
+        let next = PartitionedTable(
+            schema: columns.schema, keyColumns: columns.keyColumns, partitioning: partitioning,
+            configuration: configuration)
+        next.copies = copies.successor(with: columns)
+        next.splitFailure = splitFailure
+        next.restored(version: version, ledger: copies.ledger)
+        return next
+    }
+
     /// From any thread. A split changes it.
     package var partitioning: Partitioning { currentPartitioning.withLock { $0 } }
 
@@ -77,8 +91,11 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
             for shard in write.missingShards { copies.copies[shard].missWrite(at: version) }
             var rowCount = 0
             for piece in pieces {
-                rowCount += try copies.copies[piece.shard].take(
-                    .write(piece.rows, change, version: version), number: number)
+                var step: ShardCopy.Step = .write(piece.rows, change, version: version)
+                if let merge = write.deferredMerge, !holds(piece.shard) {
+                    step = .merge(piece.rows, merge, version: version)
+                }
+                rowCount += try copies.copies[piece.shard].take(step, number: number)
             }
             return rowCount
         }
@@ -333,6 +350,8 @@ package struct ShardedWrite: Sendable {
     /// Of all shards together.
     package var rowCount: Int
     package var byteCount: Int
+    /// Completes the pieces of the shards that this node is fetching, once it has their rows. Nil unless the write is a merge.
+    package var deferredMerge: RowMerge?
 
     package init(pieces: [ShardRows], missingShards: [Int], rowCount: Int, byteCount: Int) {
         self.pieces = pieces

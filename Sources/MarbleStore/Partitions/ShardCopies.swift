@@ -6,9 +6,9 @@ package struct ShardCopies {
     /// Nil while every node has every shard.
     package internal(set) var ledger: ShardLedger?
     var copies: [ShardCopy] = []
-    private let schema: ArrowSchema
-    private let keyColumns: [Int]
-    private let configuration: StoreConfiguration
+    private var schema: ArrowSchema
+    private var keyColumns: [Int]
+    private var configuration: StoreConfiguration
 
     init(
         schema: ArrowSchema, keyColumns: [Int], partitioning: Partitioning,
@@ -41,6 +41,15 @@ package struct ShardCopies {
         return keyColumns.isEmpty
             ? AppendTable(schema: schema, configuration: configuration)
             : KeyedTable(schema: schema, keyColumns: keyColumns, configuration: configuration)
+    }
+
+    /// See `ShardStore.successor(with:)`.
+    func successor(with columns: ColumnHistory) -> ShardCopies {
+        var next: ShardCopies = self
+        (next.schema, next.keyColumns) = (columns.schema, columns.keyColumns)
+        next.configuration.columns = columns
+        next.copies = copies.map { $0.successor(with: columns, stepCount: ledger?.stepCount ?? 0) }
+        return next
     }
 
     // MARK: Gaining and losing copies

@@ -5,6 +5,8 @@ struct ShardCopy {
     /// Something that happens to all copies of a shard, at the same point of the log.
     enum Step {
         case write(ArrowRecordBatch, StagedChange, version: UInt64)
+        /// Rows that have only some columns, for a copy whose other values this node doesn't have yet.
+        case merge(ArrowRecordBatch, RowMerge, version: UInt64)
         case seal
         case compact
 
@@ -16,6 +18,12 @@ struct ShardCopy {
             case .write(let rows, _, let version):
                 store.upsert(rows, version: version)
                 return rows.rowCount
+            case .merge(let batch, let merge, let version):
+                var byteCountMax: Int = .max
+                for rows in try merge.rows(for: batch, in: store, byteCountMax: &byteCountMax) {
+                    store.upsert(rows, version: version)
+                }
+                return batch.rowCount
             case .seal: store.seal()
             case .compact: store.compact()
             }
@@ -51,8 +59,17 @@ struct ShardCopy {
         if let store { return try step.apply(to: store) }
         backlog?.steps.append((number, step))
         if case .write(let rows, _, _) = step { backlog?.byteCount += rows.byteCount + 256 }
+        if case .merge(let rows, _, _) = step { backlog?.byteCount += rows.byteCount + 256 }
         if backlog?.byteCount ?? 0 > Self.backlogByteCountMax { backlog = nil }
         return 0
+    }
+
+    /// The copy after a change of columns. Only rows that are captured later can be installed, so the backlog begins again.
+    func successor(with columns: ColumnHistory, stepCount: UInt64) -> ShardCopy {
+        var next = ShardCopy(store?.successor(with: columns))
+        next.stale = stale.map { ($0.store.successor(with: columns), $0.index) }
+        if backlog != nil { next.setRecording(from: stepCount) }
+        return next
     }
 
     /// The write at a log index had rows for the shard that this node didn't get.

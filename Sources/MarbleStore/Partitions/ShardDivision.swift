@@ -54,6 +54,8 @@ struct ShardDivision {
         var divided = Dictionary(uniqueKeysWithValues: shards.map { ($0, run) })
         for (position, part) in run.parts.enumerated() {
             for (number, chunk) in try part.chunks(part.liveness).enumerated() {
+                // The file may be from before a change of columns.
+                let keyColumns: [Int] = chunk.rows.keyColumns
                 try chunk.rows.check(columns: keyColumns)
                 let wordCount = (chunk.rowCount + 63) / 64
                 var words = [UInt64](repeating: 0, count: partitioning.shardCount * wordCount)

@@ -1,13 +1,15 @@
 /// Decides which runs of a table are merged, by numbers that are the same on all replicas.
 ///
 /// Runs of a similar size are merged, eight at a time, so a row is written again about once for each factor of
-/// eight by which the table is larger than a run; and those of which most rows are dead.
+/// eight by which the table is larger than a run; and those of which most rows are dead, or which have
+/// dropped columns.
 struct MergePolicy {
     struct Run {
         var id: UInt64
         var rowCount: Int
         var liveCount: Int
         var sealCount: Int
+        var hasDroppedColumns: Bool = false
     }
 
     /// How many runs of a similar size there may be.
@@ -28,13 +30,15 @@ struct MergePolicy {
         if let hollow = settled.first(where: { $0.liveCount < $0.rowCount / 2 }) {
             return [hollow.id]
         }
-        return []
+        return settled.first(where: \.hasDroppedColumns).map { [$0.id] } ?? []
     }
 
-    /// All runs that have rows, if that makes them fewer, or spares dead rows.
+    /// All runs that have rows, if that makes them fewer, or spares dead rows or dropped columns.
     static func all(_ runs: [Run]) -> [UInt64] {
         let filled = runs.filter { $0.rowCount > 0 }
-        let isTidy = filled.count < 2 && filled.allSatisfy { $0.liveCount == $0.rowCount }
+        let isTidy =
+            filled.count < 2
+            && filled.allSatisfy { $0.liveCount == $0.rowCount && !$0.hasDroppedColumns }
         return isTidy ? [] : filled.map(\.id)
     }
 

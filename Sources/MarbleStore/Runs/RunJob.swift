@@ -24,6 +24,8 @@ package final class RunJob: Sendable {
         var namePrefix: String
         var schema: ArrowSchema
         var keyColumns: [Int]
+        /// Nil if the table's columns have never changed.
+        var columns: ColumnHistory?
         var directory: TableDirectory
         /// The table's rows as of now.
         var current: @Sendable () -> TableCapture?
@@ -85,7 +87,11 @@ package final class RunJob: Sendable {
     package func run() throws(StoreError) {
         guard case .waiting = state.withLock({ $0 }) else { return }
         var stored: [StoredRows] = []
-        for input in inputs { stored.append(try capture.stored(input)) }
+        for input in inputs {
+            var rows: StoredRows = try capture.stored(input)
+            rows.chunks = target.columns?.adapt(rows.chunks, ofRun: input.id) ?? rows.chunks
+            stored.append(rows)
+        }
         let rows = isMerge ? stored.flatMap(\.chunks) : try capture.inputs(of: self)
         if let files = joinedFiles(stored) {
             return finish(RunOutput(files: files, inputs: rows))
@@ -120,7 +126,10 @@ package final class RunJob: Sendable {
         guard isMerge, !target.keyColumns.isEmpty else { return nil }
         var files: [(file: TableFile, prefixes: ClosedRange<UInt64>)] = []
         for rows in stored {
-            guard rows.chunks.allSatisfy({ $0.liveCount == $0.rowCount }) else { return nil }
+            // The files of a run have the same columns.
+            guard
+                rows.chunks.allSatisfy({ $0.liveCount == $0.rowCount && $0.rows.columnMap == nil })
+            else { return nil }
             for file in rows.files {
                 guard let prefixes = file.keyPrefixes else { return nil }
                 files.append((file, prefixes))

@@ -1,0 +1,165 @@
+package import MarbleArrow
+import Synchronization
+
+/// Completes a batch that has only some columns with the other values of the rows that it updates, or with nulls for new keys.
+package struct RowMerge: Sendable {
+    private let schema: ArrowSchema
+    /// The table's positions of the batch's columns, and of the others.
+    private let given: [Int]
+    private let omitted: [Int]
+    /// The batch's positions of the key's columns, in key order.
+    package let keyColumns: [Int]
+
+    /// The result is divided into batches of about this size.
+    private static let batchByteCountMax: Int = 64 << 20
+
+    /// - Parameter given: the positions of the batch's columns in `schema`, ascending. They include the key's.
+    package init(_ given: [Int], of schema: ArrowSchema, keyColumns: [Int]) {
+        let isGiven = Set(given)
+        self.schema = schema
+        self.given = given
+        omitted = schema.fields.indices.filter { !isGiven.contains($0) }
+        self.keyColumns = keyColumns.compactMap { given.firstIndex(of: $0) }
+    }
+
+    /// An omitted column that can't be null, so that every key must exist; nil if new keys are inserted.
+    package var requiredColumn: String? {
+        omitted.lazy.map { schema.fields[$0] }
+            .first { !$0.nullable || ArrowConversion(from: .null, to: $0.type) == nil }?.name
+    }
+
+    /// About how many bytes the omitted columns add to a row, judging by their types alone.
+    package var estimatedByteCount: Int {
+        omitted.reduce(0) { $0 + (schema.fields[$1].type.byteWidth ?? 32) }
+    }
+
+    /// The whole rows, in the order of the batch. For the store's writer.
+    ///
+    /// - Parameter byteCountMax: is reduced by the size of the values that are added.
+    /// - Throws: `keyMissing`, `rowsTooLarge`; a damaged file also fails the store.
+    package func rows(
+        for batch: ArrowRecordBatch, in store: any ShardStore, byteCountMax: inout Int
+    )
+        throws(StoreError) -> [ArrowRecordBatch]
+    {
+        guard let table = store as? KeyedTable else {
+            throw StoreError(.noKey, "rows can be merged only into a table with a primary key")
+        }
+        do throws(StoreError) {
+            return try rows(
+                for: batch, noting: table.configuration.files?.directory.lookups,
+                byteCountMax: &byteCountMax
+            ) { keys in
+                let places: [KeyedTable.Place?] = table.places(of: keys)
+                return (places, table.capture())
+            }
+        } catch {
+            if error.code == .damaged { table.fail(error) }
+            throw error
+        }
+    }
+
+    /// The same for a capture, from any thread.
+    package func rows(
+        for batch: ArrowRecordBatch, in capture: TableCapture, byteCountMax: inout Int
+    )
+        throws(StoreError) -> [ArrowRecordBatch]
+    {
+        try rows(for: batch, noting: nil, byteCountMax: &byteCountMax) {
+            (keys) throws(StoreError) in
+            var extent = ScanExtent()
+            return (try capture.places(of: keys, extent: &extent), capture)
+        }
+    }
+
+    private func rows(
+        for batch: ArrowRecordBatch, noting lookups: KeyLookups?, byteCountMax: inout Int,
+        find: (ChunkKeys) throws(StoreError) -> ([KeyedTable.Place?], TableCapture)
+    ) throws(StoreError) -> [ArrowRecordBatch] {
+        guard batch.rowCount > 0 else { return [] }
+        do {
+            guard !omitted.isEmpty else { return [try batch.with(schema: schema)] }
+            let (places, capture) = try find(ChunkKeys(of: batch, columns: keyColumns))
+            if let column = requiredColumn, let row = places.firstIndex(where: { $0 == nil }) {
+                throw StoreError(
+                    .keyMissing,
+                    "a key\(batch.shownKey(row, keyColumns)) of the batch doesn't exist, and a new row needs a value for column \"\(column)\", which is not nullable"
+                )
+            }
+            var gather = ArrowGather(
+                schema: schema.select(omitted), byteCountMax: Self.batchByteCountMax)
+            // By the chunks' places; nil stands for the row of nulls.
+            var sources: [UInt32?: Int] = [:]
+            var result: [ArrowRecordBatch] = []
+            for (row, place) in places.enumerated() {
+                let source: Int =
+                    try sources[place?.chunk]
+                    ?? gather.addSource(
+                        values(of: place.flatMap { capture.chunks[Int($0.chunk)]?.rows }, lookups))
+                sources[place?.chunk] = source
+                gather.append(source: source, row: Int(place?.row ?? 0))
+                guard gather.isFull || row + 1 == places.count else { continue }
+                let added: ArrowRecordBatch = try gather.finish()
+                byteCountMax -= added.byteCount
+                guard byteCountMax >= 0 else { throw Self.tooLarge }
+                let rows = batch.slice(offset: row + 1 - added.rowCount, length: added.rowCount)
+                result.append(try whole(rows, added))
+            }
+            return result
+        } catch let error as StoreError {
+            throw error
+        } catch {
+            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
+        }
+    }
+
+    private static let tooLarge = StoreError(
+        .rowsTooLarge, "the rows that the batch merges into are too large for one write")
+
+    /// The omitted columns of a chunk, or one row of nulls.
+    private func values(of rows: ChunkRows?, _ lookups: KeyLookups?) throws -> ArrowRecordBatch {
+        guard let rows else {
+            var byteCountMax: Int = .max
+            let columns: ArrowSchema = schema.select(omitted)
+            return try ArrowRecordBatch(
+                schema: columns,
+                columns: columns.fields.map {
+                    try ArrowConversion.nulls(
+                        1, of: $0.type, name: $0.name, byteCountMax: &byteCountMax)
+                })
+        }
+        try rows.check(columns: omitted, oncePerRound: true)
+        if rows.stored != nil { lookups?.note(values: omitted, of: rows) }
+        return rows.batch.select(omitted)
+    }
+
+    private func whole(_ rows: ArrowRecordBatch, _ added: ArrowRecordBatch) throws(ArrowError)
+        -> ArrowRecordBatch
+    {
+        var columns = [ArrowArray](repeating: rows.columns[0], count: schema.fields.count)
+        for (position, column) in zip(given + omitted, rows.columns + added.columns) {
+            columns[position] = column
+        }
+        return try ArrowRecordBatch(schema: schema, columns: columns)
+    }
+}
+
+extension KeyedTable {
+    /// Where the live rows with some keys are, by the keys' positions. For the writer.
+    func places(of batchKeys: ChunkKeys) -> [Place?] {
+        var places = [Place?](repeating: nil, count: batchKeys.count)
+        var others: [UInt32] = []
+        for row in 0..<batchKeys.count {
+            let hash: UInt32 = batchKeys.hash(row, seed: configuration.hashSeed)
+            if let position = find(hash: hash, row: row, of: batchKeys) {
+                places[row] = Place(chunk: index[position].chunk, row: index[position].row)
+            } else {
+                others.append(UInt32(row))
+            }
+        }
+        forEachUnindexed(in: unindexedKeys.narrowed(to: batchKeys), rows: others, of: batchKeys) {
+            places[$0] = $1
+        }
+        return places
+    }
+}
