@@ -97,6 +97,7 @@ extension Database {
             return try definitions.redefine(command, entry, verdict: verdict)
         case .publishTable(let command):
             return try definitions.publish(command, entry, verdict: verdict)
+        case .setOptions(let id, let change): try definitions.setOptions(change, ofTable: id)
         case .setLayout(let layout): try shards.setLayout(layout)
         case .adoptShards(let adopted, let nodeID):
             shards.adopt(adopted, on: nodeID, at: entry.index)

@@ -21,6 +21,7 @@ extension Database {
                 hash.combine(UInt64(bytes.count))
                 hash.combine(bytes)
             }
+            if table.options.areDeclared { hash.combine(byte: 1) }
             for former in table.formerColumns { hash.combine(former.writeID) }
             if let partitioning = table.partitioning {
                 hash.combine(UInt64(partitioning.keyMask))

@@ -14,12 +14,16 @@ struct CatalogStateMachine: Sendable {
     func create(
         _ command: CreateTableCommand, _ entry: RaftEntry
     ) throws(DatabaseError) -> AppliedOutcome {
+        let options =
+            command.hasOptions
+            ? try TableOptions(inMetadataOf: command.schemaMessage, table: command.name)
+            : TableOptions()
         let definition = try TableDefinition(
             name: command.name, schemaMessage: command.schemaMessage,
             primaryKey: command.primaryKey,
             partitioning: command.partitioning.map {
                 storage.distribution.layout?.partitioning(keyMask: $0.keyMask) ?? $0
-            })
+            }, options: options)
         let (existing, count) = catalog.withLock { ($0.byName[command.name], $0.count) }
         if let existing {
             let isSame =
@@ -83,6 +87,19 @@ struct CatalogStateMachine: Sendable {
         return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
     }
 
+    /// The table keeps its IDs and its store, so streams, transactions and subscriptions continue.
+    func setOptions(_ change: OptionChange, ofTable id: UInt64) throws(DatabaseError) {
+        guard let table = catalog.withLock({ $0.byID[id] }) else {
+            throw DatabaseError(
+                .notFound,
+                "the table was dropped or altered before its options could be changed; try again",
+                reason: .tableAltered)
+        }
+        let changed = try table.changingOptions(by: change)
+        catalog.withLock { $0.add(changed) }
+        storage.rename(table, to: changed)
+    }
+
     /// An empty table takes the place of the full one; whoever reads that isn't disturbed.
     func truncate(
         _ id: UInt64, _ entry: RaftEntry, verdict: Verdict?
@@ -105,7 +122,7 @@ struct CatalogStateMachine: Sendable {
     func empty(_ table: Table, as id: UInt64, at index: RaftIndex) throws(DatabaseError) -> Table {
         let definition = try TableDefinition(
             name: table.name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey,
-            partitioning: table.partitioning)
+            partitioning: table.partitioning, options: table.options)
         catalog.withLock { $0.noteTruncation(of: table, newID: id) }
         changeFeed.truncate(table.writeID, to: id, at: index)
         let empty = Table(id: id, definition: definition, store: storage.storeConfiguration)

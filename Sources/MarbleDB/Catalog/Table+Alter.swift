@@ -57,7 +57,7 @@ extension Table {
     ) throws(DatabaseError) -> Table {
         let definition = try TableDefinition(
             name: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
-            partitioning: partitioning)
+            partitioning: partitioning, options: options)
         guard schema(typedAs: definition.schema)?.fields == definition.schema.fields else {
             throw DatabaseError(
                 .invalidArgument,

@@ -9,9 +9,18 @@ extension Table {
 
     /// The same rows under another name, in the same memory and files.
     func renamed(_ name: String) throws(DatabaseError) -> Table {
+        try continued(as: name, options: options)
+    }
+
+    /// The same rows with other options, in the same memory and files.
+    func changingOptions(by change: OptionChange) throws(DatabaseError) -> Table {
+        try continued(as: name, options: options.changed(by: change, schema: schema, table: name))
+    }
+
+    private func continued(as name: String, options: TableOptions) throws(DatabaseError) -> Table {
         let definition = try TableDefinition(
             name: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
-            partitioning: partitioning)
+            partitioning: partitioning, options: options)
         return Table(
             id: id, definition: definition, writeID: writeID, formerColumns: formerColumns,
             store: store)
@@ -22,9 +31,13 @@ extension Table {
         by command: RedefineTableCommand, at index: RaftIndex, limit: ScanBatchLimit,
         store configuration: StoreConfiguration
     ) throws(DatabaseError) -> Table {
+        let (columns, _) = try TableDefinition.decodeSchema(
+            command.schemaMessage, subject: "table \"\(command.name)\"")
         let definition = try TableDefinition(
             name: command.name, schemaMessage: command.schemaMessage,
-            primaryKey: command.primaryKey, partitioning: partitioning)
+            primaryKey: command.primaryKey, partitioning: partitioning,
+            options: options.following(
+                sources: command.sources, from: schema, to: columns, table: name))
         let capture = store.capture()
         let table = Table(
             id: index, definition: definition,

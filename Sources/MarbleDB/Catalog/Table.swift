@@ -14,6 +14,7 @@ final class Table: Sendable {
     let schema: ArrowSchema
     let schemaMessage: ByteBuffer
     let primaryKey: [String]
+    let options: TableOptions
     /// The positions of the key's columns in the schema, in the key's order.
     let keyPositions: [Int]
     /// The key's columns in the key's order, and in the schema's.
@@ -34,6 +35,9 @@ final class Table: Sendable {
     /// Whether nodes may have different shards of it. Only for whoever applies entries.
     var isDistributed: Bool { partitioned?.copies.ledger != nil }
 
+    /// Whether a snapshot of it requires `RaftFeatures.streamTables`.
+    var usesStreamFeatures: Bool { options.areDeclared }
+
     /// Whether a batch has the key's columns in key order, without nulls.
     func fits(keys batch: ArrowRecordBatch) -> Bool {
         isKeyed && batch.columns.count == keySchema.fields.count
@@ -51,7 +55,8 @@ final class Table: Sendable {
     ) {
         var configuration = configuration
         configuration.files?.tableID = writeID ?? id
-        let (schema, keyColumns) = (definition.schema, definition.keyPositions)
+        let schema = definition.options.hidden(in: definition.schema)
+        let keyColumns = definition.keyPositions
         let store: any TableStore =
             if let partitioning = definition.partitioning {
                 PartitionedTable(
@@ -82,6 +87,7 @@ final class Table: Sendable {
         schema = definition.schema
         schemaMessage = definition.schemaMessage
         primaryKey = definition.primaryKey
+        options = definition.options
         keyPositions = definition.keyPositions
         keySchema = definition.schema.select(keyPositions)
         sortedKeySchema = definition.schema.select(keyPositions.sorted())
@@ -97,7 +103,7 @@ final class Table: Sendable {
             id: id, name: name, schema: schema, schemaMessage: schemaMessage,
             primaryKey: primaryKey, partitionBy: partitioning?.hashed(primaryKey),
             rowCount: capture.rowCount, byteCount: capture.byteCount,
-            changedIndex: max(capture.version, writeID))
+            changedIndex: max(capture.version, writeID), options: options)
     }
 
     /// Makes the table count as changed at a log index, without changing a row.

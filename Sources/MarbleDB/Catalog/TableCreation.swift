@@ -8,16 +8,17 @@ package struct TableCreation: Sendable {
     /// The keys of the schema's metadata that look like table options, but aren't.
     package let unknownOptions: [String]
 
-    private static let options = [
-        Table.primaryKeyMetadataKey, PartitionKey.metadataKey, StreamDivider.optionKey,
-    ]
+    private static let options =
+        [
+            Table.primaryKeyMetadataKey, PartitionKey.metadataKey, StreamDivider.optionKey,
+        ] + TableOptions.Name.allCases.map(\.metadataKey)
 
     /// Nil for any other command.
     package init?(command payload: ByteBuffer) {
         let code = payload.getInteger(
             at: payload.readerIndex + CommandFormat.operationOffset, as: UInt8.self)
         guard let operation = code.flatMap(CommandOperation.init(rawValue:)),
-            operation == .createTable || operation == .createPartitionedTable,
+            [.createTable, .createPartitionedTable, .createTableWithOptions].contains(operation),
             case .createTable(let command)? = try? CommandDecoder.decode(payload),
             let (schema, _) = try? TableDefinition.decodeSchema(command.schemaMessage, subject: "")
         else { return nil }
@@ -26,6 +27,12 @@ package struct TableCreation: Sendable {
         unknownOptions = schema.metadata.entries.map(\.key).filter {
             $0.utf8.starts(with: "marble.".utf8) && !Self.options.contains($0)
         }
+    }
+
+    /// Whether a schema message has one of the `TableOptions`.
+    package static func asksForOptions(_ schemaMessage: ByteBuffer) -> Bool {
+        let decoded = try? TableDefinition.decodeSchema(schemaMessage, subject: "")
+        return decoded.map { !TableOptions.texts(in: $0.0.metadata).isEmpty } ?? false
     }
 
     /// Whether a schema message has the option that partitions a table.

@@ -18,21 +18,24 @@ struct TableDefinition {
     let primaryKey: [String]
     let keyPositions: [Int]
     let partitioning: Partitioning?
+    let options: TableOptions
 
     /// - Parameters:
     ///   - schemaMessage: an Arrow schema message, bare or encapsulated.
     ///   - primaryKey: the key's columns; nil to take them from the schema's metadata, if it has any.
+    ///   - options: replace those in the schema's metadata.
     init(
         name: String, schemaMessage: ByteBuffer, primaryKey: [String]?,
-        partitioning: Partitioning? = nil
+        partitioning: Partitioning? = nil, options: TableOptions = TableOptions()
     ) throws(DatabaseError) {
         try Self.check(name: name)
         let (given, message) = try Self.decodeSchema(schemaMessage, subject: "table \"\(name)\"")
         self.name = name
         // Tables hold the values of dictionaries, not their numbers: see `TableWriter`.
-        schema = given.withoutDictionaries
-        self.schemaMessage =
-            given.hasDictionaries ? ByteBuffer(bytes: ArrowIPC.encodeSchema(schema)) : message
+        schema = options.shown(in: given.withoutDictionaries)
+        self.options = options
+        let isAsGiven = !given.hasDictionaries && schema.metadata == given.metadata
+        self.schemaMessage = isAsGiven ? message : ByteBuffer(bytes: ArrowIPC.encodeSchema(schema))
         let key = primaryKey ?? Self.primaryKey(inMetadataOf: schema) ?? []
         let positions = try Self.positions(of: key, in: schema, table: name)
         keyPositions = positions

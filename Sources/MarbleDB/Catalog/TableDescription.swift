@@ -25,6 +25,7 @@ public struct TableDescription: Sendable {
     public let byteCount: Int
     /// The log index of the last change to the table's rows.
     public let changedIndex: RaftIndex
+    package var options = TableOptions()
 
     /// The log index at which the table was created.
     public var createdIndex: RaftIndex { id }

@@ -24,6 +24,7 @@ enum Command {
     /// Makes a node's copies of some shards the only ones.
     case adoptShards(ShardSet, nodeID: RaftNodeID)
     case partitionTable(PartitionTableCommand)
+    case setOptions(tableID: UInt64, OptionChange)
 
     /// The writes that it consists of.
     var writes: [WriteCommand] {
@@ -51,6 +52,7 @@ enum Command {
         case .setLayout: .setLayout
         case .adoptShards: .adoptShards
         case .partitionTable: .partitionTable
+        case .setOptions: .setOptions
         }
     }
 }
@@ -162,4 +164,6 @@ struct CreateTableCommand {
     /// A bare Arrow message.
     var schemaMessage: ByteBuffer
     var partitioning: Partitioning?
+    /// Whether the options in the schema's metadata take effect.
+    var hasOptions = false
 }

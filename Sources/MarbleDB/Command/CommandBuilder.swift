@@ -55,14 +55,17 @@ package final class CommandBuilder: Sendable {
         let definition = try TableDefinition(
             proposed: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
             hasAllKeys: features.contains(.pins))
-        guard
-            let partitioning = try PartitionKey.partitioning(
-                of: definition, shardCount: shardCount.load(ordering: .relaxed))
-        else { return definition }
-        try features.require(.shards, for: "a partitioned table")
+        let partitioning = try PartitionKey.partitioning(
+            of: definition, shardCount: shardCount.load(ordering: .relaxed))
+        if partitioning != nil { try features.require(.shards, for: "a partitioned table") }
+        var options = TableOptions()
+        if !TableOptions.texts(in: definition.schema.metadata).isEmpty {
+            try features.require(.streamTables, for: "a table with options")
+            options = try TableOptions(inMetadataOf: definition.schemaMessage, table: name)
+        }
         return try TableDefinition(
             name: name, schemaMessage: definition.schemaMessage,
-            primaryKey: definition.primaryKey, partitioning: partitioning)
+            primaryKey: definition.primaryKey, partitioning: partitioning, options: options)
     }
 
     func dropTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
@@ -117,7 +120,8 @@ package final class CommandBuilder: Sendable {
             }
             definition = try TableDefinition(
                 name: name, schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(typed)),
-                primaryKey: table.primaryKey, partitioning: table.partitioning)
+                primaryKey: table.primaryKey, partitioning: table.partitioning,
+                options: table.options)
             preparation = .alter(table, definition)
         } else {
             definition = try self.definition(
@@ -140,6 +144,23 @@ package final class CommandBuilder: Sendable {
             name: other, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
         return CommandEncoder.redefineTable(
             id: table.writeID, definition, sources: [], defaults: ByteBuffer())
+    }
+
+    /// A proposal that sets and resets options of a table.
+    ///
+    /// - Returns: also the options that the table would have now.
+    package func setOptionsCommand(name: String, _ change: OptionChange) throws(DatabaseError) -> (
+        command: ByteBuffer, options: TableOptions
+    ) {
+        try features.require(.streamTables, for: "changing a table's options")
+        let table = try catalog.find(name)
+        let options = try table.changingOptions(by: change).options
+        guard change.set.values.allSatisfy({ $0.utf8.count <= UInt16.max }) else {
+            throw DatabaseError(
+                .invalidArgument,
+                "table \"\(name)\": the retention column's name is too long; rename the column")
+        }
+        return (CommandEncoder.setOptions(id: table.writeID, change), options)
     }
 
     /// A proposal that gives a table other columns, also in the rows that it has.
@@ -181,6 +202,8 @@ package final class CommandBuilder: Sendable {
             }
             primaryKey.append(schema.fields[position].name)
         }
+        try table.options.check(
+            isKeptBy: schema, sources: sources, from: table.schema, table: name)
         var metadata = schema.metadata
         if metadata[Table.primaryKeyMetadataKey] != nil {
             metadata[Table.primaryKeyMetadataKey] = primaryKey.joined(separator: ",")

@@ -42,7 +42,7 @@ enum CommandDecoder {
                 write.pieces = try commands(in: slice(payload, prefix.body)) + attachments
             }
             return .write(write)
-        case .createTable, .createPartitionedTable:
+        case .createTable, .createPartitionedTable, .createTableWithOptions:
             return .createTable(try createTable(prefix, payload))
         case .dropTable: return .dropTable(name: try text(bytes, prefix.text))
         case .alterTable:
@@ -77,6 +77,9 @@ enum CommandDecoder {
                     tableID: prefix.tableID,
                     partitioning: Partitioning(keyMask: keyMask, shardCount: prefix.rowCount),
                     schemaMessage: try slice(payload, prefix.header)))
+        case .setOptions:
+            return .setOptions(
+                tableID: prefix.tableID, try optionChange(slice(payload, prefix.body)))
         case .publishTable:
             return .publishTable(
                 PublishTableCommand(
@@ -193,7 +196,8 @@ enum CommandDecoder {
     ) throws(DatabaseError) -> CreateTableCommand {
         let (name, primaryKey) = try definition(slice(payload, prefix.text))
         var partitioning: Partitioning?
-        if prefix.operation == .createPartitionedTable {
+        let hasOptions = prefix.operation == .createTableWithOptions
+        if prefix.operation == .createPartitionedTable || hasOptions && prefix.sequence != 0 {
             guard let keyMask = UInt16(exactly: prefix.tableID),
                 let shardCount = Int(exactly: prefix.sequence)
             else { throw damaged("its partitioning is invalid") }
@@ -202,7 +206,24 @@ enum CommandDecoder {
         return CreateTableCommand(
             name: name, primaryKey: primaryKey,
             ifNotExists: prefix.layout & CommandFormat.ifNotExistsFlag != 0,
-            schemaMessage: try slice(payload, prefix.header), partitioning: partitioning)
+            schemaMessage: try slice(payload, prefix.header), partitioning: partitioning,
+            hasOptions: hasOptions)
+    }
+
+    private static func optionChange(_ body: ByteBuffer) throws(DatabaseError) -> OptionChange {
+        var body = body
+        var values: [(name: String, text: String?)] = []
+        while body.readableBytes > 0 {
+            let name = try readText(&body)
+            guard let isSet = body.readInteger(as: UInt8.self), isSet <= 1 else {
+                throw damaged("an option in it is truncated")
+            }
+            values.append((name, isSet == 1 ? try readText(&body) : nil))
+        }
+        guard let change = try? OptionChange(values, table: "") else {
+            throw damaged("an option in it is unknown or repeated")
+        }
+        return change
     }
 
     /// A table's name and the columns of its key.

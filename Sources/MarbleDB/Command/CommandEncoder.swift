@@ -59,7 +59,9 @@ enum CommandEncoder {
     static func createTable(_ definition: TableDefinition, ifNotExists: Bool) -> ByteBuffer {
         let text = text(of: definition)
         var buffer = prefix(
-            operation: definition.partitioning == nil ? .createTable : .createPartitionedTable,
+            operation: definition.options.areDeclared
+                ? .createTableWithOptions
+                : definition.partitioning == nil ? .createTable : .createPartitionedTable,
             layout: ifNotExists ? CommandFormat.ifNotExistsFlag : 0,
             tableID: UInt64(definition.partitioning?.keyMask ?? 0),
             sequence: UInt64(definition.partitioning?.shardCount ?? 0), rowCount: 0,
@@ -193,6 +195,19 @@ enum CommandEncoder {
             textByteCount: 0, bodyByteCount: 0)
         buffer.writeImmutableBuffer(schema)
         pad(&buffer, after: schema.readableBytes)
+        return buffer
+    }
+
+    static func setOptions(id: UInt64, _ change: OptionChange) -> ByteBuffer {
+        var body = ByteBuffer()
+        for name in TableOptions.Name.allCases
+        where change.set[name] != nil || change.reset.contains(name) {
+            writeText(name.rawValue, to: &body)
+            body.writeInteger(UInt8(change.set[name] == nil ? 0 : 1))
+            if let text = change.set[name] { writeText(text, to: &body) }
+        }
+        var buffer = bare(.setOptions, id: id)
+        buffer.writeImmutableBuffer(body)
         return buffer
     }
 

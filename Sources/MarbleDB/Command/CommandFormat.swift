@@ -117,6 +117,9 @@ enum CommandOperation: UInt8, Sendable {
     case setLayout = 17
     case adoptShards = 18
     case partitionTable = 19
+    // All members must have `RaftFeatures.streamTables`.
+    case setOptions = 20
+    case createTableWithOptions = 21
 
     /// Whether it changes the rows of a table.
     var isWrite: Bool { self == .upsert || self == .insert || self == .delete }
@@ -126,7 +129,7 @@ enum CommandOperation: UInt8, Sendable {
         case .upsert: "upsert"
         case .insert: "insert"
         case .delete: "delete"
-        case .createTable, .createPartitionedTable: "create_table"
+        case .createTable, .createPartitionedTable, .createTableWithOptions: "create_table"
         case .dropTable: "drop_table"
         case .alterTable: "alter_table"
         case .pin: "pin"
@@ -140,6 +143,7 @@ enum CommandOperation: UInt8, Sendable {
         case .setLayout: "set_layout"
         case .adoptShards: "adopt_shards"
         case .partitionTable: "partition_table"
+        case .setOptions: "set_options"
         }
     }
 }

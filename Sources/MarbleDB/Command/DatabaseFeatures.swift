@@ -26,6 +26,9 @@ extension RaftFeatures {
     /// The command `publish_table`, and truncations inside the command `transaction`.
     package static let tableReplacement = RaftFeatures(rawValue: 1 << 9)
 
+    /// Table options, and the commands, snapshot records and file encodings that they bring.
+    package static let streamTables = RaftFeatures(rawValue: 1 << 12)
+
     /// Tickets that name their table's ID.
     package static let ticketTableIDs = RaftFeatures(rawValue: 1 << 16)
 
@@ -35,7 +38,7 @@ extension RaftFeatures {
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
-        .tableReplacement, .ticketTableIDs, .resumedStreams,
+        .tableReplacement, .streamTables, .ticketTableIDs, .resumedStreams,
     ]
 }
 

@@ -60,7 +60,7 @@ extension TableDescription {
         TableDescription(
             id: id, name: name, schema: schema, schemaMessage: schemaMessage,
             primaryKey: primaryKey, partitionBy: partitionBy, rowCount: rowCount,
-            byteCount: byteCount, changedIndex: changedIndex)
+            byteCount: byteCount, changedIndex: changedIndex, options: options)
     }
 }
 

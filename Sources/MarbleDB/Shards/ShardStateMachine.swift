@@ -96,7 +96,7 @@ struct ShardStateMachine: Sendable {
         let definition = try TableDefinition(
             name: table.name, schemaMessage: command.schemaMessage, primaryKey: table.primaryKey,
             partitioning: layout?.partitioning(keyMask: command.partitioning.keyMask)
-                ?? command.partitioning)
+                ?? command.partitioning, options: table.options)
         guard definition.schema.fields == table.schema.fields else {
             throw DatabaseError(.dataLoss, "a command's columns don't match its table")
         }

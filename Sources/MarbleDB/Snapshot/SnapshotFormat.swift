@@ -21,6 +21,8 @@ enum SnapshotFormat {
         case shard = 11
         /// Follows the last section.
         case shardsEnd = 12
+        /// Precedes the other records of a table whose schema's options are in effect.
+        case options = 13
     }
 
     static let magic: UInt64 = 0x4244_454C_4252_414D  // "MARBLEDB"
@@ -32,6 +34,8 @@ enum SnapshotFormat {
     static let partitionsIncrement: UInt32 = 2
     /// Added instead if the database is distributed.
     static let layoutIncrement: UInt32 = 4
+    /// Added to any of these if a table uses a part of `RaftFeatures.streamTables`.
+    static let streamIncrement: UInt32 = 6
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

@@ -45,7 +45,7 @@ struct SnapshotReader {
         let version = try header.integer(UInt32.self)
         let versions =
             SnapshotFormat.version...SnapshotFormat.filesVersion
-            + SnapshotFormat.layoutIncrement
+            + SnapshotFormat.layoutIncrement + SnapshotFormat.streamIncrement
         guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,
@@ -63,7 +63,8 @@ struct SnapshotReader {
                 "it was captured at index \(capturedIndex), which is beyond its own index \(index)")
         }
         var rowCount: UInt64 = 0
-        let isDistributed = version > SnapshotFormat.layoutIncrement
+        let isDistributed =
+            (version - 1) % SnapshotFormat.streamIncrement >= SnapshotFormat.layoutIncrement
         let hasOwnShards = try isDistributed && readLayout(source)
         for _ in 0..<tableCount { rowCount += try readTable(source, index: index) }
         if isDistributed { try readShards(source, areOwn: hasOwnShards) }
@@ -208,6 +209,11 @@ struct SnapshotReader {
         _ source: any RaftSnapshotSource, index: RaftIndex
     ) throws -> UInt64 {
         var first = try next(source)
+        let hasOptions = first?.kind == .options
+        if hasOptions {
+            try first?.finish()
+            first = try next(source)
+        }
         var partitioning: Partitioning?
         var shardRowCounts: [UInt64] = []
         var ledger: ShardLedger?
@@ -242,7 +248,9 @@ struct SnapshotReader {
         let (writeID, formerColumns) = try readFormerColumns(&record, id: id, table: name)
         let definition = try TableDefinition(
             name: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
-            partitioning: partitioning)
+            partitioning: partitioning,
+            options: hasOptions
+                ? TableOptions(inMetadataOf: schemaMessage, table: name) : TableOptions())
         guard id <= index, writeID <= index, version <= index, catalog.byID[id] == nil,
             catalog.byName[name] == nil
         else {

@@ -50,10 +50,13 @@ struct DatabaseCapture: RaftSnapshotCapture {
             ? SnapshotFormat.layoutIncrement
             : tables.contains { $0.table.partitioned != nil }
                 ? SnapshotFormat.partitionsIncrement : 0
+        let streamIncrement: UInt32 =
+            tables.contains { $0.table.usesStreamFeatures } ? SnapshotFormat.streamIncrement : 0
         var header = ByteBuffer()
         header.writeMultipleIntegers(
             SnapshotFormat.magic,
-            (files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion) + increment,
+            (files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion) + increment
+                + streamIncrement,
             UInt32(tables.count), index, UInt64(sessions.count), endianness: .little)
         try Self.write(.header, header, to: sink)
         if let layout {
@@ -146,6 +149,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         _ captured: CapturedTable, inlineRowCounts: [Int], to sink: (ByteBuffer) throws -> Void
     ) throws {
         let table = captured.table
+        if table.options.areDeclared { try Self.write(.options, ByteBuffer(), to: sink) }
         if let partitioning = captured.rows.shards?.partitioning {
             var record = ByteBuffer(integer: partitioning.keyMask, endianness: .little)
             record.writeInteger(UInt16(partitioning.shardCount), endianness: .little)

@@ -62,7 +62,7 @@ struct WriteFootprint: Sendable {
             case .truncateTable(let id): add(definitionOf: id, catalog)
             case .partitionTable(let command): add(definitionOf: command.tableID, catalog)
             case .createTable, .pin, .unpin, .compactTable, .compactUnkeyedTable, .setLayout,
-                .adoptShards, nil:
+                .adoptShards, .setOptions, nil:
                 break
             }
         }

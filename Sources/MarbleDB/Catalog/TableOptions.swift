@@ -1,0 +1,232 @@
+import MarbleArrow
+import MarbleJSON
+import NIOCore
+
+/// How a table's files are encoded.
+package enum TableCompression: String, Sendable {
+    case auto
+    case none
+}
+
+/// The options of a table that can change after its creation. Clients see them in the schema's metadata.
+///
+/// Earlier releases stored such metadata without interpreting it. Options are therefore never derived from a stored schema,
+/// unless the command or snapshot that has the schema declares them.
+package struct TableOptions: Sendable, Equatable {
+    /// An option's name in SQL and JSON.
+    package enum Name: String, Sendable, CaseIterable {
+        case retention
+        case retentionColumn = "retention_column"
+        case keepChanges = "keep_changes"
+        case keepChangesBytes = "keep_changes_bytes"
+        case compression
+        case addColumns = "add_columns"
+
+        package var metadataKey: String { "marble." + rawValue }
+
+        /// The option that has no meaning without this one.
+        fileprivate var dependent: Name? {
+            switch self {
+            case .retention: .retentionColumn
+            case .keepChanges: .keepChangesBytes
+            default: nil
+            }
+        }
+    }
+
+    /// Rows expire `period` after the time in their `column`.
+    package struct Retention: Sendable, Equatable {
+        package var period: Duration
+        package var column: String
+    }
+
+    /// The values as the user wrote them.
+    package private(set) var texts: [Name: String] = [:]
+    /// False for a table that has never had an option. Its metadata is left as it is.
+    private(set) var areDeclared = false
+    package private(set) var retention: Retention?
+    package private(set) var keepChanges: Duration?
+    package private(set) var keepChangesByteCount: Int?
+    package private(set) var compression = TableCompression.auto
+    package private(set) var addsColumns = false
+
+    /// The options of a table that has none.
+    init() {}
+
+    /// Throws `invalidArgument` for a value that is malformed or doesn't fit the table's columns.
+    init(_ texts: [Name: String], schema: ArrowSchema, table: String) throws(DatabaseError) {
+        func value<Value>(
+            _ name: Name, _ parse: (String) -> Value?, expected: String
+        ) throws(DatabaseError) -> Value? {
+            guard let text = texts[name] else { return nil }
+            guard let value = parse(text) else {
+                throw Self.refusal(
+                    table, "\(name.rawValue) is \(Self.shown(text)); specify \(expected)")
+            }
+            return value
+        }
+        self.texts = texts
+        areDeclared = true
+        let interval =
+            "an interval from 1 millisecond to 1000 years, such as '30 days' or '5 seconds'"
+        let period = try value(.retention, OptionQuantity.duration, expected: interval)
+        keepChanges = try value(.keepChanges, OptionQuantity.duration, expected: interval)
+        keepChangesByteCount = try value(
+            .keepChangesBytes, OptionQuantity.byteCount,
+            expected: "a positive size, such as '1000000' or '10 GiB'")
+        compression =
+            try value(
+                .compression, { TableCompression(rawValue: $0.lowercased()) },
+                expected: "auto or none") ?? .auto
+        addsColumns =
+            try value(.addColumns, { Bool($0.lowercased()) }, expected: "true or false") ?? false
+        for name in Name.allCases where texts[name] == nil {
+            guard let dependent = name.dependent, texts[dependent] != nil else { continue }
+            throw Self.refusal(
+                table, "\(dependent.rawValue) has no effect without \(name.rawValue); set both")
+        }
+        guard let period else { return }
+        retention = Retention(
+            period: period, column: try Self.timeColumn(texts[.retentionColumn], schema, table))
+    }
+
+    /// The options in a schema's metadata.
+    init(inMetadataOf schemaMessage: ByteBuffer, table: String) throws(DatabaseError) {
+        let (given, _) = try TableDefinition.decodeSchema(
+            schemaMessage, subject: "table \"\(table)\"")
+        let schema = given.withoutDictionaries
+        try self.init(Self.texts(in: schema.metadata), schema: schema, table: table)
+    }
+
+    static func texts(in metadata: ArrowMetadata) -> [Name: String] {
+        var texts: [Name: String] = [:]
+        for name in Name.allCases { texts[name] = metadata[name.metadataKey] }
+        return texts
+    }
+
+    /// The options after a change. Resetting an option also resets the one that depends on it.
+    func changed(
+        by change: OptionChange, schema: ArrowSchema, table: String
+    ) throws(DatabaseError) -> TableOptions {
+        var texts = texts
+        for name in change.reset + change.reset.compactMap(\.dependent) { texts[name] = nil }
+        texts.merge(change.set) { _, new in new }
+        return try TableOptions(texts, schema: schema, table: table)
+    }
+
+    /// The options after a change of columns. Throws if the retention column is dropped, or no longer holds times.
+    ///
+    /// - Parameter sources: for each new column, the position of the old one that it continues.
+    func following(
+        sources: [Int?], from old: ArrowSchema, to new: ArrowSchema, table: String
+    ) throws(DatabaseError) -> TableOptions {
+        guard let retention else { return self }
+        let position = old.index(of: retention.column).flatMap { sources.firstIndex(of: $0) }
+        guard let position, new.fields.indices.contains(position),
+            new.fields[position].type.isPointInTime
+        else {
+            throw DatabaseError(
+                .failedPrecondition,
+                "column \"\(retention.column)\" is the retention column of table \"\(table)\", so it can't be dropped and must remain a timestamp or date; reset the option retention first"
+            )
+        }
+        var texts = texts
+        texts[.retentionColumn] = new.fields[position].name
+        return try TableOptions(texts, schema: new, table: table)
+    }
+
+    /// Throws if a change of columns doesn't fit the options, or if the new schema's metadata asks for other options.
+    func check(
+        isKeptBy new: ArrowSchema, sources: [Int?], from old: ArrowSchema, table: String
+    ) throws(DatabaseError) {
+        let next = try following(
+            sources: sources, from: old, to: new.withoutDictionaries, table: table)
+        for name in Name.allCases {
+            guard let text = new.metadata[name.metadataKey], text != next.texts[name],
+                text != old.metadata[name.metadataKey]
+            else { continue }
+            throw Self.refusal(
+                table,
+                "\(name.rawValue) can't be changed together with the columns; use \"set\" in a separate call of alter_table"
+            )
+        }
+    }
+
+    /// A schema whose metadata has exactly these options.
+    func shown(in schema: ArrowSchema) -> ArrowSchema { replacingOptions(in: schema, by: texts) }
+
+    /// A schema without the options' metadata. Files have this schema, so that they don't depend on when they are written.
+    func hidden(in schema: ArrowSchema) -> ArrowSchema { replacingOptions(in: schema, by: [:]) }
+
+    private func replacingOptions(in schema: ArrowSchema, by texts: [Name: String]) -> ArrowSchema {
+        guard areDeclared else { return schema }
+        var metadata = schema.metadata
+        for name in Name.allCases where texts[name] != metadata[name.metadataKey] {
+            metadata[name.metadataKey] = texts[name]
+        }
+        return ArrowSchema(schema.fields, metadata: metadata)
+    }
+
+    private static func timeColumn(
+        _ name: String?, _ schema: ArrowSchema, _ table: String
+    ) throws(DatabaseError) -> String {
+        let field = name.flatMap { schema.index(of: $0) }.map { schema.fields[$0] }
+        if let field, field.type.isPointInTime { return field.name }
+        let flaw =
+            switch (name, field) {
+            case (nil, _): "retention requires retention_column"
+            case (let name?, nil): "retention_column is \(shown(name)), but there is no such column"
+            case (_, let field?): "retention_column \(shown(field.name)) has the type \(field.type)"
+            }
+        let candidates = schema.fields.filter(\.type.isPointInTime).prefix(5).map { shown($0.name) }
+        throw refusal(
+            table,
+            "\(flaw); specify a timestamp or date column"
+                + (candidates.isEmpty
+                    ? " (the table has none)" : ", such as \(candidates.joined(separator: " or "))")
+        )
+    }
+
+    fileprivate static func refusal(_ table: String, _ flaw: String) -> DatabaseError {
+        DatabaseError(.invalidArgument, "table \"\(table)\": the option \(flaw)")
+    }
+
+    fileprivate static func shown(_ text: String) -> String {
+        JSONValue.quoted(String(text.unicodeScalars.prefix(64)))
+    }
+}
+
+/// Options to be set and reset.
+package struct OptionChange: Sendable, Equatable {
+    package var set: [TableOptions.Name: String] = [:]
+    package var reset: [TableOptions.Name] = []
+
+    /// - Parameter values: names, with or without `marble.`, each with a value, or with nil to reset it.
+    /// - Throws: `invalidArgument` for an unknown or repeated name.
+    package init(_ values: [(name: String, text: String?)], table: String) throws(DatabaseError) {
+        let names = TableOptions.Name.allCases
+        for (given, text) in values {
+            guard let name = names.first(where: { $0.rawValue == given || $0.metadataKey == given })
+            else {
+                throw TableOptions.refusal(
+                    table,
+                    "\(TableOptions.shown(given)) is unknown or can't be changed; the options are \(names.map(\.rawValue).joined(separator: ", "))"
+                )
+            }
+            guard set[name] == nil, !reset.contains(name) else {
+                throw TableOptions.refusal(table, "\(name.rawValue) is repeated; specify it once")
+            }
+            if let text { set[name] = text } else { reset.append(name) }
+        }
+    }
+}
+
+extension ArrowType {
+    /// Whether values are timestamps or dates.
+    var isPointInTime: Bool {
+        switch self {
+        case .timestamp, .date32, .date64: true
+        default: false
+        }
+    }
+}
