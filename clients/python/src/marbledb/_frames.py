@@ -1,0 +1,101 @@
+"""Converts data frames to Arrow record batches of a bounded size."""
+
+import sys
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+import pyarrow as pa
+
+from .errors import DataError, InterfaceError
+
+BATCH_BYTES = 4 << 20
+# The server expands dictionaries, so a batch with few bytes can still be large.
+_BATCH_ROWS = 1 << 18
+_SPLIT_DEPTH = 3
+_CONVERSION_FAILURES = (pa.ArrowException, OverflowError)
+
+
+def batches_of(data: Any, batch_bytes: int) -> Iterator[pa.RecordBatch]:
+    """The rows of a frame, or of an iterable of frames. A frame without rows yields one empty batch."""
+    if (reader := _reader_of(data)) is not None:
+        yield from _read(reader, batch_bytes)
+        return
+    for frame in data if isinstance(data, Iterable) and not isinstance(data, str | bytes) else [data]:
+        if (reader := _reader_of(frame)) is None:
+            raise InterfaceError(
+                f"can't write a {type(frame).__name__}; pass an Arrow table or reader, a data frame, a dict of"
+                " columns, an object with __arrow_c_stream__, or an iterable of these"
+            )
+        yield from _read(reader, batch_bytes)
+
+
+def _reader_of(data: Any) -> pa.RecordBatchReader | None:
+    pandas = sys.modules.get("pandas")
+    try:
+        if pandas is not None and isinstance(data, pandas.DataFrame):
+            # A named index holds data. An unnamed one only numbers the rows.
+            names = [each for each in data.index.names if each is not None and each not in data.columns]
+            data = pa.Table.from_pandas(data.reset_index(names) if names else data, preserve_index=False)
+        elif isinstance(data, Mapping):
+            if not all(hasattr(each, "__len__") and not isinstance(each, str | bytes) for each in data.values()):
+                raise InterfaceError("a dict must map names to columns; convert rows with pyarrow.Table.from_pylist")
+            data = pa.table(dict(data))
+        if isinstance(data, pa.RecordBatchReader):
+            return data
+        if isinstance(data, pa.Table):
+            return data.to_reader()
+        if isinstance(data, pa.RecordBatch):
+            return pa.RecordBatchReader.from_batches(data.schema, [data])
+        if hasattr(data, "__arrow_c_stream__"):
+            return pa.RecordBatchReader.from_stream(data)
+        if hasattr(data, "__arrow_c_array__"):
+            return _reader_of(pa.record_batch(data))
+    except _CONVERSION_FAILURES as error:
+        raise DataError(f"can't convert the {type(data).__name__} to Arrow: {error}") from error
+    return None
+
+
+def _read(reader: pa.RecordBatchReader, batch_bytes: int) -> Iterator[pa.RecordBatch]:
+    schema = pa.schema([_without_views(each) for each in reader.schema], reader.schema.metadata)
+    has_views = schema != reader.schema
+    is_empty = True
+    for batch in reader:
+        if batch.num_rows:
+            is_empty = False
+            yield from _split(batch.cast(schema) if has_views else batch, batch_bytes, _SPLIT_DEPTH)
+    if is_empty:
+        yield pa.RecordBatch.from_arrays([pa.nulls(0, each.type) for each in schema], schema=schema)
+
+
+def _without_views(field: pa.Field) -> pa.Field:
+    """Each slice of a view array would be sent with the strings of the whole array."""
+    type_ = field.type
+    if pa.types.is_string_view(type_):
+        type_ = pa.large_string()
+    elif pa.types.is_binary_view(type_):
+        type_ = pa.large_binary()
+    elif pa.types.is_struct(type_):
+        type_ = pa.struct([_without_views(each) for each in type_])
+    elif pa.types.is_map(type_):
+        type_ = pa.map_(_without_views(type_.key_field), _without_views(type_.item_field), type_.keys_sorted)
+    elif pa.types.is_list(type_):
+        type_ = pa.list_(_without_views(type_.value_field))
+    elif pa.types.is_large_list(type_):
+        type_ = pa.large_list(_without_views(type_.value_field))
+    elif pa.types.is_fixed_size_list(type_):
+        type_ = pa.list_(_without_views(type_.value_field), type_.list_size)
+    return field.with_type(type_)
+
+
+def _split(batch: pa.RecordBatch, batch_bytes: int, depth: int) -> Iterator[pa.RecordBatch]:
+    """Slices a batch evenly, and slices again where the rows are much larger than the average."""
+    row_count = max(1, min(_BATCH_ROWS, batch.num_rows * batch_bytes // pa.ipc.get_record_batch_size(batch)))
+    if row_count >= batch.num_rows:
+        yield batch
+        return
+    for start in range(0, batch.num_rows, row_count):
+        part = batch.slice(start, row_count)
+        if depth > 1 and pa.ipc.get_record_batch_size(part) > 2 * batch_bytes:
+            yield from _split(part, batch_bytes, depth - 1)
+        else:
+            yield part

@@ -1,0 +1,142 @@
+"""The transaction that the cursors of a connection share (PEP 249)."""
+
+import re
+from dataclasses import replace
+
+import pyarrow as pa
+
+from ._cluster import Backoff, Cluster
+from ._parameters import many_rows
+from ._statements import Kind, Result, Statement
+from ._transaction import Isolation, Transaction, begin_statement
+from .errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, TransactionLostError
+
+_NAME = r'(?:\w+|"(?:[^"]|"")*+")'
+# Reads nothing, and inserts one row for each row of parameters.
+_PLAIN_INSERT = re.compile(
+    rf"\s*insert\s+into\s+{_NAME}\s*(?:\(\s*{_NAME}(?:\s*,\s*{_NAME})*\s*\))?\s*values\s*\([\s\d?$,]+\)[\s;]*",
+    re.IGNORECASE,
+)
+_PLAIN_END = re.compile(r"\s*\w+(?:\s+(?:transaction|work))?[\s;]*", re.IGNORECASE)
+
+
+class ImplicitTransaction:
+    """Begins with the first statement, and ends with `commit` or `rollback`.
+
+    A transaction on the server holds only 16 MiB of changes, but a single statement holds at least 128 MiB. If the only
+    changes are rows of one plain INSERT and exceed the first limit, they wait here, and `commit` sends them as one
+    statement. That is as atomic as the transaction, and is how pandas' `to_sql` writes a large frame.
+    """
+
+    def __init__(self, cluster: Cluster, autocommit: bool, isolation: Isolation) -> None:
+        self._cluster = cluster
+        self.autocommit = autocommit
+        self.isolation = isolation
+        self._reset()
+
+    def _reset(self) -> None:
+        self._transaction: Transaction | None = None
+        #: The statements that made all changes so far; None unless they are the same plain INSERT.
+        self._inserts: list[Statement] | None = []
+        self._is_deferred = False
+
+    @property
+    def is_open(self) -> bool:
+        return self._transaction is not None
+
+    @property
+    def has_changes(self) -> bool:
+        return self._is_deferred or self._transaction is not None and self._transaction._has_changes
+
+    def run(self, statement: Statement) -> Result:
+        kind = statement.kind
+        if kind.controls_transaction:
+            self._control(statement)
+            return Result(None, -1)
+        if self._is_deferred:
+            return self._defer(statement)
+        if self._transaction is None and (self.autocommit or kind is Kind.DEFINITION):
+            return statement.run(self._cluster)
+        try:
+            result = self._begin_with(statement) if self._transaction is None else self._transaction._run(statement)
+        except Error as error:
+            if error.reason != "resource_exhausted" or not self._continues_inserts(statement):
+                raise
+            result = self._defer(statement)
+            assert self._transaction is not None
+            self._transaction._rollback()
+            return result
+        if self._inserts is not None and self._continues_inserts(statement):
+            self._inserts.append(statement)
+        elif kind is not Kind.QUERY:
+            self._inserts = None
+        return result
+
+    def _begin_with(self, statement: Statement) -> Result:
+        """The caller has seen nothing of the transaction yet, so it can begin again on another node."""
+        backoff = Backoff(self._cluster.settings.retry_seconds)
+        while True:
+            self._transaction = Transaction(self._cluster, begin_statement(self.isolation))
+            if self.isolation != "snapshot":
+                self._inserts = None  # Only the server's transaction can validate its reads.
+            try:
+                return self._transaction._run(statement)
+            except TransactionLostError:
+                self.rollback()
+                if not backoff.wait():
+                    raise
+
+    def _continues_inserts(self, statement: Statement) -> bool:
+        if self._transaction is None or self._inserts is None or not statement.parameters:
+            return False
+        return (
+            statement.text == self._inserts[0].text if self._inserts else bool(_PLAIN_INSERT.fullmatch(statement.text))
+        )
+
+    def _defer(self, statement: Statement) -> Result:
+        if self._inserts is None or not self._continues_inserts(statement):
+            raise OperationalError(
+                "the inserted rows exceed the size limit of a transaction, so no other statement can follow them;"
+                " commit or roll back first",
+                "resource_exhausted",
+            )
+        self._inserts.append(statement)
+        self._is_deferred = True
+        return Result(None, _rows_of(statement).num_rows)
+
+    def _control(self, statement: Statement) -> None:
+        if statement.kind is Kind.BEGIN:
+            if self._transaction is not None:
+                raise ProgrammingError(
+                    "a transaction is already open; commit it or roll it back", "failed_precondition"
+                )
+            self._transaction, self._inserts = Transaction(self._cluster, statement.text), None
+        elif not _PLAIN_END.fullmatch(statement.text):
+            raise NotSupportedError("COMMIT and ROLLBACK accept no options; savepoints and AND CHAIN aren't supported")
+        elif statement.kind is Kind.COMMIT:
+            self.commit()
+        else:
+            self.rollback()
+
+    def commit(self) -> None:
+        transaction, inserts, is_deferred = self._transaction, self._inserts, self._is_deferred
+        self._reset()
+        if is_deferred and inserts:
+            try:
+                rows = pa.concat_tables(map(_rows_of, inserts), promote_options="permissive")
+            except pa.ArrowException as error:
+                raise DataError(f"the inserted values of a column have incompatible types: {error}") from error
+            replace(inserts[0], parameters=rows, is_many=True).run(self._cluster)
+        elif transaction is not None:
+            transaction._commit()
+
+    def rollback(self) -> None:
+        transaction = self._transaction
+        self._reset()
+        if transaction is not None:
+            transaction._rollback()
+
+
+def _rows_of(statement: Statement) -> pa.Table:
+    rows = many_rows([statement.parameters]) if isinstance(statement.parameters, list) else statement.parameters
+    return rows.rename_columns([str(each) for each in range(rows.num_columns)])

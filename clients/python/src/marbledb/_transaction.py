@@ -1,0 +1,129 @@
+"""Transactions, which exist on one node, and the loop that retries them."""
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from typing import Any, Literal, TypeVar
+
+import pyarrow as pa
+
+from ._cluster import Backoff, Cluster, Node
+from ._parameters import many_rows, one_row
+from ._reading import encode
+from ._statements import Kind, Result, Statement
+from ._status import is_transient, may_have_taken_effect
+from .errors import ConflictError, Error, InterfaceError, OutcomeUnknownError, ProgrammingError, TransactionLostError
+
+T = TypeVar("T")
+Isolation = Literal["snapshot", "serializable"]
+
+
+def begin_statement(isolation: Isolation, read_only: bool = False) -> str:
+    if isolation not in ("snapshot", "serializable"):
+        raise InterfaceError(f'isolation must be "snapshot" or "serializable", not {isolation!r}')
+    return f"BEGIN ISOLATION LEVEL {isolation}{' READ ONLY' if read_only else ''}"
+
+
+def refuse_control(statement: Statement) -> Statement:
+    if statement.kind.controls_transaction:
+        raise ProgrammingError("sql() can't begin or end a transaction; use transact() or a cursor")
+    return statement
+
+
+class Transaction:
+    """An open transaction, as `Connection.transact` passes it to its function."""
+
+    def __init__(self, cluster: Cluster, begin: str) -> None:
+        def attempt(node: Node) -> tuple[Node, str]:
+            return node, node.get(encode({"sql": begin}))[0][0].as_py()
+
+        self._cluster = cluster
+        self._node, self._name = cluster.retrying(attempt)
+        self._is_open = True
+        self._loss: Error | None = None
+        self._has_changes = False
+
+    def sql(self, statement: str, params: Sequence[Any] | None = None) -> pa.Table:
+        """Runs a statement in the transaction. A change returns its count in the column `rows`."""
+        return self._run(refuse_control(Statement(statement, one_row(params)))).table()
+
+    def executemany(self, statement: str, params: Iterable[Sequence[Any]]) -> int:
+        """Runs a change once for each row of parameters, and returns the number of changed rows."""
+        rows = many_rows(params)
+        return self._run(refuse_control(Statement(statement, rows, is_many=True))).row_count if rows.num_rows else 0
+
+    def _run(self, statement: Statement) -> Result:
+        self._check_usable()
+        kind = statement.kind
+        try:
+            # A definition commits the preceding statements.
+            result = statement.send(self._node, self._name, commits=kind is Kind.DEFINITION)
+        except Error as error:
+            if is_transient(error):
+                self._cluster.leave(self._node)
+            if isinstance(error, OutcomeUnknownError | TransactionLostError):
+                self._loss = error
+            elif is_transient(error) or may_have_taken_effect(error) and kind is not Kind.QUERY:
+                # The node may have the statement's changes, so the transaction must not commit.
+                self._loss = _lost(error)
+                raise self._loss from None
+            raise
+        except BaseException:
+            self._loss = TransactionLostError("a statement of the transaction was interrupted; roll back")
+            raise
+        self._has_changes |= kind is not Kind.QUERY
+        return result
+
+    def _check_usable(self) -> None:
+        self._cluster.check_open()
+        if not self._is_open:
+            raise InterfaceError("the transaction has ended")
+        if self._loss is not None:
+            raise self._loss
+
+    def _commit(self) -> None:
+        try:
+            self._check_usable()
+            if self._has_changes:
+                self._send_commit()
+                self._is_open = False
+        finally:
+            # This also ends a transaction without changes, which therefore succeeds even if its node has failed.
+            self._rollback()
+
+    def _send_commit(self) -> None:
+        try:
+            self._node.probe()
+            Statement("COMMIT", []).send(self._node, self._name, commits=True)
+        except Error as error:
+            if not is_transient(error):
+                raise
+            self._cluster.leave(self._node)
+            raise error if isinstance(error, OutcomeUnknownError) else _lost(error) from None
+
+    def _rollback(self) -> None:
+        if self._is_open:
+            self._is_open = False
+            # A transaction that the node doesn't hear from expires.
+            with suppress(Error):
+                self._node.action("sql", encode({"sql": "ROLLBACK", "transaction": self._name}), timeout=5)
+
+
+def _lost(cause: Error) -> TransactionLostError:
+    return TransactionLostError(f"the transaction was lost; roll back and run it again. Cause: {cause}")
+
+
+def transact(cluster: Cluster, function: Callable[[Transaction], T], begin: str) -> T:
+    backoff = Backoff(cluster.settings.retry_seconds)
+    while True:
+        transaction = Transaction(cluster, begin)
+        try:
+            result = function(transaction)
+            transaction._commit()
+            return result
+        except Error as error:
+            transaction._rollback()
+            can_succeed = isinstance(error, ConflictError | TransactionLostError) or error.reason == "table_altered"
+            if not (can_succeed and backoff.wait()):
+                raise
+        finally:
+            transaction._rollback()

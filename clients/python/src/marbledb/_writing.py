@@ -1,0 +1,215 @@
+"""Exactly-once writes: numbered batches of a session, sent again until they are acknowledged."""
+
+import json
+import uuid
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+import pyarrow as pa
+from pyarrow import flight
+
+from ._cluster import Cluster, Failover, Node
+from ._status import FAILURES, Call, is_transient
+from .errors import DataError, Error, InterfaceError, OutcomeUnknownError, UnavailableError
+
+_WINDOW_BYTES = 64 << 20
+# The cluster detects duplicates among the last 1,024 batches of a session.
+_WINDOW_BATCHES = 512
+
+
+@dataclass(frozen=True)
+class WriteResult:
+    """What a write has committed."""
+
+    #: The rows written, or for a delete, the rows that existed. Excludes batches that a resumed session skipped.
+    rows: int
+    #: The log index of the last batch; None if there were no rows.
+    index: int | None
+
+
+@dataclass
+class Session:
+    """A write session, and the number of its next batch."""
+
+    name: str = field(default_factory=lambda: f"python-{uuid.uuid4()}")
+    sequence: int = 0
+    byte_count: int = 0
+
+
+def table_metadata(
+    primary_key: str | Sequence[str] | None,
+    partition_by: str | Sequence[str] | None,
+    table_options: Mapping[str, str] | None,
+) -> dict[bytes, bytes]:
+    """The schema metadata that configures a new table."""
+    options = dict(table_options or {})
+    for name, columns in ("primary_key", primary_key), ("partition_by", partition_by):
+        if columns:
+            options[name] = columns if isinstance(columns, str) else ",".join(columns)
+    if not all(isinstance(each, str) for each in options.values()):
+        raise InterfaceError('the values of table_options must be strings, such as "true"')
+    return {f"marble.{name.removeprefix('marble.')}".encode(): value.encode() for name, value in options.items()}
+
+
+class _Put:
+    """One `do_put`."""
+
+    def __init__(self, node: Node, table: str, schema: pa.Schema) -> None:
+        options = node.options()
+        self._call = Call(node.address)
+        self._failure: Exception | None = None
+        try:
+            self._writer, self._results = node.client.do_put(flight.FlightDescriptor.for_path(table), schema, options)
+        except FAILURES as cause:
+            raise self._call.error(cause) from None
+
+    def send(self, batch: pa.RecordBatch, options: bytes) -> None:
+        """A failure is raised by `result`, after the results that the server has already sent."""
+        if self._failure is None:
+            try:
+                self._writer.write_with_metadata(batch, options)
+            except FAILURES as cause:
+                self._failure = cause
+                self.end()
+
+    def end(self) -> None:
+        with suppress(*FAILURES):
+            self._writer.done_writing()
+
+    def result(self) -> Any:
+        try:
+            result = self._results.read()
+        except FAILURES as cause:
+            raise self._call.error(cause) from None
+        if result is not None:
+            return json.loads(result.to_pybytes())
+        self.close()
+        if self._failure is not None:
+            raise self._call.error(self._failure)
+        raise UnavailableError("the node ended the stream before it acknowledged all batches")
+
+    def close(self) -> None:
+        """Waits for the end of the call."""
+        try:
+            self._writer.close()
+        except FAILURES as cause:
+            raise self._call.error(cause) from None
+
+
+class Writer:
+    """Writes batches to one table. Retains only the batches that await their result."""
+
+    def __init__(
+        self, cluster: Cluster, table: str, session: Session, metadata: dict[bytes, bytes], options: Mapping[str, Any]
+    ) -> None:
+        self._cluster = cluster
+        self._table = table
+        self._session = session
+        self._metadata = metadata
+        self._options = options
+        self._failover = Failover(cluster)
+        self._schema: pa.Schema | None = None
+        self._put: _Put | None = None
+        self._node: Node | None = None
+        self._pending: deque[tuple[pa.RecordBatch, bytes, int]] = deque()
+        self._pending_bytes = 0
+        self._has_sent = False
+        self._row_count = 0
+        self._index: int | None = None
+
+    def write(self, batches: Iterable[pa.RecordBatch], *, resumes: bool) -> WriteResult:
+        """With `resumes`, skips the batches that the session has already committed."""
+        committed = -1
+        if resumes:
+            status = self._cluster.action("session", {"session": self._session.name})
+            if status["last_sequence"] is not None:
+                committed, self._index = status["last_sequence"], status["index"]
+        try:
+            for batch in batches:
+                if batch.num_rows and self._session.sequence <= committed:
+                    self._session.sequence += 1
+                    continue
+                if self._schema is None or batch.schema != self._schema:
+                    self._flush()
+                    self._schema = batch.schema
+                if batch.num_rows:
+                    self._send(batch)
+            self._flush()
+        finally:
+            self._discard_stream()
+        return WriteResult(self._row_count, self._index)
+
+    def _send(self, batch: pa.RecordBatch) -> None:
+        session = self._session
+        options = json.dumps({**self._options, "session": session.name, "sequence": session.sequence}).encode()
+        byte_count = pa.ipc.get_record_batch_size(batch)
+        session.sequence += 1
+        session.byte_count += byte_count
+        self._pending.append((batch, options, byte_count))
+        self._pending_bytes += byte_count
+        if self._put is not None:
+            self._put.send(batch, options)
+        self._advance(finishes=False)
+
+    def _flush(self) -> None:
+        if self._schema is not None:
+            self._advance(finishes=True)
+
+    def _advance(self, *, finishes: bool) -> None:
+        """Reads results until the window has room, or until the stream has ended. Fails over as necessary."""
+        while True:
+            try:
+                put = self._put or self._open()
+                if finishes:
+                    put.end()
+                while self._pending and (finishes or self._is_window_full()):
+                    self._acknowledge(put.result())
+                if finishes:
+                    put.close()
+                    self._put = None
+                return
+            except Error as error:
+                self._discard_stream()
+                self._recover(error)
+
+    def _is_window_full(self) -> bool:
+        return self._pending_bytes > _WINDOW_BYTES or len(self._pending) >= _WINDOW_BATCHES
+
+    def _open(self) -> _Put:
+        assert self._schema is not None
+        self._node = self._cluster.node()
+        schema = self._schema.with_metadata((self._schema.metadata or {}) | self._metadata)
+        self._put = _Put(self._node, self._table, schema)
+        self._has_sent = True
+        for batch, options, _ in self._pending:
+            self._put.send(batch, options)
+        return self._put
+
+    def _acknowledge(self, result: Any) -> None:
+        self._pending_bytes -= self._pending.popleft()[2]
+        self._row_count += result["rows"]
+        self._index = result["index"]
+        self._failover.progressed()
+
+    def _recover(self, error: Error) -> None:
+        node, self._node = self._node, None
+        if error.reason == "invalid_argument" and not isinstance(error, InterfaceError):
+            raise DataError(str(error)) from None
+        try:
+            self._failover.recover(node, error)
+        except Error:
+            if not (is_transient(error) and self._has_sent):
+                raise
+            raise OutcomeUnknownError(
+                f"the write to {self._table!r} was interrupted after {self._row_count} acknowledged rows, and later"
+                f" rows may also be committed; to make such a write resumable, specify a session. Cause: {error}"
+            ) from None
+
+    def _discard_stream(self) -> None:
+        put, self._put = self._put, None
+        if put is not None:
+            with suppress(Error):
+                put.close()

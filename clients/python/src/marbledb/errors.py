@@ -1,0 +1,133 @@
+"""The exceptions of PEP 249, with a subclass for each reason that programs commonly handle."""
+
+import builtins
+
+
+class Warning(builtins.Warning):
+    """Required by PEP 249; never raised."""
+
+
+class Error(Exception):
+    """The base of all errors.
+
+    `reason` is the server's stable word for the cause, such as `duplicate_key`. Test it or the class, not the message.
+    """
+
+    reason: str = "unknown"
+
+    def __init__(self, message: str, reason: str | None = None) -> None:
+        super().__init__(message)
+        if reason is not None:
+            self.reason = reason
+
+
+class InterfaceError(Error):
+    """The package was used incorrectly, for example after the connection was closed."""
+
+    reason = "invalid_argument"
+
+
+class DatabaseError(Error):
+    """An error that the cluster reported, or a failure to reach it."""
+
+
+class DataError(DatabaseError):
+    """The data is invalid, or doesn't fit the table."""
+
+    reason = "invalid_argument"
+
+
+class OperationalError(DatabaseError):
+    """The request is valid, but the cluster couldn't complete it."""
+
+
+class IntegrityError(DatabaseError):
+    """The write violates a constraint."""
+
+
+class InternalError(DatabaseError):
+    """The node failed; its log has the details."""
+
+
+class ProgrammingError(DatabaseError):
+    """The request or the statement is invalid."""
+
+    reason = "invalid_argument"
+
+
+class NotSupportedError(DatabaseError):
+    """MarbleDB doesn't support the request."""
+
+    reason = "unimplemented"
+
+
+class UnavailableError(OperationalError):
+    """No node could serve the request in time, and the request had no effect."""
+
+    reason = "unavailable"
+
+
+class OutcomeUnknownError(OperationalError):
+    """The write may or may not have taken effect. Retry it only if it is idempotent."""
+
+    reason = "outcome_unknown"
+
+
+class ConflictError(OperationalError):
+    """A concurrent write changed data that this write depends on."""
+
+    reason = "conflict"
+
+
+class TransactionLostError(OperationalError):
+    """The transaction has expired or its node has failed. It had no effect."""
+
+    reason = "transaction_not_found"
+
+
+class ChangesUnavailableError(OperationalError):
+    """No node has the requested changes. Read the table, then subscribe after the index of that read."""
+
+    reason = "changes_unavailable"
+
+
+class SnapshotExpiredError(OperationalError):
+    """The pinned snapshot has expired or was released."""
+
+    reason = "pin_not_found"
+
+
+class AuthenticationError(OperationalError):
+    """The credentials are missing, unknown or expired."""
+
+    reason = "unauthenticated"
+
+
+class PermissionDeniedError(OperationalError):
+    """The caller's role doesn't permit the request."""
+
+    reason = "permission_denied"
+
+
+class DuplicateKeyError(IntegrityError):
+    """An inserted key exists, or occurs twice."""
+
+    reason = "duplicate_key"
+
+
+class SchemaMismatchError(DataError):
+    """The written columns don't match the table's."""
+
+    reason = "schema_mismatch"
+
+
+class TableNotFoundError(ProgrammingError):
+    """The table doesn't exist."""
+
+    reason = "table_not_found"
+
+
+class TableExistsError(ProgrammingError):
+    """The table already exists."""
+
+    reason = "table_exists"
