@@ -18,6 +18,17 @@ extension ArrowArray {
         type: ArrowType, length: Int, validity: ArrowBuffer?, buffers: [ArrowBuffer],
         children: [ArrowArray] = [], dictionary: ArrowArray? = nil, viewed: [ArrowBuffer] = []
     ) throws(ArrowError) {
+        try self.init(
+            type: type, length: length, validity: validity, buffers: buffers, children: children,
+            dictionary: dictionary, viewed: viewed, validation: .full)
+    }
+
+    /// The same, with a level of validation.
+    package init(
+        type: ArrowType, length: Int, validity: ArrowBuffer?, buffers: [ArrowBuffer],
+        children: [ArrowArray] = [], dictionary: ArrowArray? = nil, viewed: [ArrowBuffer] = [],
+        validation: ArrowValidation
+    ) throws(ArrowError) {
         if let flaw = type.flaw { throw ArrowError(.invalidArgument, flaw) }
         let layout = type.layout
         let expected = layout.bufferCount - (layout.hasValidity ? 1 : 0)
@@ -41,7 +52,7 @@ extension ArrowArray {
         parts.place(buffers, layout)
         let check = ArrowArrayCheck(
             column: ArrowSchema.Column(type, nullable: true), length: length,
-            claimedNullCount: validity == nil ? 0 : -1, level: .full)
+            claimedNullCount: validity == nil ? 0 : -1, level: validation)
         guard layout.hasParts else {
             let nullCount = try check.run(
                 validity: parts.validity, offsets: parts.offsets, values: parts.values,

@@ -18,11 +18,14 @@ package struct ArrowKeySearch {
 
     /// Nil for types whose keys don't begin with a value of eight bytes or more, each of the same length.
     ///
-    /// - Parameter type: of all arrays that are searched.
-    package init?(_ type: ArrowType) {
+    /// - Parameters:
+    ///   - type: The type of the keys.
+    ///   - storedType: The type of all arrays that are searched, if they hold the keys as narrower signed integers.
+    package init?(_ type: ArrowType, storedAs storedType: ArrowType? = nil) {
+        let numberWidth: Int = storedType?.byteWidth ?? 8
         switch type.physicalType {
-        case .int64, .decimal64: (width, isBigEndian, mask) = (8, false, 1 << 63)
-        case .uint64: (width, isBigEndian, mask) = (8, false, 0)
+        case .int64, .decimal64: (width, isBigEndian, mask) = (numberWidth, false, 1 << 63)
+        case .uint64: (width, isBigEndian, mask) = (numberWidth, false, 0)
         case .fixedSizeBinary:
             guard let byteWidth = type.byteWidth, byteWidth >= 8 else { return nil }
             (width, isBigEndian, mask) = (byteWidth, true, 0)
@@ -62,6 +65,15 @@ package struct ArrowKeySearch {
 
     @inline(__always)
     private func prefix(_ keys: UnsafeRawPointer, _ row: Int) -> UInt64 {
+        if width < 8 {
+            let number: Int64 =
+                switch width {
+                case 4: Int64(Int32(littleEndian: (keys + row * 4).loadUnaligned(as: Int32.self)))
+                case 2: Int64(Int16(littleEndian: (keys + row * 2).loadUnaligned(as: Int16.self)))
+                default: Int64((keys + row).load(as: Int8.self))
+                }
+            return UInt64(bitPattern: number) ^ mask
+        }
         let bits = keys.loadUnaligned(fromByteOffset: row * width, as: UInt64.self)
         return (isBigEndian ? UInt64(bigEndian: bits) : UInt64(littleEndian: bits)) ^ mask
     }

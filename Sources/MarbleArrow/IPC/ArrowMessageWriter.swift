@@ -68,6 +68,13 @@ struct ArrowMessageWriter {
         output.append(ArrowFileFormat.magic)
     }
 
+    /// Drops what has been written since the last call, and returns its size.
+    mutating func discardBytes() -> Int {
+        defer { output = ArrowOutputQueue() }
+        takenByteCount += output.byteCount
+        return output.byteCount
+    }
+
     /// Hands over what has been written since the last call.
     mutating func takeBytes() -> ArrowBuffer {
         takenByteCount += output.byteCount

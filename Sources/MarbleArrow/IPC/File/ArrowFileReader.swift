@@ -28,6 +28,23 @@ public struct ArrowFileReader: Sendable {
         _ file: ArrowBuffer, validation: ArrowValidation = .full,
         uncompressedByteCountMax: Int = ArrowLimits.uncompressedByteCountMax
     ) throws(ArrowError) {
+        try self.init(
+            file, validation: validation, uncompressedByteCountMax: uncompressedByteCountMax,
+            readsDictionaries: true)
+    }
+
+    /// Reads only the footer. Batches with dictionaries cannot be read.
+    package init(footerOf file: ArrowBuffer) throws(ArrowError) {
+        try self.init(
+            file, validation: .structure,
+            uncompressedByteCountMax: ArrowLimits.uncompressedByteCountMax, readsDictionaries: false
+        )
+    }
+
+    private init(
+        _ file: ArrowBuffer, validation: ArrowValidation, uncompressedByteCountMax: Int,
+        readsDictionaries: Bool
+    ) throws(ArrowError) {
         let footer = try ArrowFileFooter(of: file)
         schema = footer.schema
         metadata = footer.metadata
@@ -35,7 +52,7 @@ public struct ArrowFileReader: Sendable {
         self.file = file
         self.validation = validation
         self.uncompressedByteCountMax = uncompressedByteCountMax
-        try readDictionaries(footer.dictionaries)
+        if readsDictionaries { try readDictionaries(footer.dictionaries) }
     }
 
     private mutating func readDictionaries(_ blocks: [ArrowFileBlock]) throws(ArrowError) {

@@ -47,6 +47,24 @@ public struct ArrowFileWriter {
         if let message = messages.last { footer.recordBatches.append(writer.append(message)) }
     }
 
+    /// Appends a body that the caller has laid out, and returns its offset in the file.
+    ///
+    /// - Parameter dictionaryID: Nil for a record batch. The schema's dictionaries are numbered from 0.
+    package mutating func write(_ body: ArrowBodyLayout, dictionaryID: Int64? = nil) -> Int {
+        let block: ArrowFileBlock = writer.append(body.message(dictionaryID: dictionaryID))
+        if dictionaryID == nil {
+            footer.recordBatches.append(block)
+        } else {
+            footer.dictionaries.append(block)
+        }
+        return Int(block.offset) + Int(block.metadataByteCount)
+    }
+
+    /// Drops the buffered output without copying it, and returns its size.
+    package mutating func discardBytes() -> Int {
+        writer.discardBytes()
+    }
+
     private mutating func note(_ message: ArrowEncodedRecordBatch) throws(ArrowError) {
         let header = try ArrowIPC.decodeMessage(header: ArrowBuffer(message.header))
         guard case .dictionaryBatch(let dictionary) = header else { return }
