@@ -9,7 +9,7 @@ extension MarbleDatabase {
 
     /// What a batch does to its table.
     enum Operation: String {
-        case upsert, insert, delete
+        case upsert, insert, delete, merge
     }
 
     /// Creates an empty table with a column for each property of a type, unless the table exists.
@@ -101,6 +101,33 @@ extension MarbleDatabase {
         _ batch: ArrowRecordBatch, into table: String, key: String...
     ) async throws(MarbleDatabaseError) -> UInt64 {
         try await put(batch, to: table, key: key, .insert).index
+    }
+
+    /// Atomically writes only the columns that the rows have, and leaves the table's other columns unchanged.
+    ///
+    /// ```swift
+    /// struct Status: Codable { var id: Int; var state: String }
+    /// try await db.merge([Status(id: 7, state: "shipped")], into: "orders")
+    /// ```
+    /// A key that doesn't exist is inserted with nulls in the other columns. If one of those is not
+    /// nullable, the method throws `doesNotFit` and writes nothing.
+    /// - Parameters:
+    ///   - rows: Values for the primary key and for the columns to write. A nil property writes null.
+    ///   - table: The name of a table that has a primary key.
+    /// - Returns: The log index of the write.
+    @discardableResult
+    public func merge<Row: Codable>(
+        _ rows: [Row], into table: String
+    ) async throws(MarbleDatabaseError) -> UInt64 {
+        try await merge(Self.batch(rows, table), into: table)
+    }
+
+    /// Atomically writes only the columns that a batch has, and leaves the table's other columns unchanged.
+    @discardableResult
+    public func merge(
+        _ batch: ArrowRecordBatch, into table: String
+    ) async throws(MarbleDatabaseError) -> UInt64 {
+        try await put(batch, to: table, .merge).index
     }
 
     /// Deletes the rows that have the same keys as the given rows. Other columns are ignored.

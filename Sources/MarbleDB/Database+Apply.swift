@@ -87,6 +87,8 @@ extension Database {
         throws(DatabaseError) -> AppliedOutcome
     {
         let shards = ShardStateMachine(catalog: catalog, storage: storage, rows: rows)
+        let columns = ColumnStateMachine(
+            catalog: catalog, storage: storage, rows: rows, changeFeed: changeFeed)
         switch command {
         case .createTable(let command): return try definitions.create(command, entry)
         case .dropTable(let name): return try definitions.drop(name, entry)
@@ -95,6 +97,8 @@ extension Database {
         case .truncateTable(let id): return try definitions.truncate(id, entry, verdict: verdict)
         case .redefineTable(let command):
             return try definitions.redefine(command, entry, verdict: verdict)
+        case .changeColumns(let command): try columns.change(command, at: entry.index)
+        case .addColumns(let command): try columns.add(command, at: entry.index)
         case .publishTable(let command):
             return try definitions.publish(command, entry, verdict: verdict)
         case .setOptions(let id, let change): try definitions.setOptions(change, ofTable: id)

@@ -154,7 +154,7 @@ extension Database {
             )
         }
         let capture = table.store.capture()
-        return (table, capture, max(applied, capture.version, table.id))
+        return (table, capture, max(applied, capture.version, table.writeID))
     }
 
     /// How many rows a request returns; nil where a condition decides it. Throws like `scan` if this node lacks a shard.

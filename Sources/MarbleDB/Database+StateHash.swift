@@ -23,6 +23,7 @@ extension Database {
             }
             if table.options.areDeclared { hash.combine(byte: 1) }
             for former in table.formerColumns { hash.combine(former.writeID) }
+            for id in table.evolution?.writeIDs ?? [] { hash.combine(id) }
             if let partitioning = table.partitioning {
                 hash.combine(UInt64(partitioning.keyMask))
                 hash.combine(UInt64(partitioning.shardCount))

@@ -20,12 +20,13 @@ extension Table {
 
     /// Every ID that writes may name the table by.
     var writeIDs: [UInt64] {
-        [writeID] + formerColumns.map(\.writeID)
+        (evolution?.writeIDs ?? [writeID]) + formerColumns.map(\.writeID)
     }
 
     /// The columns that batches have which name the table by an ID.
     func schema(writtenAs id: UInt64) -> ArrowSchema {
         if id == writeID { return schema }
+        let schema: ArrowSchema = evolution == nil ? schema : columns(writtenAs: id).schema
         var fields = schema.fields
         for former in formerColumns where former.writeID >= id {
             for field in former.fields {
@@ -33,19 +34,6 @@ extension Table {
             }
         }
         return ArrowSchema(fields, metadata: schema.metadata)
-    }
-
-    /// The table's schema with types of a stream's columns where it has none; nil if none is missing
-    /// that the stream has.
-    func schema(typedAs stream: ArrowSchema) -> ArrowSchema? {
-        var fields = schema.fields
-        for position in fields.indices {
-            guard let given = stream.index(of: fields[position].name) else { continue }
-            fields[position].type = fields[position].type.fillingNulls(
-                from: stream.fields[given].type.withoutDictionaries)
-        }
-        let typed = ArrowSchema(fields, metadata: schema.metadata)
-        return typed == schema ? nil : typed
     }
 
     /// The table with other types, its rows included.
@@ -58,17 +46,30 @@ extension Table {
         let definition = try TableDefinition(
             name: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
             partitioning: partitioning, options: options)
-        guard schema(typedAs: definition.schema)?.fields == definition.schema.fields else {
+        guard schema.typed(as: definition.schema)?.fields == definition.schema.fields else {
             throw DatabaseError(
                 .invalidArgument,
                 "table \"\(name)\": only columns of the type null can be assigned a type")
         }
-        let changed = zip(schema.fields, definition.schema.fields).filter { $0 != $1 }.map(\.0)
+        var (formerColumns, evolution) = (formerColumns, evolution)
+        if let history = evolution?.history {
+            do throws(ArrowError) {
+                evolution?.history = try history.changed(
+                    to: options.hidden(in: definition.schema),
+                    sources: Array(schema.fields.indices),
+                    defaults: [:], at: index)
+            } catch {
+                throw DatabaseError(error, in: "table \"\(name)\"")
+            }
+        } else {
+            let changed = zip(schema.fields, definition.schema.fields).filter { $0 != $1 }.map(\.0)
+            formerColumns.insert(FormerColumns(writeID: writeID, fields: changed), at: 0)
+        }
         let capture = store.capture()
         let table = Table(
             id: id, definition: definition,
             store: TableRewrite.configuration(configuration, after: capture), writeID: index,
-            formerColumns: [FormerColumns(writeID: writeID, fields: changed)] + formerColumns)
+            formerColumns: formerColumns, evolution: evolution)
         do {
             let conversion = try ArrowBatchConversion(from: schema, to: definition.schema)
             try TableRewrite.copy(
@@ -86,32 +87,33 @@ extension Table {
         return table
     }
 
-    /// The rows of a write, which may be of a time when columns had no type yet.
+    /// The rows of a write with the current columns, whichever the table had when it was encoded.
     func batch(_ command: WriteCommand) throws(DatabaseError) -> ArrowRecordBatch {
-        // Columns of the primary key always have types.
-        guard command.tableID != writeID, command.layout == .allColumns else {
-            return try decode(
-                header: command.header, body: command.body, layout: command.layout)
+        _ = try layout(command.layout, writtenAs: command.tableID)
+        guard command.tableID != writeID else {
+            return try decode(header: command.header, body: command.body, layout: command.layout)
         }
-        return try typed(
-            try decode(
-                header: try decode(header: command.header), body: command.body,
-                layout: command.layout, schema: schema(writtenAs: command.tableID)))
-    }
-
-    /// A batch with former columns of the table as one with those of now.
-    func typed(_ batch: ArrowRecordBatch) throws(DatabaseError) -> ArrowRecordBatch {
-        do throws(ArrowError) {
-            var byteCountMax = Self.batchByteCountMax
-            return try ArrowBatchConversion(from: batch.schema, to: schema)
-                .convert(batch, byteCountMax: &byteCountMax)
-        } catch {
-            throw DatabaseError(error, in: "table \"\(name)\"")
-        }
+        try checkGrowth(of: command)
+        let written: ArrowRecordBatch = try outline(writtenAs: command.tableID)
+            .decode(header: command.header, body: command.body, layout: command.layout)
+        return try mapped(written, layout: command.layout, writtenAs: command.tableID)
     }
 }
 
 extension ArrowSchema {
+    /// The schema with types of a stream's columns where it has none; nil if none is missing
+    /// that the stream has.
+    func typed(as stream: ArrowSchema) -> ArrowSchema? {
+        var fields = fields
+        for position in fields.indices {
+            guard let given = stream.index(of: fields[position].name) else { continue }
+            fields[position].type = fields[position].type.fillingNulls(
+                from: stream.fields[given].type.withoutDictionaries)
+        }
+        let typed = ArrowSchema(fields, metadata: metadata)
+        return typed == self ? nil : typed
+    }
+
     /// How many bytes a row takes at least.
     fileprivate var fixedByteCount: Int {
         fields.reduce(0) { $0 + ($1.type.byteWidth ?? 1) }

@@ -4,7 +4,7 @@ import MarbleStore
 
 /// Another name or other columns for a table.
 extension Table {
-    /// A table of more bytes isn't given other columns, as all its rows are written anew at once.
+    /// A larger table gets no change of columns that rewrites all its rows at once.
     static let redefinedByteCountMax = 1 << 30
 
     /// The same rows under another name, in the same memory and files.
@@ -23,6 +23,7 @@ extension Table {
             partitioning: partitioning, options: options)
         return Table(
             id: id, definition: definition, writeID: writeID, formerColumns: formerColumns,
+            evolution: evolution,
             store: store)
     }
 

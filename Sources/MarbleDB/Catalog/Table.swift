@@ -1,6 +1,7 @@
 import MarbleArrow
 import MarbleStore
 import NIOCore
+import Synchronization
 
 /// A table of the database: what is fixed when it is created, and its rows.
 final class Table: Sendable {
@@ -22,6 +23,8 @@ final class Table: Sendable {
     let sortedKeySchema: ArrowSchema
     /// What the columns were before they got types, the newest first.
     let formerColumns: [FormerColumns]
+    /// The changes after those; nil if the columns have never changed without a rewrite.
+    let evolution: ColumnEvolution?
     /// What writes name the table by: the log index of the entry that gave it its present columns.
     let writeID: UInt64
     let store: any TableStore
@@ -29,6 +32,7 @@ final class Table: Sendable {
     let partitioned: PartitionedTable?
     /// The store, if it isn't.
     let ordinary: (any ShardStore)?
+    private let outlines = Mutex<[UInt64: Table]>([:])
 
     var partitioning: Partitioning? { partitioned?.partitioning }
 
@@ -36,7 +40,7 @@ final class Table: Sendable {
     var isDistributed: Bool { partitioned?.copies.ledger != nil }
 
     /// Whether a snapshot of it requires `RaftFeatures.streamTables`.
-    var usesStreamFeatures: Bool { options.areDeclared }
+    var usesStreamFeatures: Bool { options.areDeclared || evolution != nil }
 
     /// Whether a batch has the key's columns in key order, without nulls.
     func fits(keys batch: ArrowRecordBatch) -> Bool {
@@ -51,12 +55,18 @@ final class Table: Sendable {
     /// - Parameter writeID: nil if the table has the columns that it was created with.
     convenience init(
         id: UInt64, definition: TableDefinition, store configuration: StoreConfiguration,
-        writeID: UInt64? = nil, formerColumns: [FormerColumns] = []
+        writeID: UInt64? = nil, formerColumns: [FormerColumns] = [],
+        evolution: ColumnEvolution? = nil
     ) {
         var configuration = configuration
-        configuration.files?.tableID = writeID ?? id
+        configuration.files?.tableID = evolution?.firstID ?? writeID ?? id
         let schema = definition.options.hidden(in: definition.schema)
         let keyColumns = definition.keyPositions
+        let evolution: ColumnEvolution? = evolution.map {
+            ColumnEvolution(
+                firstID: $0.firstID, history: $0.history.with(metadata: schema.metadata))
+        }
+        configuration.columns = evolution?.history
         let store: any TableStore =
             if let partitioning = definition.partitioning {
                 PartitionedTable(
@@ -69,13 +79,13 @@ final class Table: Sendable {
             }
         self.init(
             id: id, definition: definition, writeID: writeID ?? id, formerColumns: formerColumns,
-            store: store)
+            evolution: evolution, store: store)
     }
 
     /// A table with the rows of a store.
     init(
         id: UInt64, definition: TableDefinition, writeID: UInt64, formerColumns: [FormerColumns],
-        store: any TableStore
+        evolution: ColumnEvolution?, store: any TableStore
     ) {
         self.id = id
         self.writeID = writeID
@@ -83,6 +93,7 @@ final class Table: Sendable {
         partitioned = store as? PartitionedTable
         ordinary = store as? any ShardStore
         self.formerColumns = formerColumns
+        self.evolution = evolution
         name = definition.name
         schema = definition.schema
         schemaMessage = definition.schemaMessage
@@ -106,6 +117,15 @@ final class Table: Sendable {
             changedIndex: max(capture.version, writeID), options: options)
     }
 
+    /// The table as it was defined under a write ID, without rows. A stream keeps that instead of the table, whose files it would
+    /// otherwise retain after a change of columns.
+    func outline(writtenAs id: UInt64) throws(DatabaseError) -> Table {
+        if let known = outlines.withLock({ $0[id] }) { return known }
+        let outline: Table = try makeOutline(writtenAs: id)
+        outlines.withLock { $0[id] = outline }
+        return outline
+    }
+
     /// Makes the table count as changed at a log index, without changing a row.
     func markChanged(at index: UInt64) { store.upsert(.empty(schema), version: index) }
 
@@ -115,6 +135,7 @@ final class Table: Sendable {
         case .allColumns: schema
         case .keyColumns: keySchema
         case .sortedKeyColumns: sortedKeySchema
+        case .someColumns(let positions): schema.select(positions)
         }
     }
 
@@ -126,6 +147,17 @@ final class Table: Sendable {
         case .sortedKeyColumns:
             let sorted = keyPositions.sorted()
             return keyPositions.compactMap { sorted.firstIndex(of: $0) }
+        case .someColumns(let positions): return keyPositions.compactMap(positions.firstIndex(of:))
+        }
+    }
+
+    /// Whether a write's operation and layout are possible for the table.
+    func accepts(_ operation: CommandOperation, _ layout: BatchLayout) -> Bool {
+        let isPartial: Bool = if case .someColumns = layout { true } else { false }
+        switch operation {
+        case .delete: return isKeyed && !isPartial
+        case .merge: return isKeyed && isPartial
+        default: return layout == .allColumns
         }
     }
 
@@ -169,11 +201,8 @@ final class Table: Sendable {
     }
 
     /// Reads a batch, as above, whose metadata has been read already.
-    ///
-    /// - Parameter schema: what the batch looks like, if the table's columns have got types since.
     func decode(
-        header: RecordBatchHeader, body: ArrowBuffer, layout: BatchLayout,
-        schema former: ArrowSchema? = nil
+        header: RecordBatchHeader, body: ArrowBuffer, layout: BatchLayout
     ) throws(DatabaseError) -> ArrowRecordBatch {
         guard body.count <= Self.batchByteCountMax else {
             throw DatabaseError(
@@ -184,7 +213,7 @@ final class Table: Sendable {
         let batch: ArrowRecordBatch
         do throws(ArrowError) {
             batch = try ArrowIPC.decodeRecordBatch(
-                header: header, body: body, schema: former ?? schema(of: layout),
+                header: header, body: body, schema: schema(of: layout),
                 validation: .full)
         } catch {
             throw DatabaseError(error, in: "table \"\(name)\"")
@@ -194,8 +223,9 @@ final class Table: Sendable {
                 throw nullInKey(schema.fields[position].name, batch.columns[position])
             }
         } else {
-            for (position, column) in batch.columns.enumerated() where column.nullCount > 0 {
-                throw nullInKey(schema(of: layout).fields[position].name, column)
+            for position in keyPositions(in: layout).sorted()
+            where batch.columns[position].nullCount > 0 {
+                throw nullInKey(batch.schema.fields[position].name, batch.columns[position])
             }
         }
         return batch

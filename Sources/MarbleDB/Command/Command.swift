@@ -19,6 +19,10 @@ enum Command {
     case truncateTable(UInt64)
     case transaction(TransactionCommand)
     case redefineTable(RedefineTableCommand)
+    /// Like `redefineTable`, without rewriting the rows.
+    case changeColumns(RedefineTableCommand)
+    /// Its schema has the columns that a stream needs. Any ID of the table will do.
+    case addColumns(AlterTableCommand)
     case publishTable(PublishTableCommand)
     case setLayout(ShardLayout)
     /// Makes a node's copies of some shards the only ones.
@@ -48,6 +52,8 @@ enum Command {
         case .truncateTable: .truncateTable
         case .transaction: .transaction
         case .redefineTable: .redefineTable
+        case .changeColumns: .changeColumns
+        case .addColumns: .addColumns
         case .publishTable: .publishTable
         case .setLayout: .setLayout
         case .adoptShards: .adoptShards
@@ -59,7 +65,7 @@ enum Command {
 
 /// Rows to be written to, or deleted from, a table.
 struct WriteCommand {
-    /// `upsert`, `insert` or `delete`.
+    /// `upsert`, `insert`, `delete` or `merge`.
     var operation: CommandOperation
     var layout: BatchLayout
     /// Says the table, and which columns it had: see `Table.writeID`.
@@ -87,6 +93,7 @@ struct WriteCommand {
     /// Whether its outcome depends on the rows that its table has.
     func needsVerdict(in table: Table) -> Bool {
         table.isKeyed && operation != .upsert && part?.role != .goesOn
+            && (operation != .merge || MergeResolver.needsVerdict(self, in: table))
     }
 }
 

@@ -80,8 +80,28 @@ package final class CommandBuilder: Sendable {
         let table = try catalog.find(name)
         let (schema, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "the stream to table \"\(name)\"")
-        return try TableWriter(
-            table: table, schema: schema, configuration: configuration, isRefused: isRefused,
+        return try writer(to: table.outline(writtenAs: table.writeID), schema: schema)
+    }
+
+    /// A writer that continues a stream of another leader, with the columns that the table had when that stream began. Nil if the
+    /// table has been dropped, emptied or rewritten since.
+    package func resumedWriter(table name: String, schemaMessage: ByteBuffer, writeID: UInt64)
+        throws(DatabaseError) -> TableWriter?
+    {
+        let catalog: Catalog = catalog.current
+        guard let table = try catalog.table(named: name), catalog.byID[writeID] === table else {
+            return nil
+        }
+        let (schema, _) = try TableDefinition.decodeSchema(
+            schemaMessage, subject: "the stream to table \"\(name)\"")
+        return try writer(to: table.outline(writtenAs: writeID), schema: schema)
+    }
+
+    private func writer(to outline: Table, schema: ArrowSchema) throws(DatabaseError) -> TableWriter
+    {
+        try TableWriter(
+            table: outline, schema: schema, configuration: configuration, features: features,
+            isRefused: isRefused,
             currentTable: { [catalog] in catalog.current.byID[$0] }, tableIDs: tableIDs)
     }
 
@@ -103,7 +123,7 @@ package final class CommandBuilder: Sendable {
         return CommandEncoder.truncateTable(id: try catalog.find(name).writeID)
     }
 
-    /// A writer for a stream whose table may be missing, or have columns without a type: that changes with the
+    /// A writer for a stream whose table may be missing, or lack columns or their types: that changes with the
     /// stream's first batch, once it is known to be valid. See `TableWriter.preparation`.
     ///
     /// - Parameter canAlter: all nodes know the command that gives columns a type.
@@ -115,14 +135,21 @@ package final class CommandBuilder: Sendable {
         let definition: TableDefinition
         let preparation: TablePreparation
         if let table = try catalog.current.table(named: name) {
-            guard canAlter, let typed = table.schema(typedAs: schema) else {
+            let extended: TableDefinition? = try ColumnAlteration(
+                of: table, adding: schema, at: .max)?.definition
+            guard canAlter,
+                let typed = (extended?.schema ?? table.schema).typed(as: schema) ?? extended?.schema
+            else {
                 return try writer(table: name, schemaMessage: schemaMessage)
             }
             definition = try TableDefinition(
                 name: name, schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(typed)),
                 primaryKey: table.primaryKey, partitioning: table.partitioning,
                 options: table.options)
-            preparation = .alter(table, definition)
+            preparation =
+                extended == nil
+                ? .alter(table, definition)
+                : .add(ColumnAlteration.missingColumns(of: schema, in: table), to: table)
         } else {
             definition = try self.definition(
                 ofNew: name, schemaMessage: schemaMessage, primaryKey: nil)
@@ -130,7 +157,8 @@ package final class CommandBuilder: Sendable {
         }
         return try TableWriter(
             table: Table(id: 0, definition: definition, store: storeConfiguration), schema: schema,
-            configuration: configuration, preparation: preparation, isRefused: isRefused,
+            configuration: configuration, preparation: preparation, features: features,
+            isRefused: isRefused,
             tableIDs: tableIDs)
     }
 
@@ -169,7 +197,8 @@ package final class CommandBuilder: Sendable {
     ///   - schemaMessage: all columns, in order.
     ///   - renamed: the former names of columns, by their new ones.
     ///   - defaults: one row with what columns get that are new, where that isn't null.
-    /// - Throws: `failedPrecondition` if a column of the primary key would be missing, or if the table is too large.
+    /// - Throws: `failedPrecondition` if a column of the primary key would be missing, or if the change
+    ///   requires a rewrite and the table is too large for that.
     package func redefineTableCommand(
         name: String, schemaMessage: ByteBuffer, renamed: [String: String],
         defaults: ArrowRecordBatch?
@@ -178,17 +207,6 @@ package final class CommandBuilder: Sendable {
         let table = try catalog.find(name)
         let (schema, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "table \"\(name)\"")
-        let byteCount = table.store.capture().byteCount
-        guard byteCount <= Table.redefinedByteCountMax else {
-            throw DatabaseError(
-                .failedPrecondition,
-                """
-                table "\(name)" has \(byteCount) bytes, and columns can be changed only in \
-                tables of up to \(Table.redefinedByteCountMax) bytes; copy its rows into a \
-                new table instead
-                """
-            )
-        }
         try TableDefinition.checkNames(
             of: schema.fields.filter { table.schema.index(of: $0.name) == nil }, table: name)
         let sources = schema.fields.map { table.schema.index(of: renamed[$0.name] ?? $0.name) }
@@ -220,13 +238,34 @@ package final class CommandBuilder: Sendable {
             bytes: ArrowIPC.encodeSchema(ArrowSchema(schema.fields, metadata: metadata)))
         let definition = try TableDefinition(
             proposed: name, schemaMessage: message, primaryKey: primaryKey, hasAllKeys: true)
+        let keepsRows: Bool =
+            features.contains(.streamTables)
+            && (try? ColumnAlteration(
+                of: table, schemaMessage: definition.schemaMessage,
+                primaryKey: definition.primaryKey,
+                sources: sources, defaults: defaults, at: .max)) != nil
+        if !keepsRows { try checkRewrite(of: table) }
         do throws(ArrowError) {
             return CommandEncoder.redefineTable(
                 id: table.writeID, definition, sources: sources,
-                defaults: try defaults?.stream() ?? ByteBuffer())
+                defaults: try defaults?.stream() ?? ByteBuffer(),
+                as: keepsRows ? .changeColumns : .redefineTable)
         } catch {
             throw DatabaseError(error, in: "table \"\(name)\"")
         }
+    }
+
+    private func checkRewrite(of table: Table) throws(DatabaseError) {
+        let byteCount: Int = table.store.capture().byteCount
+        guard byteCount > Table.redefinedByteCountMax else { return }
+        try features.require(.streamTables, for: "changing the columns of a table this large")
+        throw DatabaseError(
+            .failedPrecondition,
+            """
+            table "\(table.name)" has \(byteCount) bytes, and a change that rewrites its rows, such as a new \
+            type or NOT NULL, is limited to tables of up to \(Table.redefinedByteCountMax) bytes; copy its rows \
+            into a new table instead
+            """)
     }
 
     /// A proposal that publishes a staging table.

@@ -16,6 +16,8 @@ enum CommandDecoder {
         var streamID: UInt64?
         var part: BatchPart?
         var condition: WriteCondition?
+        /// The columns of a merge.
+        var columns: [Int]?
         var rowCount: Int
         var text: Range<Int>
         var header: Range<Int>
@@ -34,7 +36,7 @@ enum CommandDecoder {
         let bytes = ArrowBuffer(payload)
         let prefix = try prefix(of: bytes)
         switch prefix.operation {
-        case .upsert, .insert, .delete:
+        case .upsert, .insert, .delete, .merge:
             var write = try write(prefix, bytes)
             if prefix.hasPieces {
                 guard prefix.part == nil else { throw damaged("it has both parts and pieces") }
@@ -61,6 +63,11 @@ enum CommandDecoder {
         case .truncateTable: return .truncateTable(prefix.tableID)
         case .transaction: return .transaction(try transaction(prefix, payload))
         case .redefineTable: return .redefineTable(try redefineTable(prefix, payload))
+        case .changeColumns: return .changeColumns(try redefineTable(prefix, payload))
+        case .addColumns:
+            return .addColumns(
+                AlterTableCommand(
+                    tableID: prefix.tableID, schemaMessage: try slice(payload, prefix.header)))
         case .checked: throw damaged("it has two verdicts")
         case .setLayout:
             guard let layout = ShardLayout(shardCount: prefix.tableID, splitCount: prefix.sequence)
@@ -110,7 +117,8 @@ enum CommandDecoder {
         let condition =
             version == CommandFormat.conditionVersion
             ? try condition(of: bytes, at: streamEnd) : nil
-        let textStart = streamEnd + (condition?.byteCount ?? 0)
+        var textStart = streamEnd + (condition?.byteCount ?? 0)
+        let columns: [Int]? = operation == .merge ? try columns(of: bytes, at: &textStart) : nil
         let headerStart =
             textStart + textByteCount + CommandFormat.padding(after: textByteCount)
         let bodyStart =
@@ -122,7 +130,7 @@ enum CommandDecoder {
             operation: operation, layout: bytes[CommandFormat.layoutOffset],
             tableID: load(bytes, CommandFormat.tableIDOffset, as: UInt64.self),
             sequence: load(bytes, CommandFormat.sequenceOffset, as: UInt64.self),
-            streamID: streamID, part: part, condition: condition,
+            streamID: streamID, part: part, condition: condition, columns: columns,
             rowCount: Int(load(bytes, CommandFormat.rowCountOffset, as: UInt32.self)),
             text: textStart..<textStart + textByteCount,
             header: headerStart..<headerStart + headerByteCount, body: bodyStart..<bytes.count)
@@ -163,6 +171,23 @@ enum CommandDecoder {
             tableIDs: (0..<Int(count)).map { load(bytes, tablesStart + 8 * $0, as: UInt64.self) })
     }
 
+    /// What a merge has after that. Advances the position.
+    private static func columns(of bytes: ArrowBuffer, at position: inout Int) throws(DatabaseError)
+        -> [Int]
+    {
+        let count: UInt64 =
+            bytes.count >= position + 8 ? load(bytes, position, as: UInt64.self) : .max
+        guard count < (bytes.count - position) / 8 else {
+            throw damaged("it ends before its columns")
+        }
+        var words = ByteBuffer(copying: bytes.slice(offset: position, count: 8 + 8 * Int(count)))
+        position += words.readableBytes
+        guard let columns = BatchLayout.readColumns(from: &words) else {
+            throw damaged("it has too many columns")
+        }
+        return columns
+    }
+
     /// The name of a write's session.
     static func session(_ prefix: borrowing Prefix, _ bytes: ArrowBuffer) throws(DatabaseError)
         -> String?
@@ -177,7 +202,10 @@ enum CommandDecoder {
         _ prefix: Prefix, _ bytes: ArrowBuffer
     ) throws(DatabaseError) -> WriteCommand {
         let flag = CommandFormat.retriesRefusedFlag
-        guard let layout = BatchLayout(rawValue: prefix.layout & ~(flag | CommandFormat.piecesFlag))
+        guard
+            let layout = BatchLayout(
+                rawValue: prefix.layout & ~(flag | CommandFormat.piecesFlag),
+                columns: prefix.columns)
         else {
             throw damaged("its layout \(prefix.layout) is unknown")
         }
@@ -256,7 +284,8 @@ enum CommandDecoder {
                     ))
                 continue
             }
-            guard prefix.operation.isWrite, prefix.part == nil, prefix.condition == nil,
+            guard prefix.operation.isWrite, prefix.operation != .merge, prefix.part == nil,
+                prefix.condition == nil,
                 prefix.text.isEmpty, !prefix.hasPieces
             else { throw damaged("its transaction contains a command that is not a plain write") }
             writes.append(try self.write(prefix, bytes))

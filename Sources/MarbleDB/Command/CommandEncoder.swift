@@ -16,7 +16,7 @@ enum CommandEncoder {
                 | (options.hasPieces ? CommandFormat.piecesFlag : 0),
             tableID: tableID, sequence: options.sequence, streamID: options.streamID,
             part: options.part,
-            condition: options.condition,
+            condition: options.condition, columns: layout.columnWords,
             rowCount: rowCount, headerByteCount: header.readableBytes,
             textByteCount: textByteCount, bodyByteCount: body.readableBytes)
         if let session = options.session {
@@ -49,7 +49,8 @@ enum CommandEncoder {
     ) -> ByteBuffer {
         var buffer = prefix(
             operation: operation, layout: layout.rawValue, tableID: tableID,
-            sequence: UInt64(shard), rowCount: rowCount, headerByteCount: header.readableBytes,
+            sequence: UInt64(shard), columns: layout.columnWords, rowCount: rowCount,
+            headerByteCount: header.readableBytes,
             textByteCount: 0, bodyByteCount: bodyByteCount)
         buffer.writeImmutableBuffer(header)
         pad(&buffer, after: header.readableBytes)
@@ -102,9 +103,12 @@ enum CommandEncoder {
         return buffer
     }
 
-    static func alterTable(id: UInt64, schemaMessage: ByteBuffer) -> ByteBuffer {
+    /// - Parameter operation: `alterTable` or `addColumns`.
+    static func alterTable(
+        id: UInt64, schemaMessage: ByteBuffer, as operation: CommandOperation = .alterTable
+    ) -> ByteBuffer {
         var buffer = prefix(
-            operation: .alterTable, layout: 0, tableID: id, sequence: 0, rowCount: 0,
+            operation: operation, layout: 0, tableID: id, sequence: 0, rowCount: 0,
             headerByteCount: schemaMessage.readableBytes, textByteCount: 0, bodyByteCount: 0)
         buffer.writeImmutableBuffer(schemaMessage)
         pad(&buffer, after: schemaMessage.readableBytes)
@@ -146,13 +150,15 @@ enum CommandEncoder {
         return buffer
     }
 
+    /// - Parameter operation: `redefineTable` or `changeColumns`.
     static func redefineTable(
-        id: UInt64, _ definition: TableDefinition, sources: [Int?], defaults: ByteBuffer
+        id: UInt64, _ definition: TableDefinition, sources: [Int?], defaults: ByteBuffer,
+        as operation: CommandOperation = .redefineTable
     ) -> ByteBuffer {
         let text = text(of: definition)
         let bodyByteCount = 8 * sources.count + defaults.readableBytes
         var buffer = prefix(
-            operation: .redefineTable, layout: 0, tableID: id, sequence: 0, rowCount: 0,
+            operation: operation, layout: 0, tableID: id, sequence: 0, rowCount: 0,
             headerByteCount: definition.schemaMessage.readableBytes,
             textByteCount: text.readableBytes, bodyByteCount: bodyByteCount)
         buffer.writeImmutableBuffer(text)
@@ -223,12 +229,13 @@ enum CommandEncoder {
     private static func prefix(
         operation: CommandOperation, layout: UInt8, tableID: UInt64, sequence: UInt64,
         streamID: UInt64? = nil, part: BatchPart? = nil, condition: WriteCondition? = nil,
-        rowCount: Int, headerByteCount: Int,
+        columns: [UInt64] = [], rowCount: Int, headerByteCount: Int,
         textByteCount: Int, bodyByteCount: Int
     ) -> ByteBuffer {
         let capacity =
             CommandFormat.prefixByteCount + CommandFormat.streamByteCount
-            + CommandFormat.partByteCount + (condition?.byteCount ?? 0) + textByteCount
+            + CommandFormat.partByteCount + (condition?.byteCount ?? 0) + 8 * columns.count
+            + textByteCount
             + headerByteCount + bodyByteCount
             + 2 * CommandFormat.alignment
         var buffer = ByteBufferAllocator().buffer(capacity: capacity)
@@ -262,6 +269,7 @@ enum CommandEncoder {
                 condition.index, UInt64(condition.tableIDs.count), endianness: .little)
             for id in condition.tableIDs { buffer.writeInteger(id, endianness: .little) }
         }
+        for word in columns { buffer.writeInteger(word, endianness: .little) }
         return buffer
     }
 

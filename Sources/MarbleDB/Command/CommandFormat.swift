@@ -120,15 +120,19 @@ enum CommandOperation: UInt8, Sendable {
     // All members must have `RaftFeatures.streamTables`.
     case setOptions = 20
     case createTableWithOptions = 21
+    case merge = 27
+    case changeColumns = 28
+    case addColumns = 29
 
     /// Whether it changes the rows of a table.
-    var isWrite: Bool { self == .upsert || self == .insert || self == .delete }
+    var isWrite: Bool { self == .upsert || self == .insert || self == .delete || self == .merge }
 
     var name: String {
         switch self {
         case .upsert: "upsert"
         case .insert: "insert"
         case .delete: "delete"
+        case .merge: "merge"
         case .createTable, .createPartitionedTable, .createTableWithOptions: "create_table"
         case .dropTable: "drop_table"
         case .alterTable: "alter_table"
@@ -137,7 +141,8 @@ enum CommandOperation: UInt8, Sendable {
         case .compactTable, .compactUnkeyedTable: "compact_table"
         case .truncateTable: "truncate_table"
         case .transaction: "transaction"
-        case .redefineTable: "redefine_table"
+        case .redefineTable, .changeColumns: "redefine_table"
+        case .addColumns: "add_columns"
         case .publishTable: "publish_table"
         case .checked: "checked"
         case .setLayout: "set_layout"
@@ -149,13 +154,54 @@ enum CommandOperation: UInt8, Sendable {
 }
 
 /// Which columns a batch has.
-enum BatchLayout: UInt8, Sendable {
+enum BatchLayout: Sendable, Equatable {
     /// The table's, in its order.
-    case allColumns = 0
+    case allColumns
     /// The primary key's, in the key's order.
-    case keyColumns = 1
+    case keyColumns
     /// The primary key's, in the order that they have in the table.
-    case sortedKeyColumns = 2
+    case sortedKeyColumns
+    /// Those at some positions of the table, ascending, which include the primary key's. Only for a merge.
+    case someColumns([Int])
+
+    /// - Parameter columns: the positions that a merge has; nil for another operation.
+    init?(rawValue: UInt8, columns: [Int]? = nil) {
+        switch (rawValue, columns) {
+        case (0, nil): self = .allColumns
+        case (1, nil): self = .keyColumns
+        case (2, nil): self = .sortedKeyColumns
+        case (3, let columns?): self = .someColumns(columns)
+        default: return nil
+        }
+    }
+
+    var rawValue: UInt8 {
+        switch self {
+        case .allColumns: 0
+        case .keyColumns: 1
+        case .sortedKeyColumns: 2
+        case .someColumns: 3
+        }
+    }
+
+    /// The positions of `someColumns` as they are encoded: a count of words, and one bit per column. Empty for other layouts.
+    var columnWords: [UInt64] {
+        guard case .someColumns(let positions) = self else { return [] }
+        var words = [UInt64](repeating: 0, count: (positions.last ?? 0) / 64 + 1)
+        for position in positions { words[position / 64] |= 1 << UInt64(position % 64) }
+        return [UInt64(words.count)] + words
+    }
+
+    /// Reads what `columnWords` has written; nil if it is truncated.
+    static func readColumns(from buffer: inout ByteBuffer) -> [Int]? {
+        guard let count = buffer.readInteger(endianness: .little, as: UInt64.self),
+            count <= min(buffer.readableBytes / 8, 1 << 14)
+        else { return nil }
+        return (0..<Int(count)).flatMap { number -> [Int] in
+            let word: UInt64 = buffer.readInteger(endianness: .little) ?? 0
+            return (0..<64).filter { word >> UInt64($0) & 1 == 1 }.map { number * 64 + $0 }
+        }
+    }
 }
 
 /// Which part of a batch a command carries that was too large for one.

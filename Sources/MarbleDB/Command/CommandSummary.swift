@@ -29,7 +29,7 @@ extension CommandSummary {
             return CommandSummary(
                 operation: operation, table: create.name, tableID: nil, rowCount: 0,
                 byteCount: payload.readableBytes)
-        case .alterTable(let alter):
+        case .alterTable(let alter), .addColumns(let alter):
             let name = catalog.byID[alter.tableID]?.name
             return CommandSummary(
                 operation: operation, table: name, tableID: alter.tableID, rowCount: 0,
@@ -47,7 +47,7 @@ extension CommandSummary {
                 operation: operation, table: names.count == 1 ? names.first : nil, tableID: nil,
                 rowCount: transaction.writes.reduce(0) { $0 + $1.rowCount },
                 byteCount: payload.readableBytes)
-        case .redefineTable(let redefine):
+        case .redefineTable(let redefine), .changeColumns(let redefine):
             return CommandSummary(
                 operation: operation, table: redefine.name, tableID: redefine.tableID, rowCount: 0,
                 byteCount: payload.readableBytes)

@@ -150,6 +150,15 @@ package final class TableStorage: Sendable {
         tablesWithJobs.withLock { if $0[table.writeID] != nil { $0[table.writeID] = renamed } }
     }
 
+    /// Records that a successor has taken over a table's rows and jobs.
+    func replace(_ table: Table, with successor: Table) {
+        let hasJobs: Bool = successor.store.hasOpenJobs
+        tablesWithJobs.withLock { tables in
+            tables[table.writeID] = nil
+            if hasJobs { tables[successor.writeID] = successor }
+        }
+    }
+
     /// Stops accounting for a table that has left the catalog.
     func release(_ table: Table) {
         unsealedByteCount.withLock { $0 -= table.store.changes.memoryByteCount }

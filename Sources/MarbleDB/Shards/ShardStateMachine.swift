@@ -102,7 +102,7 @@ struct ShardStateMachine: Sendable {
         }
         let successor = Table(
             id: table.id, definition: definition, store: storage.storeConfiguration,
-            writeID: table.writeID, formerColumns: table.formerColumns)
+            writeID: table.writeID, formerColumns: table.formerColumns, evolution: table.evolution)
         do throws(StoreError) {
             try successor.partitioned?.changeCopies { copies throws(StoreError) in
                 try storage.waitingForFiles { () throws(StoreError) in

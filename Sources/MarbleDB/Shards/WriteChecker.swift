@@ -41,6 +41,8 @@ package struct WriteChecker: Sendable {
         var operation: CommandOperation
         var keyColumns: [Int]
         var piece: ShardRows
+        /// Nil unless the write is a merge that the rows can refuse. Other merges count as upserts.
+        var merge: MergeResolver?
     }
 
     private let database: Database
@@ -195,6 +197,7 @@ package struct WriteChecker: Sendable {
             let table = rows[0].table
             let captures = try captures(of: table, ShardSet(shards: rows.map(\.piece.shard)))
             var changed: [Int: TableCapture] = [:]
+            var byteCountMax: Int = Table.batchByteCountMax
             // A transaction's inserts are applied first.
             for rows in rows.filter({ $0.operation == .insert })
                 + rows.filter({ $0.operation != .insert })
@@ -205,6 +208,8 @@ package struct WriteChecker: Sendable {
                     switch rows.operation {
                     case .insert: try capture.insert(batch, keyColumns: rows.keyColumns)
                     case .delete: rowCount += try capture.delete(batch, keyColumns: rows.keyColumns)
+                    case .merge:
+                        try rows.merge?.check(batch, in: capture, byteCountMax: &byteCountMax)
                     default: try capture.upsert(batch, keyColumns: rows.keyColumns)
                     }
                 } catch {
@@ -248,7 +253,13 @@ package struct WriteChecker: Sendable {
     private func rows(of command: WriteCommand, in table: Table, shards: ShardSet)
         throws(DatabaseError) -> [Rows]
     {
-        let keyColumns = table.keyPositions(in: command.layout)
+        let keyColumns: [Int] = table.keyPositions(
+            in: try table.layout(command.layout, writtenAs: command.tableID))
+        let merge: MergeResolver? =
+            command.operation == .merge && command.needsVerdict(in: table)
+            ? try MergeResolver(command, to: table) : nil
+        let operation: CommandOperation =
+            command.operation == .merge && merge == nil ? .upsert : command.operation
         var pieces: [ShardRows] = []
         if command.pieces != nil {
             pieces = try BatchPieces.decode(command, for: table).pieces
@@ -273,7 +284,8 @@ package struct WriteChecker: Sendable {
             }
         }
         return pieces.filter { shards[$0.shard] }.map {
-            Rows(table: table, operation: command.operation, keyColumns: keyColumns, piece: $0)
+            Rows(
+                table: table, operation: operation, keyColumns: keyColumns, piece: $0, merge: merge)
         }
     }
 }

@@ -214,6 +214,8 @@ struct SnapshotReader {
             try first?.finish()
             first = try next(source)
         }
+        let history: SnapshotRecord? = first?.kind == .columnHistory ? first : nil
+        if history != nil { first = try next(source) }
         var partitioning: Partitioning?
         var shardRowCounts: [UInt64] = []
         var ledger: ShardLedger?
@@ -245,12 +247,19 @@ struct SnapshotReader {
         var primaryKey: [String] = []
         for _ in 0..<keyCount { primaryKey.append(try record.text()) }
         let schemaMessage = try record.slice(Int(try record.integer(UInt32.self)))
-        let (writeID, formerColumns) = try readFormerColumns(&record, id: id, table: name)
+        let (firstID, formerColumns) = try readFormerColumns(&record, id: id, table: name)
         let definition = try TableDefinition(
             name: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
             partitioning: partitioning,
             options: hasOptions
                 ? TableOptions(inMetadataOf: schemaMessage, table: name) : TableOptions())
+        let evolution: ColumnEvolution? = try history.map {
+            try ColumnHistoryRecord.decode($0, of: definition)
+        }
+        guard evolution?.firstID ?? firstID == firstID else {
+            throw damaged("columns of \"\(name)\" are out of order")
+        }
+        let writeID: UInt64 = evolution?.history.changes.last?.index ?? firstID
         guard id <= index, writeID <= index, version <= index, catalog.byID[id] == nil,
             catalog.byName[name] == nil
         else {
@@ -261,7 +270,7 @@ struct SnapshotReader {
         configuration.heldShards = layout == nil ? nil : []
         let table = Table(
             id: id, definition: definition, store: configuration, writeID: writeID,
-            formerColumns: formerColumns)
+            formerColumns: formerColumns, evolution: evolution)
         if let partitioned = table.partitioned {
             guard shardRowCounts.reduce(0, &+) == rowCount else {
                 throw damaged("the shards of table \"\(name)\" don't add up to its rows")
@@ -327,10 +336,11 @@ struct SnapshotReader {
             var parts: [StoredRun.Part] = []
             for part in run.parts {
                 var opened: [TableFile] = []
+                let (schema, keyColumns) = table.columns(ofRun: part.runID)
                 for file in part.files {
                     opened.append(
                         try directory.open(
-                            file.name, schema: table.schema, keyColumns: table.keyPositions))
+                            file.name, schema: schema, keyColumns: keyColumns))
                 }
                 namedFiles += opened
                 parts.append(
@@ -362,12 +372,16 @@ struct SnapshotReader {
         let term = try record.integer(UInt64.self)
         let tableID = try record.integer(UInt64.self)
         let operation = CommandOperation(rawValue: try record.integer(UInt8.self))
-        let layout = BatchLayout(rawValue: try record.integer(UInt8.self))
+        let layoutNumber: UInt8 = try record.integer(UInt8.self)
         _ = try record.integer(UInt16.self)
         let partCount = try record.integer(UInt32.self)
-        try record.finish()
+        var rest: ByteBuffer = record.rest()
+        let layout = BatchLayout(
+            rawValue: layoutNumber,
+            columns: operation == .merge ? BatchLayout.readColumns(from: &rest) : nil)
         guard let table = catalog.byID[tableID], let operation, operation.isWrite, let layout,
-            operation == .delete ? table.isKeyed : layout == .allColumns
+            rest.readableBytes == 0, table.accepts(operation, layout),
+            let current = try? table.layout(layout, writtenAs: tableID)
         else { throw damaged("a staged batch matches no table") }
         var staged = StagedBatch(
             streamID: streamID, term: term, table: table, writeID: tableID, operation: operation,
@@ -376,7 +390,7 @@ struct SnapshotReader {
             guard var rows = try next(source), rows.kind == .rows else {
                 throw damaged("parts of a staged batch are missing")
             }
-            staged.append(try readRows(&rows, of: table, layout: layout))
+            staged.append(try readRows(&rows, of: table, layout: current))
         }
         stagedBatch = staged
     }

@@ -51,7 +51,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
             : tables.contains { $0.table.partitioned != nil }
                 ? SnapshotFormat.partitionsIncrement : 0
         let streamIncrement: UInt32 =
-            tables.contains { $0.table.usesStreamFeatures } ? SnapshotFormat.streamIncrement : 0
+            tables.contains { $0.table.usesStreamFeatures } || stagedBatch?.operation == .merge
+            ? SnapshotFormat.streamIncrement : 0
         var header = ByteBuffer()
         header.writeMultipleIntegers(
             SnapshotFormat.magic,
@@ -150,6 +151,9 @@ struct DatabaseCapture: RaftSnapshotCapture {
     ) throws {
         let table = captured.table
         if table.options.areDeclared { try Self.write(.options, ByteBuffer(), to: sink) }
+        if let evolution = table.evolution {
+            try Self.write(.columnHistory, ColumnHistoryRecord.encode(evolution), to: sink)
+        }
         if let partitioning = captured.rows.shards?.partitioning {
             var record = ByteBuffer(integer: partitioning.keyMask, endianness: .little)
             record.writeInteger(UInt16(partitioning.shardCount), endianness: .little)
@@ -190,6 +194,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         record.writeMultipleIntegers(
             staged.streamID, staged.term, staged.writeID, staged.operation.rawValue,
             staged.layout.rawValue, UInt16(0), UInt32(staged.parts.count), endianness: .little)
+        for word in staged.layout.columnWords { record.writeInteger(word, endianness: .little) }
         try Self.write(.stagedBatch, record, to: sink)
         for part in staged.parts { try write(part, to: sink) }
     }
@@ -199,7 +204,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         _ formerColumns: [FormerColumns], of table: Table, into record: inout ByteBuffer
     ) {
         if formerColumns.isEmpty { return }
-        record.writeInteger(table.writeID, endianness: .little)
+        record.writeInteger(table.evolution?.firstID ?? table.writeID, endianness: .little)
         for former in formerColumns {
             let schema = ArrowIPC.encodeSchema(ArrowSchema(former.fields))
             record.writeMultipleIntegers(

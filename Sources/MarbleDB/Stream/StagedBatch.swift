@@ -38,17 +38,18 @@ struct StagedBatch: Sendable {
 
     /// Adds the next part, which has been checked.
     mutating func append(_ batch: ArrowRecordBatch) {
-        table.store.stage(batch, for: table.change(operation, layout))
+        // A merge is resolved against the rows that exist when its last part is applied.
+        if operation != .merge { table.store.stage(batch, for: table.change(operation, layout)) }
         parts.append(batch)
     }
 
-    /// The same for the table after its columns have got types.
+    /// The same for the table after its columns have changed.
     func moved(to altered: Table) throws(DatabaseError) -> StagedBatch {
         var moved = StagedBatch(
             streamID: streamID, term: term, table: altered, writeID: writeID, operation: operation,
             layout: layout)
         for part in parts {
-            moved.append(layout == .allColumns ? try altered.typed(part) : part)
+            moved.append(try altered.mapped(part, layout: layout, writtenAs: table.writeID))
         }
         return moved
     }

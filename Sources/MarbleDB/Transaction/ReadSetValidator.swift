@@ -43,13 +43,14 @@ struct ReadSetValidator: Sendable {
             if batch.rowCount > 0 { keys = KeySet(batch) }
         }
 
-        /// - Parameter batch: rows with the table's columns; for a delete, with at least the key columns.
+        /// - Parameter batch: rows with the table's columns; for a delete or a merge, with at least the key columns.
         func overlaps(_ batch: ArrowRecordBatch, isDelete: Bool) -> Bool {
             guard batch.rowCount > 0 else { return false }
             if isWhole { return true }
+            let isPartial: Bool = batch.columns.count < table.schema.fields.count
             if keys != nil || !keyConditions.isEmpty {
                 let written = batch.select(
-                    isDelete
+                    isDelete || isPartial
                         ? table.primaryKey.compactMap { batch.schema.index(of: $0) }
                         : table.keyPositions)
                 if keys?.intersects(written) == true { return true }
@@ -57,7 +58,9 @@ struct ReadSetValidator: Sendable {
                     return true
                 }
             }
-            return !isDelete && rowConditions.contains { $0.select(in: batch).count > 0 }
+            // The other values of a merged row are unknown until the merge is applied.
+            return !isDelete
+                && rowConditions.contains { isPartial || $0.select(in: batch).count > 0 }
         }
     }
 

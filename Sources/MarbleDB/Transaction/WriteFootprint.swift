@@ -57,8 +57,10 @@ struct WriteFootprint: Sendable {
                 for write in transaction.writes { add(write, catalog) }
             case .dropTable(let name): effects.append(.name(name))
             case .publishTable(let command): effects.append(.name(command.name))
-            case .alterTable(let command): add(definitionOf: command.tableID, catalog)
-            case .redefineTable(let command): add(definitionOf: command.tableID, catalog)
+            case .alterTable(let command), .addColumns(let command):
+                add(definitionOf: command.tableID, catalog)
+            case .redefineTable(let command), .changeColumns(let command):
+                add(definitionOf: command.tableID, catalog)
             case .truncateTable(let id): add(definitionOf: id, catalog)
             case .partitionTable(let command): add(definitionOf: command.tableID, catalog)
             case .createTable, .pin, .unpin, .compactTable, .compactUnkeyedTable, .setLayout,

@@ -125,7 +125,7 @@ enum BatchPieces {
             Summary(command.header)?.shardCount ?? .max < partitioning.shardCount
         else { return write }
         var rows: [ShardRows] = []
-        for piece in try decode(command, for: table).pieces {
+        for piece in try decode(command, for: table, shardCount: partitioning.shardCount).pieces {
             guard table.isKeyed else {
                 let shard = (command.session.map(hash) ?? seed) % UInt64(partitioning.shardCount)
                 rows.append(ShardRows(shard: Int(shard), rows: piece.rows))
@@ -171,9 +171,9 @@ enum BatchPieces {
 
     /// Validates the pieces of a command, and returns the rows of those that this node has.
     static func decode(
-        _ command: WriteCommand, for table: Table
+        _ command: WriteCommand, for table: Table, shardCount: Int? = nil
     ) throws(DatabaseError) -> ShardedWrite {
-        let shardCount = table.partitioning?.shardCount ?? 0
+        let shardCount: Int = shardCount ?? table.partitioning?.shardCount ?? 0
         var write = ShardedWrite(
             pieces: [], missingShards: [], rowCount: command.rowCount,
             byteCount: Summary(command.header)?.byteCount ?? 0)

@@ -31,6 +31,7 @@ final class RowStateMachine: Sendable {
     ) throws(DatabaseError) -> Int {
         let table = try table(for: command)
         if let condition = command.condition { try check(condition) }
+
         if command.needsVerdict(in: table) { _ = try rowCount(by: command.verdict, for: table) }
         guard command.pieces == nil else {
             return try write(piecesOf: command, to: table, version: version)
@@ -78,7 +79,24 @@ final class RowStateMachine: Sendable {
                 "the shards of table \"\(table.name)\" were split before the batch was applied; write again",
                 reason: .tableAltered)
         }
-        let write = try BatchPieces.decode(command, for: table)
+        return try write(
+            BatchPieces.decode(command, for: table), of: command, to: table, store, version: version
+        )
+    }
+
+    private func write(
+        _ received: ShardedWrite, of command: WriteCommand, to table: Table,
+        _ store: PartitionedTable,
+        version: RaftIndex
+    ) throws(DatabaseError) -> Int {
+        var write: ShardedWrite = received
+        if command.operation == .merge {
+            let merge = try MergeResolver(command, to: table)
+            write = try resolving(in: table) { () throws(StoreError) in
+                try merge.write(for: received, in: store)
+            }
+        }
+        let shardCount: Int = store.shardCount
         let losesCopy = write.missingShards.contains(where: store.copies.isFollowing)
         let unsealedByteCount = store.changes.memoryByteCount
         defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
@@ -91,8 +109,13 @@ final class RowStateMachine: Sendable {
         }
         if losesCopy { storage.distribution.noteCopies(in: catalog.current) }
         let rowCount = try rowCount(
-            of: command, in: table, local: local, batchRowCount: command.rowCount)
+            of: command, in: table, local: local, batchRowCount: write.rowCount)
         guard rowCount > 0 else { return 0 }
+        if write.deferredMerge != nil {
+            // This node doesn't know the whole rows of a shard that it doesn't hold.
+            write.missingShards += write.pieces.map(\.shard).filter { !store.holds($0) }
+            write.pieces.removeAll { !store.holds($0.shard) }
+        }
         var change = change(write.pieces.map(\.rows), command.operation, table, at: version)
         if table.isDistributed {
             change.batchShards = write.pieces.map(\.shard)
@@ -119,12 +142,12 @@ final class RowStateMachine: Sendable {
                 reason: .tableAltered
             )
         }
-        let isDelete = command.operation == .delete
-        guard isDelete ? table.isKeyed : command.layout == .allColumns else {
+        guard table.accepts(command.operation, command.layout) else {
             throw DatabaseError(
                 .failedPrecondition,
                 "table \"\(table.name)\": the batch's columns don't match its operation")
         }
+        try table.checkGrowth(of: command)
         return table
     }
 
@@ -132,6 +155,9 @@ final class RowStateMachine: Sendable {
         _ batch: ArrowRecordBatch, of command: WriteCommand, to table: Table, _ term: RaftTerm,
         version: RaftIndex
     ) throws(DatabaseError) -> Int {
+        if command.operation == .merge {
+            return try merge(batch, of: command, into: table, term, version: version)
+        }
         let unsealedByteCount = table.store.changes.memoryByteCount
         defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
         if let part = command.part {
@@ -174,13 +200,60 @@ final class RowStateMachine: Sendable {
         }
     }
 
+    // MARK: Merges
+
+    /// Completes the rows of a batch, or of all its parts, and upserts them.
+    private func merge(
+        _ batch: ArrowRecordBatch, of command: WriteCommand, into table: Table, _ term: RaftTerm,
+        version: RaftIndex
+    ) throws(DatabaseError) -> Int {
+        var partial: ArrowRecordBatch = batch
+        if let part = command.part {
+            guard let staged = try stage(part, of: command, batch, for: table, term) else {
+                return batch.rowCount
+            }
+            do throws(ArrowError) { partial = try .concatenate(staged.parts) } catch {
+                throw DatabaseError(error, in: "table \"\(table.name)\"")
+            }
+        }
+        let merge = try MergeResolver(command, to: table)
+        if let store = table.partitioned {
+            let divided: ShardedWrite
+            do throws(StoreError) {
+                divided = try merge.divide(partial, by: store.partitioning)
+            } catch {
+                throw DatabaseError(error, table: table.name)
+            }
+            return try write(divided, of: command, to: table, store, version: version)
+        }
+        guard let store = table.ordinary else { return 0 }
+        let rows: ArrowRecordBatch = try resolving(in: table) { () throws(StoreError) in
+            try merge.rows(for: partial, in: store)
+        }
+        var upsert: WriteCommand = command
+        (upsert.operation, upsert.layout, upsert.part) = (.upsert, .allColumns, nil)
+        return try write(rows, of: upsert, to: table, term, version: version)
+    }
+
+    /// Reads the rows that a merge updates. An error that other nodes may not get fails this node instead of the write.
+    private func resolving<Value>(in table: Table, _ read: () throws(StoreError) -> Value)
+        throws(DatabaseError) -> Value
+    {
+        do throws(StoreError) { return try read() } catch {
+            if let failure = table.store.failure ?? (table.isDistributed ? error : nil) {
+                storage.fail(failure)
+            }
+            throw DatabaseError(error, table: table.name)
+        }
+    }
+
     // MARK: Batches in parts
 
-    /// Adds a part to the staged batch; with the last one all of it is written.
-    private func write(
-        _ part: BatchPart, of command: WriteCommand, _ batch: ArrowRecordBatch, to table: Table,
-        _ term: RaftTerm, version: RaftIndex
-    ) throws(DatabaseError) -> Int {
+    /// Adds a part to the staged batch, and returns that batch if it is complete.
+    private func stage(
+        _ part: BatchPart, of command: WriteCommand, _ batch: ArrowRecordBatch, for table: Table,
+        _ term: RaftTerm
+    ) throws(DatabaseError) -> StagedBatch? {
         var staged = stagedBatch.withLock { $0.take() }
         if part.number == 0, let streamID = command.streamID {
             staged?.discard()
@@ -200,9 +273,19 @@ final class RowStateMachine: Sendable {
         staged?.append(batch)
         guard part.role == .last else {
             stagedBatch.withLock { $0 = staged }
+            return nil
+        }
+        return staged
+    }
+
+    /// Adds a part to the staged batch; with the last one all of it is written.
+    private func write(
+        _ part: BatchPart, of command: WriteCommand, _ batch: ArrowRecordBatch, to table: Table,
+        _ term: RaftTerm, version: RaftIndex
+    ) throws(DatabaseError) -> Int {
+        guard let staged = try stage(part, of: command, batch, for: table, term) else {
             return batch.rowCount
         }
-        guard let staged else { return 0 }
         let local: Int
         do throws(StoreError) { local = try staged.finish(version: version) } catch {
             throw DatabaseError(error, table: table.name)
@@ -302,7 +385,8 @@ final class RowStateMachine: Sendable {
                 let prefix = try? CommandDecoder.prefix(
                     of: ArrowBuffer(Verdict.command(in: entry.payload)))
             else { return false }
-            if prefix.operation.isWrite, prefix.part == nil {
+            // A merge may read rows of any size from the disk.
+            if prefix.operation.isWrite, prefix.operation != .merge, prefix.part == nil {
                 count(prefix.rowCount, for: prefix.tableID)
                 continue
             }

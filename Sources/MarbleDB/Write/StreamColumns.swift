@@ -14,6 +14,8 @@ struct StreamColumns {
     let rows: Result<Way, DatabaseError>
     /// For deletes, which need only the columns of the primary key.
     let keys: Result<Way, DatabaseError>
+    /// Whether the stream has nothing to merge into, because it would create a table that has no key or only a key.
+    private var lacksTable: Bool = false
 
     /// Throws `failedPrecondition`, naming the column, if the table can't take the stream's columns.
     ///
@@ -23,6 +25,7 @@ struct StreamColumns {
             // Whoever deletes by key doesn't say what else the table will have.
             rows = .success(try Self.way(schema, to: table, .allColumns))
             keys = .failure(Catalog.noTable(JSONValue.quoted(table.name)))
+            lacksTable = true
             return
         }
         if Self.hasSameBytes(schema, as: table.schema) {
@@ -54,6 +57,19 @@ struct StreamColumns {
         } else {
             keys = .success(try Self.way(schema, to: table, .keyColumns))
         }
+    }
+
+    /// For merges, which write only the stream's columns. Most streams never need it.
+    func mergeWay(_ schema: ArrowSchema, of table: Table) throws(DatabaseError) -> Way {
+        guard !lacksTable else { throw Catalog.noTable(JSONValue.quoted(table.name)) }
+        guard table.isKeyed else {
+            throw DatabaseError(
+                .failedPrecondition,
+                "table \"\(table.name)\" has no primary key, so rows can't be merged into it; use upsert or insert to append them",
+                reason: .noPrimaryKey)
+        }
+        let positions: [Int] = schema.fields.compactMap { table.schema.index(of: $0.name) }
+        return try Self.way(schema, to: table, .someColumns(positions.sorted()))
     }
 
     /// Names and bytes agree, in order. Whether nulls are allowed is not compared: each batch's nulls

@@ -19,6 +19,8 @@ public final class TableWriter: Sendable {
     let groupsBatches: Bool
     private let target: Table
     private let columns: StreamColumns
+    private let mergeWay = Mutex<StreamColumns.Way?>(nil)
+    private let features: MemberFeatures?
     /// Whether the stream has types for columns that have none in the table.
     private let hasMissingTypes: Bool
     private let batchByteCountMax: Int
@@ -30,12 +32,12 @@ public final class TableWriter: Sendable {
     private let tableIDs: @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     /// Whether a session's sequence was refused and may be tried again.
     private let isRefused: @Sendable (String, UInt64) -> Bool
-    /// The table that has a write ID now. Installing a snapshot replaces `target`, which then misses later splits.
+    /// The table that has a write ID now. `target` is only its outline, which has no rows and misses later splits.
     private let currentTable: @Sendable (UInt64) -> Table?
 
     init(
         table: Table, schema: ArrowSchema, configuration: DatabaseConfiguration,
-        preparation: TablePreparation? = nil,
+        preparation: TablePreparation? = nil, features: MemberFeatures? = nil,
         isRefused: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
         currentTable: @escaping @Sendable (UInt64) -> Table? = { _ in nil },
         tableIDs: @escaping @Sendable ([String]) throws(DatabaseError) -> [UInt64]
@@ -44,6 +46,7 @@ public final class TableWriter: Sendable {
         self.isRefused = isRefused
         self.currentTable = currentTable
         self.preparation = preparation
+        self.features = features
         target = table
         batchByteCountMax = min(configuration.batchByteCountMax, Table.batchByteCountMax)
         entryByteCountMax = min(configuration.entryByteCountMax ?? .max, batchByteCountMax)
@@ -60,7 +63,7 @@ public final class TableWriter: Sendable {
         }
         try PartitionKey.check(schema, agreesWith: table)
         groupsBatches = try StreamDivider.groupsBatches(stream: schema, table: table)
-        hasMissingTypes = table.schema(typedAs: schema) != nil
+        hasMissingTypes = table.schema.typed(as: schema) != nil
         columns = try StreamColumns(schema, of: table, isNew: preparation?.createsTable ?? false)
     }
 
@@ -69,7 +72,7 @@ public final class TableWriter: Sendable {
 
     /// The table that is written to.
     public var table: TableDescription {
-        target.description
+        (currentTable(writeID) ?? target).description
     }
 
     /// Fully validates a batch and encodes it as a proposal. If the stream's types match the
@@ -80,7 +83,7 @@ public final class TableWriter: Sendable {
     ///   - dataHeader: The Arrow message's metadata, as in `FlightData.data_header`.
     ///   - dataBody: The Arrow message's body.
     ///   - appMetadata: Empty, or JSON:
-    ///     `{"operation": "upsert" | "insert" | "delete", "session": "…", "sequence": n}`.
+    ///     `{"operation": "upsert" | "insert" | "delete" | "merge", "session": "…", "sequence": n}`.
     /// - Throws: `invalidArgument` for corrupt or incompatible data or for nulls in the primary
     ///   key, `resourceExhausted` for a batch above the size limit, or `failedPrecondition` for a
     ///   delete from a table without a primary key.
@@ -227,7 +230,7 @@ public final class TableWriter: Sendable {
         if let session = options.session {
             options.retriesRefused = isRefused(session, options.sequence)
         }
-        let way = try (options.operation == .delete ? columns.keys : columns.rows).get()
+        let way: StreamColumns.Way = try way(for: options.operation)
         var message = message
         if let conversion = way.conversion {
             message = try convert(message, by: conversion, byteCountMax: byteCountMax)
@@ -245,6 +248,17 @@ public final class TableWriter: Sendable {
         let batch = try target.decode(
             header: header, body: ArrowBuffer(message.body), layout: way.layout)
         return Checked(batch: batch, message: message, layout: way.layout, options: options)
+    }
+
+    private func way(for operation: CommandOperation) throws(DatabaseError) -> StreamColumns.Way {
+        guard operation == .merge else {
+            return try (operation == .delete ? columns.keys : columns.rows).get()
+        }
+        if let known = mergeWay.withLock({ $0 }) { return known }
+        try features?.require(.streamTables, for: "the operation merge")
+        let way: StreamColumns.Way = try columns.mergeWay(streamSchema, of: target)
+        mergeWay.withLock { $0 = way }
+        return way
     }
 
     /// Whether the message is a dictionary batch.

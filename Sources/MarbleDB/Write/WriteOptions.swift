@@ -22,7 +22,7 @@ struct WriteOptions: Sendable {
 
     init() {}
 
-    /// Reads `{"operation": "upsert" | "insert" | "delete", "session": "…", "sequence": n, "unchanged_since": n,
+    /// Reads `{"operation": "upsert" | "insert" | "delete" | "merge", "session": "…", "sequence": n, "unchanged_since": n,
     /// "unchanged_tables": ["…"]}`.
     init(appMetadata: ByteBuffer) throws(DatabaseError) {
         do {
@@ -40,11 +40,12 @@ struct WriteOptions: Sendable {
         case nil, "upsert": operation = .upsert
         case "insert": operation = .insert
         case "delete": operation = .delete
+        case "merge": operation = .merge
         case .some(let other):
             throw DatabaseError(
                 .invalidArgument,
                 "app_metadata has the unknown operation \(JSONValue.quoted(other)); "
-                    + "it may be upsert, insert or delete")
+                    + "it may be upsert, insert, delete or merge")
         }
         session = try members.string("session")
         let sequence = try members.count("sequence")

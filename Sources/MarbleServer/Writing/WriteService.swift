@@ -134,9 +134,14 @@ final class WriteService: Sendable {
                 do {
                     guard let term = raft.leadingTerm else { continue }
                     try await barrier.catchUp(raft, in: term)
-                    let writer = try await writer(
-                        raft, table: table, schema: schema, isValid: isValid)
-                    guard tableID ?? writer.writeID == writer.writeID else {
+                    let writer: TableWriter? =
+                        if let tableID {
+                            try database.commands.resumedWriter(
+                                table: table, schemaMessage: schema, writeID: tableID)
+                        } else {
+                            try await writer(raft, table: table, schema: schema, isValid: isValid)
+                        }
+                    guard let writer else {
                         throw FlightError(
                             .notFound,
                             "table \"\(table)\" was dropped or altered while the stream was open; check its columns, then write again",
@@ -165,12 +170,15 @@ final class WriteService: Sendable {
         let raft = try router.raft()
         guard !raft.isLeader, raft.shards?.count ?? 0 > 0 else { return nil }
         try await barrier.linearize()
-        guard
-            let writer = try? database.commands.openWriter(
-                table: table, schemaMessage: schema, canAlter: true),
-            writer.isPartitioned, writer.preparation == nil,
-            tableID ?? writer.writeID == writer.writeID
-        else { return nil }
+        let writer: TableWriter? =
+            if let tableID {
+                try? database.commands.resumedWriter(
+                    table: table, schemaMessage: schema, writeID: tableID)
+            } else {
+                try? database.commands.openWriter(
+                    table: table, schemaMessage: schema, canAlter: true)
+            }
+        guard let writer, writer.isPartitioned, writer.preparation == nil else { return nil }
         return .here(writer, raft)
     }
 

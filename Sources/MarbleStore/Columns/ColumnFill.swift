@@ -11,8 +11,8 @@ package final class ColumnFill: Sendable {
     private let valueStatistics: ColumnStatistics
     private let repeated: Mutex<ArrowArray>
 
-    /// Limits the shared array to 1 GiB for a batch of a file.
-    package static let byteCountMax: Int = 16 << 10
+    /// Limits the shared array to 1.5 GiB for a batch of a file.
+    package static let byteCountMax: Int = 24 << 10
 
     /// - Parameter value: an array with one row; nil for a null.
     /// - Throws: `unsupportedType` if the value can't be repeated for every row of a batch.

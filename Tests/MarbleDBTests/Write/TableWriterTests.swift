@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test(arguments: [
-        #"{"operation": "merge"}"#, #"{"opeartion": "upsert"}"#, #"{"session": "s"}"#,
+        #"{"operation": "replace"}"#, #"{"opeartion": "upsert"}"#, #"{"session": "s"}"#,
         #"{"sequence": 1}"#, #"{"session": "", "sequence": 1}"#, #"[]"#, #"{"#,
         #"{"session": "s", "sequence": -1}"#, #"{"session": "s", "sequence": 1.5}"#,
         #"{"session": 1, "sequence": 1}"#,

@@ -1,0 +1,73 @@
+import MarbleArrow
+import MarbleStore
+
+/// Turns the batch of a merge into the whole rows that an upsert then writes. It changes nothing, so a refusal is atomic.
+struct MergeResolver {
+    /// In a distributed table, a merge of more rows needs a verdict, because only the shards know how large its result is.
+    private static let uncheckedRowCountMax: Int = 4096
+
+    private let table: Table
+    private let merge: RowMerge
+
+    init(_ command: WriteCommand, to table: Table) throws(DatabaseError) {
+        guard
+            case .someColumns(let given) = try table.layout(
+                command.layout, writtenAs: command.tableID)
+        else { throw DatabaseError(.dataLoss, "a command's columns don't match its table") }
+        self.table = table
+        merge = RowMerge(given, of: table.schema, keyColumns: table.keyPositions)
+    }
+
+    /// Whether the rows of a distributed table can refuse a merge.
+    static func needsVerdict(_ command: WriteCommand, in table: Table) -> Bool {
+        command.part != nil || command.rowCount > uncheckedRowCountMax
+            || (try? MergeResolver(command, to: table))?.merge.requiredColumn != nil
+    }
+
+    /// The rows for an ordinary table.
+    func rows(for batch: ArrowRecordBatch, in store: any ShardStore) throws(StoreError)
+        -> ArrowRecordBatch
+    {
+        var byteCountMax: Int = Table.batchByteCountMax
+        let parts: [ArrowRecordBatch] = try merge.rows(
+            for: batch, in: store, byteCountMax: &byteCountMax)
+        guard parts.count > 1 else { return parts.first ?? .empty(table.schema) }
+        do throws(ArrowError) { return try .concatenate(parts) } catch {
+            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
+        }
+    }
+
+    /// A batch that didn't go through the shards, divided among them.
+    func divide(_ batch: ArrowRecordBatch, by partitioning: Partitioning) throws(StoreError)
+        -> ShardedWrite
+    {
+        ShardedWrite(try partitioning.split(batch, keyColumns: merge.keyColumns), of: [batch])
+    }
+
+    /// The write for a partitioned table. The pieces of shards that this node doesn't hold stay incomplete.
+    func write(for partial: ShardedWrite, in store: PartitionedTable) throws(StoreError)
+        -> ShardedWrite
+    {
+        // Nodes with different shards must not refuse by themselves; the verdict has checked the size.
+        var byteCountMax: Int = table.isDistributed ? .max : Table.batchByteCountMax
+        var write: ShardedWrite = partial
+        (write.pieces, write.deferredMerge) = ([], merge)
+        write.byteCount += partial.rowCount * merge.estimatedByteCount
+        for piece in partial.pieces {
+            guard let shard = store.copies[piece.shard] else {
+                write.pieces.append(piece)
+                continue
+            }
+            write.pieces += try merge.rows(for: piece.rows, in: shard, byteCountMax: &byteCountMax)
+                .map { ShardRows(shard: piece.shard, rows: $0) }
+        }
+        return write
+    }
+
+    /// Throws what merging a batch into a shard would.
+    func check(_ batch: ArrowRecordBatch, in shard: TableCapture, byteCountMax: inout Int)
+        throws(StoreError)
+    {
+        _ = try merge.rows(for: batch, in: shard, byteCountMax: &byteCountMax)
+    }
+}
