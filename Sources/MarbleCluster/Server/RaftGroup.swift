@@ -454,6 +454,7 @@ final class RaftGroup: @unchecked Sendable {
                 group.input { driver in
                     if wantsSnapshot { driver.requestSnapshot(now: Self.now()) }
                     driver.maintain(now: Self.now())
+                    if driver.isReleasingLog { group.logWriter.submit(.freeSegments) }
                     driver.recoverSpace(isWritingFiles: isWritingFiles, now: Self.now())
                 }
             }

@@ -306,7 +306,7 @@ extension RaftDriver {
         let start = max(
             snapshot > count ? snapshot - count : 0,
             entry(before: snapshot, byteCount: configuration.trailingByteCountMax),
-            spaceRecovery.isActive ? min(snapshot, replicatedIndex) : 0)
+            min(snapshot, replicatedIndex, spaceRecovery.isActive ? .max : idleLog.releasedIndex))
         guard let retention else { return start }
         return min(
             start,
@@ -417,11 +417,29 @@ extension RaftDriver {
         self.now = now
         let isQuiet = appliedIndex == maintainedIndex
         maintainedIndex = appliedIndex
+        releaseIdleLog()
         guard isQuiet, applying == nil, offeredIndices.isEmpty, !configuration.isStateDurable,
             byteCountSinceSnapshot >= configuration.quietSnapshotByteDistance,
             byteCountSinceSnapshot >= UInt64(ports.snapshotByteCount ?? 0) / 2
         else { return }
         makeSnapshot()
+    }
+
+    /// Whether the log of an idle node is being discarded, which frees segments only with the log's next syncs.
+    package var isReleasingLog: Bool { idleLog.isReleasing }
+
+    /// Only where a snapshot is small, because it names files.
+    private func releaseIdleLog() {
+        guard ports.snapshotByteCount != nil, !configuration.core.isWitness else { return }
+        idleLog.step(
+            appliedIndex: appliedIndex, appliedByteCount: appliedByteCount,
+            burstByteCount: configuration.quietSnapshotByteDistance)
+        guard idleLog.isReleasing, applying == nil, installing == nil else { return }
+        if snapshotIndex >= idleLog.releasedIndex {
+            trimLog()
+        } else if offeredIndices.isEmpty, !ports.isWritingFiles {
+            makeSnapshot()
+        }
     }
 
     /// The disk has changed a snapshot. If it is the newest, another one is made, at the same index if nothing was applied

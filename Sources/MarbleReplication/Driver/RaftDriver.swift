@@ -176,6 +176,7 @@ package final class RaftDriver {
     var byteCountSinceSnapshot: UInt64 = 0
     /// The last entry that was applied by the last `maintain(now:)`.
     var maintainedIndex: RaftIndex = 0
+    var idleLog = IdleLog()
     /// Payload bytes applied since the start, and how many they were at each snapshot that may be offered.
     var appliedByteCount: UInt64 = 0
     var snapshotMarks: [(index: RaftIndex, appliedByteCount: UInt64)] = []

@@ -9,6 +9,8 @@ package enum LogJob: Sendable {
     case call(@Sendable (any RaftLogStore) -> Void)
     /// Releases the disk reserve, or takes it back.
     case releaseReserve(Bool)
+    /// Makes compactions durable without waiting for the next entry, so that their segments are deleted.
+    case freeSegments
     case close
 }
 
@@ -115,6 +117,11 @@ package final class LogJobRunner: @unchecked Sendable {
             body(store)
         case .releaseReserve(let isReleased):
             reserve?.setReleased(isReleased)
+        case .freeSegments:
+            guard failure == nil, !needsSync, !isClosed else { return }
+            do throws(RaftError) { try store.sync() } catch {
+                if error.code != .noSpace { fail(error) }
+            }
         case .close:
             isClosed = true
             do throws(RaftError) { try store.close() } catch { fail(error) }
