@@ -141,6 +141,22 @@ package final class AppendTable: ShardStore {
         staged.withLock { $0 = [] }
     }
 
+    package func expire(_ expiry: RowExpiry, version: UInt64) throws(StoreError) -> Int {
+        // Small chunks are concatenated later, which assumes that all their rows are live.
+        let waiting = content.withLock { Array($0.capture.chunks[$0.smallStart...]) }
+        if try TableCapture(chunks: waiting).contains(expiry) { mergeSmall() }
+        let survivors: [(place: Int, chunk: RowChunk)] = try capture().survivors(of: expiry)
+        guard !survivors.isEmpty else { return 0 }
+        return content.withLock { content in
+            let removedCount: Int = content.capture.expire(to: survivors)
+            content.capture.version = version
+            content.removeChunks(
+                at: survivors.filter { $0.place >= content.fullStart && $0.chunk.liveCount == 0 }
+                    .map(\.place))
+            return removedCount
+        }
+    }
+
     // MARK: Merging
 
     /// Turns all incoming chunks into small ones, if possible into one, or into a full one.
@@ -219,7 +235,7 @@ package final class AppendTable: ShardStore {
             var rowCount = 0
             for place in places {
                 content.capture.chunks[place]?.level = .sealed
-                rowCount += content.capture.chunks[place]?.rowCount ?? 0
+                rowCount += content.capture.chunks[place]?.liveCount ?? 0
             }
             content.fullStart = places.upperBound
             content.smallStart = places.upperBound
@@ -228,7 +244,7 @@ package final class AppendTable: ShardStore {
                 TableRun(
                     id: id, rowCount: rowCount, sealCount: content.changes.sealCount,
                     parts: [part]))
-            content.startLastRun(
+            content.start(
                 RunJob(
                     runID: id, inputs: [],
                     capture: content.capture.only(content.capture.runs.suffix(1)),
@@ -236,27 +252,42 @@ package final class AppendTable: ShardStore {
         }
     }
 
-    /// There are no dead rows, but each seal may have left a small file.
+    /// Each seal may have left a small file, and rows may have expired.
     package func compact() {
         seal()
         guard let files = configuration.files else { return }
         content.withLock { content in
-            let inputs = content.capture.runs
-            guard
-                inputs.count > 1
-                    || inputs.contains(where: { configuration.hasDroppedColumns(inRun: $0.id) })
-            else { return }
-            let id = content.changes.nextRunID()
-            let capture = content.capture.only(inputs)
-            content.capture.runs = [
-                TableRun(
-                    id: id, rowCount: inputs.reduce(0) { $0 + $1.rowCount },
-                    sealCount: content.changes.sealCount, parts: inputs.flatMap(\.parts))
-            ]
-            content.startLastRun(
-                RunJob(
-                    runID: id, inputs: inputs.map { RunJob.Input(id: $0.id, job: $0.job) },
-                    capture: capture, target: target(files)))
+            let runs = content.capture.runs.map {
+                MergePolicy.Run(
+                    id: $0.id, rowCount: $0.rowCount, liveCount: content.capture.liveCount(of: $0),
+                    sealCount: $0.sealCount,
+                    hasDroppedColumns: configuration.hasDroppedColumns(inRun: $0.id))
+            }
+            guard !MergePolicy.all(runs).isEmpty else { return }
+            content.mergeRuns(at: runs.indices, target(files))
+        }
+    }
+
+    package func rewrite(_ runs: [RunAddress]) {
+        guard let files = configuration.files else { return }
+        content.withLock { content in
+            for address in runs {
+                let position: Int? = content.capture.runs.firstIndex {
+                    $0.id == address.runID && $0.rowCount > 0
+                }
+                if let position { content.mergeRuns(at: position..<position + 1, target(files)) }
+            }
+        }
+    }
+
+    package var holdsDeadRows: Bool { capture().hasDeadFiles }
+
+    package func releaseDeadRows() {
+        // The files are unmapped outside of the lock.
+        _ = content.withLock { content in
+            let removed: [(file: TableFile, places: [UInt32])] = content.capture.removeDeadFiles()
+            content.removeChunks(at: removed.flatMap(\.places).map { Int($0) })
+            return removed
         }
     }
 
@@ -280,7 +311,10 @@ package final class AppendTable: ShardStore {
         content.withLock { content in
             // A merge may take long, and what was sealed since needn't wait for it.
             for job in content.openJobs {
-                guard var rows = job.takeFollowed()?.rows else { continue }
+                guard let output = job.takeFollowed(),
+                    let inputs = content.capture.inputsInPlace(of: job)
+                else { continue }
+                var rows: StoredRows = output.followedInOrder(inputs)
                 rows.chunks = configuration.adapt(rows.chunks, ofRun: job.runID)
                 guard content.place(rows, of: job) else { continue }
                 content.openJobs.removeAll { $0 === job }
@@ -308,7 +342,7 @@ package final class AppendTable: ShardStore {
             content.fullStart = content.capture.chunks.count
             content.smallStart = content.fullStart
             guard let merged, let files = configuration.files else { return }
-            content.startLastRun(
+            content.start(
                 RunJob(
                     runID: run.id, inputs: run.parts.map { RunJob.Input(id: $0.runID) },
                     capture: merged, target: target(files).ofRun(run.id)))
@@ -321,11 +355,49 @@ package final class AppendTable: ShardStore {
 }
 
 extension AppendTable.Content {
-    /// Begins to write the files of the last run.
-    fileprivate mutating func startLastRun(_ job: RunJob) {
-        capture.runs[capture.runs.count - 1].job = job
+    /// Begins to write the files of a run.
+    fileprivate mutating func start(_ job: RunJob) {
+        for index in capture.runs.indices where capture.runs[index].id == job.runID {
+            capture.runs[index].job = job
+        }
         openJobs.append(job)
         newJobs.append(job)
+    }
+
+    /// Replaces consecutive runs by one with their live rows.
+    fileprivate mutating func mergeRuns(at positions: Range<Int>, _ target: RunJob.Target) {
+        let inputs: [TableRun] = Array(capture.runs[positions])
+        let (id, merged) = (changes.nextRunID(), capture.only(inputs))
+        let run = TableRun(
+            id: id, rowCount: merged.rowCount, sealCount: changes.sealCount,
+            parts: inputs.flatMap(\.parts))
+        capture.runs.replaceSubrange(positions, with: [run])
+        start(
+            RunJob(
+                runID: id, inputs: inputs.map { RunJob.Input(id: $0.id, job: $0.job) },
+                capture: merged, target: target))
+    }
+
+    /// Removes full chunks that belong to no run, and closes the gaps.
+    fileprivate mutating func removeChunks(at places: [Int]) {
+        guard !places.isEmpty else { return }
+        let removed = Set(places)
+        var kept: [RowChunk?] = []
+        // The new place of each chunk, and of the end.
+        var moved: [Int] = []
+        for (place, chunk) in capture.chunks.enumerated() {
+            moved.append(kept.count)
+            if !removed.contains(place) { kept.append(chunk) }
+        }
+        moved.append(kept.count)
+        capture.chunks = kept
+        for run in capture.runs.indices {
+            for part in capture.runs[run].parts.indices {
+                capture.runs[run].parts[part].places = capture.runs[run].parts[part].places
+                    .map { UInt32(moved[Int($0)]) }
+            }
+        }
+        (fullStart, smallStart) = (moved[fullStart], moved[smallStart])
     }
 
     /// Puts the chunks of files in place of those that they were made of; what comes behind them moves. False if some of

@@ -177,6 +177,23 @@ extension KeyedTable {
     /// - Parameter all: whether to merge all runs into one, if there is more than one, or one with dead rows.
     private func mergeRuns(_ target: RunJob.Target, all: Bool) {
         let sealCount = unsealed.sealCount
+        mergeRuns(target) {
+            all ? MergePolicy.all($0) : MergePolicy.choose($0, sealCount: sealCount)
+        }
+    }
+
+    package func rewrite(_ runs: [RunAddress]) {
+        guard let target else { return }
+        for address in runs
+        where capture().runs.contains(where: { $0.id == address.runID && $0.rowCount > 0 }) {
+            mergeRuns(target) { _ in [address.runID] }
+        }
+    }
+
+    private func mergeRuns(
+        _ target: RunJob.Target, choosing choose: ([MergePolicy.Run]) -> [UInt64]
+    ) {
+        let sealCount = unsealed.sealCount
         let id = unsealed.nextRunID()
         let decided = content.withLock { content -> ([RunJob.Input], TableCapture)? in
             let runs = content.runs.map {
@@ -185,8 +202,7 @@ extension KeyedTable {
                     sealCount: $0.sealCount,
                     hasDroppedColumns: configuration.hasDroppedColumns(inRun: $0.id))
             }
-            let chosen =
-                all ? MergePolicy.all(runs) : MergePolicy.choose(runs, sealCount: sealCount)
+            let chosen = choose(runs)
             guard !chosen.isEmpty else { return nil }
             let inputs = content.runs.filter { chosen.contains($0.id) }
             let capture = content.only(inputs)

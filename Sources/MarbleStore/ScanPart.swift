@@ -4,7 +4,7 @@ import MarbleArrow
 package enum ScanPart: Sendable, Equatable {
     /// Rows whose keys' bytes are at least `from` and less than `below`; nil: there is no such bound.
     case keys(from: [UInt8]?, below: [UInt8]?)
-    /// Rows at these places in the order of the log.
+    /// The live rows at these places in the order of the log.
     case rows(Range<Int>)
 }
 
@@ -45,9 +45,10 @@ extension TableCapture {
             switch part {
             case .keys(let from, let below): kept = try chunk.limited(from: from, below: below)
             case .rows(let range):
-                let rows = range.clamped(to: position..<position + chunk.rowCount)
-                kept = chunk.limited(to: rows.lowerBound - position..<rows.upperBound - position)
-                position += chunk.rowCount
+                let rows = range.clamped(to: position..<position + chunk.liveCount)
+                kept = chunk.limited(
+                    toLive: rows.lowerBound - position..<rows.upperBound - position)
+                position += chunk.liveCount
             }
             limited.chunks[index] = kept.liveCount == 0 ? nil : kept
         }
@@ -56,7 +57,15 @@ extension TableCapture {
 }
 
 extension RowChunk {
-    fileprivate func limited(to rows: Range<Int>) -> RowChunk {
+    /// - Parameter range: counts only live rows.
+    fileprivate func limited(toLive range: Range<Int>) -> RowChunk {
+        guard liveCount < rowCount, !range.isEmpty else { return limited(to: range) }
+        var live: [Int] = []
+        forEachLiveRun { live += $0 }
+        return limited(to: Array(live[range]))
+    }
+
+    private func limited(to rows: Range<Int>) -> RowChunk {
         if rows.count == rowCount { return self }
         var kept = self
         kept.keep(Array(rows))

@@ -26,6 +26,10 @@ package protocol TableStore: AnyObject, Sendable {
         _ batch: ArrowRecordBatch, keyColumns: [Int], version: UInt64
     ) throws(StoreError) -> Int
 
+    /// Removes the rows that an expiry selects, and returns how many they were. Batches of files that it selects entirely are
+    /// not read. Without such rows the version stays, unless nodes have different shards of the table.
+    func expire(_ expiry: RowExpiry, version: UInt64) throws(StoreError) -> Int
+
     /// Takes some rows of a change that is too large for one batch. Nobody sees any of them before
     /// `finishStaged`; other changes may come in between. One such change at a time.
     func stage(_ batch: ArrowRecordBatch, for change: StagedChange)
@@ -56,6 +60,15 @@ package protocol TableStore: AnyObject, Sendable {
 
     /// The same, and merges all files into one run without dead rows.
     func compact()
+
+    /// Rewrites runs without their dead rows. Runs that no longer exist are skipped.
+    func rewrite(_ runs: [RunAddress])
+
+    /// Whether `releaseDeadRows` has work to do. For the writer.
+    var holdsDeadRows: Bool { get }
+
+    /// Releases the files without live rows, and some of the memory of dead rows. Each node does this in its own time.
+    func releaseDeadRows()
 
     /// The jobs that changes have made since the last call; each must be run or cancelled.
     func takeJobs() -> [RunJob]

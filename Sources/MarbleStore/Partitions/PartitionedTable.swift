@@ -163,6 +163,24 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
         try write(batch, as: .delete(keyColumns: keyColumns), version: version)
     }
 
+    package func expire(_ expiry: RowExpiry, version: UInt64) throws(StoreError) -> Int {
+        var rowCount: Int = 0
+        // Readers get this capture meanwhile.
+        _ = capture()
+        // No node knows whether the other nodes' shards have changed.
+        defer {
+            let hasChanged: Bool = rowCount > 0 || copies.ledger != nil
+            published.withLock { publish(&$0, version: hasChanged ? version : nil) }
+        }
+        let number: UInt64 = (copies.ledger?.stepCount ?? 0) + 1
+        copies.ledger?.stepCount = number
+        for shard in copies.copies.indices {
+            rowCount += try copies.copies[shard].take(
+                .expire(expiry, version: version), number: number)
+        }
+        return rowCount
+    }
+
     package func stage(_ batch: ArrowRecordBatch, for change: StagedChange) {
         staged = (change, (staged?.parts ?? []) + [batch])
     }
@@ -281,6 +299,23 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
                 _ = try? copies.copies[shard].take(step, number: number)
             }
         }
+    }
+
+    package func rewrite(_ runs: [RunAddress]) {
+        changeCopies { copies in
+            let number: UInt64 = (copies.ledger?.stepCount ?? 0) + 1
+            copies.ledger?.stepCount = number
+            for (shard, runs) in Dictionary(grouping: runs, by: \.shard)
+            where copies.copies.indices.contains(shard) {
+                _ = try? copies.copies[shard].take(.rewrite(runs), number: number)
+            }
+        }
+    }
+
+    package var holdsDeadRows: Bool { copies.stores.contains { $0.holdsDeadRows } }
+
+    package func releaseDeadRows() {
+        changeCopies { for store in $0.stores { store.releaseDeadRows() } }
     }
 
     package func placeFiles() {

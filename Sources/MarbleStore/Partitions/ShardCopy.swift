@@ -7,6 +7,8 @@ struct ShardCopy {
         case write(ArrowRecordBatch, StagedChange, version: UInt64)
         /// Rows that have only some columns, for a copy whose other values this node doesn't have yet.
         case merge(ArrowRecordBatch, RowMerge, version: UInt64)
+        case expire(RowExpiry, version: UInt64)
+        case rewrite([RunAddress])
         case seal
         case compact
 
@@ -24,6 +26,8 @@ struct ShardCopy {
                     store.upsert(rows, version: version)
                 }
                 return batch.rowCount
+            case .expire(let expiry, let version): return try store.expire(expiry, version: version)
+            case .rewrite(let runs): store.rewrite(runs)
             case .seal: store.seal()
             case .compact: store.compact()
             }

@@ -121,19 +121,17 @@ package final class RunJob: Sendable {
     }
 
     /// The inputs' files in the order of their keys, where they needn't be written anew: no rows of theirs were dead, and
-    /// none of their keys lie between those of another file. So it is with rows that come in the order of their keys.
+    /// none of their keys lie between those of another file. So it is with rows that come in the order of their keys. Files
+    /// without live rows are ignored, as other replicas may have released them already.
     private func joinedFiles(_ stored: [StoredRows]) -> [TableFile]? {
         guard isMerge, !target.keyColumns.isEmpty else { return nil }
         var files: [(file: TableFile, prefixes: ClosedRange<UInt64>)] = []
-        for rows in stored {
+        for (file, chunks) in stored.flatMap(\.liveFiles) {
             // The files of a run have the same columns.
-            guard
-                rows.chunks.allSatisfy({ $0.liveCount == $0.rowCount && $0.rows.columnMap == nil })
+            guard chunks.allSatisfy({ $0.liveCount == $0.rowCount && $0.rows.columnMap == nil }),
+                let prefixes = file.keyPrefixes
             else { return nil }
-            for file in rows.files {
-                guard let prefixes = file.keyPrefixes else { return nil }
-                files.append((file, prefixes))
-            }
+            files.append((file, prefixes))
         }
         files.sort { $0.prefixes.lowerBound < $1.prefixes.lowerBound }
         for (one, next) in zip(files, files.dropFirst())
@@ -218,6 +216,12 @@ struct RunOutput: Sendable {
     @discardableResult
     mutating func follow(_ now: [RowChunk]) throws(StoreError) -> Int {
         precondition(now.count == inputs.count, "\(now.count) chunks follow \(inputs.count)")
+        guard now.contains(where: { $0.liveCount > 0 }) else {
+            // Finding the rows by their keys would read them all.
+            for index in rows.chunks.indices { rows.chunks[index].keep([UInt64]()) }
+            inputs = now
+            return 0
+        }
         var count = 0
         for (before, after) in zip(inputs, now) where after.liveCount < before.liveCount {
             let keys = try before.rows.readKeys(of: after.deaths(since: before))
@@ -226,6 +230,32 @@ struct RunOutput: Sendable {
         }
         inputs = now
         return count
+    }
+
+    /// The rows of a table without a key as they count now. Its files have the inputs' live rows in the same order.
+    ///
+    /// - Parameter now: the same chunks as the inputs, as they are now.
+    func followedInOrder(_ now: [RowChunk]) -> StoredRows {
+        precondition(now.count == inputs.count, "\(now.count) chunks follow \(inputs.count)")
+        var followed: StoredRows = rows
+        var (chunk, row): (Int, Int) = (0, 0)
+        for (before, after) in zip(inputs, now) {
+            guard after.liveCount < before.liveCount else {
+                row += before.liveCount
+                continue
+            }
+            before.forEachLiveRun { run in
+                for source in run {
+                    while row >= followed.chunks[chunk].rowCount {
+                        row -= followed.chunks[chunk].rowCount
+                        chunk += 1
+                    }
+                    if !after.isLive(source) { followed.chunks[chunk].kill(row) }
+                    row += 1
+                }
+            }
+        }
+        return followed
     }
 
     private mutating func kill(_ keys: ChunkKeys) throws(StoreError) {

@@ -38,7 +38,7 @@ package struct StoredRun: Sendable {
     }
 
     package var id: UInt64
-    /// How many rows its own files have, or will have, when they are written.
+    /// See `TableRun.rowCount`.
     package var rowCount: Int
     package var sealCount: Int
     /// The run's own files; or those of the runs that it merges, as long as that isn't done.
@@ -78,7 +78,7 @@ extension TableCapture {
         _ patience: FilePatience = .unlimited
     ) throws(StoreError) -> [StoredRun] {
         var stored: [StoredRun] = []
-        for run in runs {
+        for run in runs where run.rowCount > 0 {
             let parts: [StoredRun.Part]
             if let merged = try run.job?.unmergedParts(in: self, patience) {
                 parts = merged

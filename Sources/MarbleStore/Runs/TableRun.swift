@@ -5,8 +5,8 @@
 struct TableRun: Sendable {
     /// Names its files; no other run of the table has it.
     let id: UInt64
-    /// How many rows its files have, or will have.
-    let rowCount: Int
+    /// How many rows its files have, or will have, apart from expired ones. At 0 the run counts as gone.
+    var rowCount: Int
     /// How often the table had been sealed when the run was made.
     let sealCount: Int
     /// What writes the files; nil once the rows are read from them.
