@@ -80,8 +80,10 @@ package enum CatalogChange: Sendable {
     /// `by` is a value of the option `marble.partition_by`.
     case partition(table: String, by: String)
     /// `renamed` has the former names of columns by their new names; `defaults` has one row with the values of new columns.
+    /// `writeID` identifies the columns from which `schema` was derived.
     case alter(
-        table: String, schema: ArrowSchema, renamed: [String: String], defaults: ArrowRecordBatch?)
+        table: String, schema: ArrowSchema, renamed: [String: String], defaults: ArrowRecordBatch?,
+        writeID: UInt64)
 }
 
 extension CatalogChange {
@@ -96,7 +98,7 @@ extension CatalogChange {
             _ = try database.commands.renameTableCommand(name: table, to: name)
         case .partition(let table, let key):
             _ = try database.commands.partitionTableCommand(name: table, partitionBy: key)
-        case .alter(let table, let schema, let renamed, let defaults):
+        case .alter(let table, let schema, let renamed, let defaults, _):
             _ = try database.commands.redefineTableCommand(
                 name: table, schemaMessage: ByteBuffer(encapsulating: schema), renamed: renamed,
                 defaults: defaults)

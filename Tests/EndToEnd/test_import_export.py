@@ -141,6 +141,7 @@ def test_a_file_is_not_written_twice_after_the_columns_changed(files):
     files.load(first)
     for column, number in [("x", 2), ("y", 3)]:
         files.sql(f"alter table TABLE add column {column} int")
+        files.sql(f"alter table TABLE alter column {column} type bigint")
         files.load(files.add("b.csv", f"id\n{number}\n"))
     new = files.add("c.csv", "id\n4\n")
     code, report = files.run("import", files.table, new, first)

@@ -197,7 +197,7 @@ def test_what_snapshots_cover_does_not_stand_in_the_way(make_cluster, earlier):
         create_table(leader, table, EVENTS, ["id"])
         write(leader, table, events(0, 10))
     query(leader, "update rows set name = 'new' where id < 5")
-    query(leader, "alter table rows add column note varchar default 'none'")
+    query(leader, "alter table rows alter column id type decimal(38, 0)")
     query(leader, "truncate emptied")
     last = status_of(leader)["groups"][0]["last_index"]
 

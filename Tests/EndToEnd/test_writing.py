@@ -281,7 +281,7 @@ def test_a_session_says_where_it_is_so_that_a_broken_stream_can_go_on(cluster, t
 
 def test_a_session_goes_on_at_a_batch_that_was_refused(cluster, table):
     create_table(cluster.nodes[0], table, EVENTS, ["id"])
-    wider = EVENTS.append(pa.field("note", pa.utf8()))
+    wider = EVENTS.set(1, pa.field("name", pa.large_utf8()))
     with connected(cluster.nodes[0]) as client:
         descriptor = flight.FlightDescriptor.for_path(table)
         writer, reader = client.do_put(descriptor, EVENTS, TIMEOUT)

@@ -151,22 +151,47 @@ import Testing
             return receipt.rowCount
         }
 
-        func writer(_ database: Database) throws -> TableWriter {
+        func writer(_ database: Database, _ operation: String = "upsert") throws -> TableWriter {
             try database.writer(
-                table: "t", schemaMessage: DatabaseFixtures.schemaMessage(DatabaseFixtures.schema))
+                table: "t",
+                schemaMessage: DatabaseFixtures.schemaMessage(batch([], operation).schema))
+        }
+
+        /// A merge leaves out `live`.
+        func batch(_ rows: [Row], _ operation: String) -> ArrowRecordBatch {
+            DatabaseFixtures.batch(rows).select(operation == "merge" ? [0, 1, 2] : [0, 1, 2, 3])
+        }
+
+        /// Drops `live` and adds it again with a default, here and in the model.
+        func replaceLastColumn(isNullable: Bool) throws {
+            let kept = Array(DatabaseFixtures.schema.fields.prefix(3))
+            for fields in [kept, kept + [ArrowField("live", .bool, nullable: isNullable)]] {
+                func command(_ database: Database) throws -> ByteBuffer {
+                    try database.commands.redefineTableCommand(
+                        name: "t",
+                        schemaMessage: DatabaseFixtures.schemaMessage(ArrowSchema(fields)),
+                        renamed: [:], defaults: ArrowRecordBatch(["live": [false]]))
+                }
+                #expect(try checkAndApply(command(any)) == 0)
+                _ = model.database.apply([
+                    RaftEntry(
+                        index: model.database.lastApplied + 1, term: 1, kind: .command,
+                        payload: try command(model.database))
+                ])
+            }
         }
 
         func inline(_ rows: [Row], _ operation: String, for database: Database) throws -> ByteBuffer
         {
-            let (header, body) = DatabaseFixtures.message(DatabaseFixtures.batch(rows))
-            return try writer(database).encode(
+            let (header, body) = DatabaseFixtures.message(batch(rows, operation))
+            return try writer(database, operation).encode(
                 dataHeader: header, dataBody: body,
                 appMetadata: ByteBuffer(string: #"{"operation": "\#(operation)"}"#))!
         }
 
         func record(_ rows: [Row], _ operation: String) throws -> LinkedWriteQueue.Write {
-            let (header, body) = DatabaseFixtures.message(DatabaseFixtures.batch(rows))
-            return try writer(any).pieces(
+            let (header, body) = DatabaseFixtures.message(batch(rows, operation))
+            return try writer(any, operation).pieces(
                 dataHeader: header, dataBody: body,
                 appMetadata: ByteBuffer(string: #"{"operation": "\#(operation)"}"#),
                 streamID: index, seed: 7)!
@@ -292,6 +317,50 @@ import Testing
             if step % 10 == 9 { try cluster.check() }
         }
         #expect(cluster.shardCount == 12)
+    }
+
+    @Test(arguments: [true, false])
+    func `merges and changes of columns survive moves, splits and restarts`(isNullable: Bool) throws
+    {
+        var random = SeededGenerator(seed: isNullable ? 5 : 6)
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows(0..<500))
+        func merge() throws {
+            let ids: [Int] = (0..<4).map { _ in Int.random(in: 0..<550, using: &random) }
+            try cluster.write(
+                Self.rows(ids, price: Double(random.next() % 1000)), "merge",
+                inPieces: random.next() % 4 > 0)
+        }
+        for step in 0..<40 {
+            try cluster.write(Self.rows(step * 10..<step * 10 + 40, price: Double(step)))
+            try merge()
+            let node: Node = cluster.nodes[step / 2 % 4]
+            let shard = Int.random(in: 0..<cluster.shardCount, using: &random)
+            switch step % 5 {
+            case _ where step == 21: try cluster.split()
+            case 0: try cluster.replaceLastColumn(isNullable: isNullable)
+            case 1: try node.restart()
+            case 2: try cluster.apply(cluster.any.commands.compactTableCommand(name: "t"))
+            default:
+                guard !node.held[shard] else { break }
+                try cluster.fetch(shard, to: node) { for _ in 0..<4 { try merge() } }
+                #expect(node.held[shard])
+            }
+            if step % 4 == 3 { try cluster.check() }
+        }
+    }
+
+    @Test func `a shard that was captured before a change of columns is fetched again`() throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows(0..<400))
+        let node: Node = cluster.nodes[0]
+        try cluster.fetch(2, to: node) { try cluster.replaceLastColumn(isNullable: true) }
+        #expect(!node.held[2])
+        try cluster.fetch(2, to: node)
+        #expect(node.held[2])
+        try cluster.check()
     }
 
     @Test func `a copy that misses a piece is stale until it is fetched again`() throws {

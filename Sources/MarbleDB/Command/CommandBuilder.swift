@@ -197,16 +197,23 @@ package final class CommandBuilder: Sendable {
     ///   - schemaMessage: all columns, in order.
     ///   - renamed: the former names of columns, by their new ones.
     ///   - defaults: one row with what columns get that are new, where that isn't null.
+    ///   - index: refuses the change if the columns have changed after this log entry, because it would drop those added since.
     /// - Throws: `failedPrecondition` if a column of the primary key would be missing, or if the change
     ///   requires a rewrite and the table is too large for that.
     package func redefineTableCommand(
         name: String, schemaMessage: ByteBuffer, renamed: [String: String],
-        defaults: ArrowRecordBatch?
+        defaults: ArrowRecordBatch?, columnsUnchangedSince index: RaftIndex? = nil
     ) throws(DatabaseError) -> ByteBuffer {
         try features.require(.transactions)
         let table = try catalog.find(name)
         let (schema, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "table \"\(name)\"")
+        if let index, table.writeID > index {
+            throw DatabaseError(
+                .notFound,
+                "table \"\(name)\" was altered, emptied or replaced at index \(table.writeID), after index \(index); read its columns again, then retry",
+                reason: .tableAltered)
+        }
         try TableDefinition.checkNames(
             of: schema.fields.filter { table.schema.index(of: $0.name) == nil }, table: name)
         let sources = schema.fields.map { table.schema.index(of: renamed[$0.name] ?? $0.name) }

@@ -208,7 +208,8 @@ struct TableChangeRun: Sendable {
             after.rowCount > 0 && added.contains { !after.columns[$0].isNull(0) }
             ? after.select(added) : nil
         return .alter(
-            table: table.name, schema: columns.schema, renamed: columns.renamed, defaults: defaults)
+            table: table.name, schema: columns.schema, renamed: columns.renamed, defaults: defaults,
+            writeID: table.id)
     }
 }
 

@@ -50,7 +50,7 @@ extension ServerAction {
                 body:
                     #"{"table", "rename_to"}, {"table", "partition_by": "a,b"}, or {"table", "schema", "renamed": {new: old}, "defaults": base64 of an IPC stream with one row}"#,
                 details:
-                    "`schema` is encoded as for `create_table`. `renamed` maps new column names to old ones, and `defaults` holds the values of added columns. Columns are matched by name, and omitted columns are dropped. After a column change, open write streams to the table fail with `NOT_FOUND`. `partition_by` partitions an ordinary table by primary key columns, or by `*` if it has no primary key",
+                    "`schema` is encoded as for `create_table`. `renamed` maps new column names to old ones, and `defaults` holds the values of added columns. Columns are matched by name, and omitted columns are dropped. With `columns_unchanged_since`, a log index, the change fails if the columns have changed after that index. Adding, dropping and renaming columns changes only metadata, and open write streams continue. A new type or `NOT NULL` rewrites the table, and its open write streams fail with `NOT_FOUND`. `partition_by` partitions an ordinary table by primary key columns, or by `*` if it has no primary key",
                 result: #"`{"table", "index"}`"#)
         case .writeTables:
             Declaration(

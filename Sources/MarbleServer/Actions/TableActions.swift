@@ -110,9 +110,13 @@ struct TableActions: Sendable {
         let partitionKey = try reader.string("partition_by")
         let schemaText = try reader.string("schema")
         let renamed = reader.value("renamed")
+        let unchangedSince: Int64? = try reader.count("columns_unchanged_since")
         let defaults = try Self.rows(try reader.string("defaults"), "\"defaults\"")
         try reader.finish()
         guard let name else { throw reader.missing("table") }
+        guard unchangedSince == nil || schemaText != nil else {
+            throw FlightError(.invalidArgument, "\"columns_unchanged_since\" needs \"schema\"")
+        }
         if let partitionKey {
             guard other == nil, schemaText == nil, renamed == nil, defaults == nil else {
                 throw FlightError(
@@ -144,7 +148,8 @@ struct TableActions: Sendable {
         }
         let message = try Self.schemaMessage(schemaText)
         let command = try database.commands.redefineTableCommand(
-            name: name, schemaMessage: message, renamed: formerNames, defaults: defaults)
+            name: name, schemaMessage: message, renamed: formerNames, defaults: defaults,
+            columnsUnchangedSince: unchangedSince.map { UInt64($0) })
         return Self.answer(table: name, index: try await writes.commit(command).index)
     }
 

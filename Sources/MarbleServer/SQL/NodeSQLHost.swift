@@ -123,7 +123,7 @@ final class NodeSQLHost: SQLHost {
     @discardableResult
     func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64 {
         try await answering {
-            let (kind, body) = try Self.action(for: change)
+            let (kind, body) = try action(for: change)
             let action = FlightAction(type: kind.rawValue, body: body)
             return try await router.admin.performOnLeader(kind, action, context).first?.body
                 .writtenRowCount() ?? 0
@@ -131,7 +131,7 @@ final class NodeSQLHost: SQLHost {
     }
 
     /// The leader of every release understands the public actions, and the audit log records them.
-    private static func action(for change: CatalogChange) throws -> (ServerAction, ByteBuffer) {
+    private func action(for change: CatalogChange) throws -> (ServerAction, ByteBuffer) {
         func body(_ table: String, _ members: (inout JSONWriter) -> Void = { _ in }) -> ByteBuffer {
             JSONWriter.object { writer in
                 writer.member("table", table)
@@ -155,13 +155,16 @@ final class NodeSQLHost: SQLHost {
                 writer.array(primaryKey) { $0.value($1) }
             }
             return (.createTable, request)
-        case .alter(let table, let schema, let renamed, let defaults):
+        case .alter(let table, let schema, let renamed, let defaults, let writeID):
             let defaults = try defaults?.base64Stream()
             let request = body(table) { writer in
                 writer.member("schema", base64(schema))
                 writer.key("renamed")
                 writer.object { for (new, old) in renamed { $0.member(new, old) } }
                 if let defaults { writer.member("defaults", defaults) }
+                if database.membersHave(.streamTables) {
+                    writer.member("columns_unchanged_since", writeID)
+                }
             }
             return (.alterTable, request)
         }
