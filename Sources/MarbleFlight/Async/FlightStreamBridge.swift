@@ -28,6 +28,8 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
         var endRequested: FlightError??
         var isEndGiven = false
         var writer: CheckedContinuation<FlightError?, Never>?
+        /// How often a writer has had to wait.
+        var waitCount: Int = 0
 
         /// What the server sent ahead of its messages, and with its status.
         var headers: FlightMetadata?
@@ -230,6 +232,7 @@ final class FlightStreamBridge: FlightStreamDelegate, Sendable {
                     if state.unwrittenByteCount < Self.unwrittenByteCountMax { return .some(nil) }
                     precondition(state.writer == nil, "two tasks write to one Flight stream")
                     state.writer = continuation
+                    state.waitCount += 1
                     return nil
                 }
                 if let now { continuation.resume(returning: now) }

@@ -1,3 +1,5 @@
+import NIOConcurrencyHelpers
+
 /// Sends messages to a peer on one call.
 public struct FlightWriter<Element: Sendable>: Sendable {
     let bridge: FlightStreamBridge
@@ -12,6 +14,11 @@ public struct FlightWriter<Element: Sendable>: Sendable {
 
     /// The underlying stream, which is safe to use from any thread.
     public var stream: FlightStream { bridge.stream }
+
+    /// Identifies the write that is waiting for the peer; nil if none is. It stays the same while the peer doesn't read.
+    package var blockedWrite: Int? {
+        bridge.state.withLockedValue { $0.writer == nil ? nil : $0.waitCount }
+    }
 
     /// Sends a message, suspending while the peer or the network applies backpressure.
     /// - Throws: ``FlightError`` with the call's status if the call has ended, or `cancelled` if
