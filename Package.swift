@@ -131,7 +131,8 @@ let package = Package(
         .target(name: "MarbleLog", dependencies: ["MarbleEnvironment"], swiftSettings: settings),
         .target(name: "MarbleQuery", dependencies: ["MarbleArrow"], swiftSettings: settings),
         .target(
-            name: "MarbleStore", dependencies: ["MarbleArrow", "MarbleEnvironment", "MarbleQuery"],
+            name: "MarbleStore",
+            dependencies: ["CMarbleLZ4", "MarbleArrow", "MarbleEnvironment", "MarbleQuery"],
             swiftSettings: settings),
         .target(
             name: "MarbleFlight",
@@ -182,7 +183,8 @@ let package = Package(
             name: "MarbleSQL",
             dependencies: [
                 "CMarbleArrowData", "CMarbleDuckDB", "MarbleArrow", "MarbleArrowNIO",
-                "MarbleFlight", "MarbleJSON", "MarbleProtobuf", locks, nioCore, nioPosix,
+                "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleStore", locks, nioCore,
+                nioPosix,
             ],
             swiftSettings: settings),
         .target(

@@ -114,6 +114,9 @@ typedef void (*duckdb_table_function_t)(duckdb_function_info info, duckdb_data_c
   F(duckdb_vector, data_chunk_get_vector, (duckdb_data_chunk, idx_t))                                    \
   F(idx_t, vector_size, (void))                                                                          \
   F(duckdb_logical_type, vector_get_column_type, (duckdb_vector))                                        \
+  F(void *, vector_get_data, (duckdb_vector))                                                            \
+  F(void, vector_ensure_validity_writable, (duckdb_vector))                                              \
+  F(uint64_t *, vector_get_validity, (duckdb_vector))                                                    \
   F(void, vector_reference_vector, (duckdb_vector, duckdb_vector))                                       \
   F(duckdb_selection_vector, create_selection_vector, (idx_t))                                           \
   F(void, destroy_selection_vector, (duckdb_selection_vector))                                           \
