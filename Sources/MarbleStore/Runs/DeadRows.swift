@@ -18,7 +18,7 @@ extension TableCapture {
     /// Less isn't worth a rewrite, unless the run has no live rows at all.
     private static let wastedByteCountMin: Int = 1 << 20
 
-    /// The runs whose files hold mostly dead rows, each with its number of live rows.
+    /// The runs whose files hold mostly dead rows, or dropped columns, each with its number of live rows.
     ///
     /// - Parameter imminent: rows that will soon expire. A run is left alone if most of its live rows are among them.
     package func wastefulRuns(imminent: RowExpiry?) throws(StoreError) -> [RunAddress: Int] {
@@ -39,9 +39,13 @@ extension TableCapture {
         let wastedByteCount: Int = stored.reduce(0) {
             $0 + $1.rows.byteCount / max($1.rowCount, 1) * ($1.rowCount - $1.liveCount)
         }
-        guard 2 * live < stored.reduce(0, { $0 + $1.rowCount }),
-            wastedByteCount >= Self.wastedByteCountMin
-        else { return false }
+        let isHollow: Bool =
+            2 * live < stored.reduce(0) { $0 + $1.rowCount }
+            && wastedByteCount >= Self.wastedByteCountMin
+        let hasDroppedColumns: Bool =
+            stored.first?.rows.columnMap?.history.hasDroppedColumns(inRun: run.id) == true
+            && stored.reduce(0) { $0 + $1.rows.byteCount } >= Self.wastedByteCountMin
+        guard isHollow || hasDroppedColumns else { return false }
         guard let imminent else { return true }
         return try 2 * TableCapture(chunks: stored).count(imminent) <= live
     }

@@ -59,6 +59,19 @@ import Testing
         #expect(try contents().columns[2].nullCount == 200)
     }
 
+    @Test func `a large run is due for a rewrite once one of its columns is dropped`() throws {
+        try log.create()
+        try log.write((0..<200).map { Row(region: String(repeating: "x", count: 6000), id: $0) })
+        _ = fileNames()
+        func dueCount() throws -> Int {
+            try log.database.catalog.find("t").store.capture().wastefulRuns(imminent: nil).count
+        }
+        try log.commit(command(fields + [ArrowField("more", .int64)]))
+        #expect(try dueCount() == 0)
+        try log.commit(command(Array(fields[1...])))
+        #expect(try dueCount() == 1)
+    }
+
     @Test func `a file is skipped by the value of a column that it lacks`() throws {
         try log.create(primaryKey: ["id"])
         try log.write((0..<200).map { Row(id: $0) })
