@@ -1,4 +1,4 @@
-internal import Foundation
+public import Foundation
 internal import MarbleFlight
 internal import NIOCore
 
@@ -21,6 +21,28 @@ public struct MarbleChange: Sendable {
         public static let delete = Operation(rawValue: "delete")
         /// All rows were removed at once.
         public static let truncate = Operation(rawValue: "truncate")
+        /// Rows expired. The change has one row, whose retention column holds the cut-off: all rows
+        /// with an earlier value were removed.
+        public static let expire = Operation(rawValue: "expire")
+        /// The table had these rows when the subscription began.
+        public static let snapshot = Operation(rawValue: "snapshot")
+    }
+
+    /// What a subscription delivers besides the changed rows.
+    public struct Details: OptionSet, Sendable {
+        /// The bits of the details.
+        public let rawValue: Int
+
+        /// Creates a set from its bits.
+        public init(rawValue: Int) { self.rawValue = rawValue }
+
+        /// The table's current rows precede the changes. If a node fails among them, they begin
+        /// again after a ``Operation/truncate``.
+        public static let snapshot = Details(rawValue: 1 << 0)
+        /// ``MarbleChange/previous``. Requires the table option `keep_changes`.
+        public static let previous = Details(rawValue: 1 << 1)
+        /// ``MarbleChange/commitTime``. Requires the table option `keep_changes`.
+        public static let commitTime = Details(rawValue: 1 << 2)
     }
 
     /// The kind of change.
@@ -30,6 +52,12 @@ public struct MarbleChange: Sendable {
     /// The rows as written. Deleted rows contain only the key; their other columns are null. The
     /// batch is empty for ``Operation/truncate``.
     public var rows: ArrowRecordBatch
+    /// For each row, the row that it replaced or deleted. It is `nil` if the keys were new, or if the
+    /// subscription doesn't include ``Details/previous``.
+    public var previous: ArrowRecordBatch?
+    /// When the leader committed the change. It is `nil` for a snapshot, or if the subscription
+    /// doesn't include ``Details/commitTime``.
+    public var commitTime: Date?
 
     /// Decodes the rows as values of a type, as
     /// ``MarbleDatabase/read(_:as:where:_:order:limit:consistency:)`` does. To decode deleted rows,
@@ -51,9 +79,9 @@ extension MarbleDatabase {
     /// for try await change in db.subscribe(to: "trades") { print(change.operation.rawValue, change.rows) }
     /// ```
     /// The subscription continues until you leave the loop, even across node failures and schema
-    /// changes; later changes have the new columns. Nodes retain only recent changes. If a
-    /// requested change is no longer retained, the sequence throws `conflict`; read the table and
-    /// subscribe again.
+    /// changes; later changes have the new columns. Nodes retain only recent changes, unless the
+    /// table has the option `keep_changes`. If a requested change is no longer retained, the sequence
+    /// throws `conflict`; read the table and subscribe again.
     /// - Parameters:
     ///   - table: The table's name.
     ///   - columns: The columns to return, in order, or `nil` for all columns.
@@ -62,7 +90,31 @@ extension MarbleDatabase {
     public func subscribe(
         to table: String, columns: [String]? = nil, after index: UInt64? = nil
     ) -> MarbleChanges {
-        MarbleChanges(database: self, table: table, columns: columns, start: index)
+        subscribe(to: table, columns: columns, where: nil, after: index)
+    }
+
+    /// Subscribes to the changes of some rows, or to more than the changed rows.
+    ///
+    /// ```swift
+    /// db.subscribe(to: "trades", where: "price > ?", [100], including: [.snapshot, .previous])
+    /// ```
+    /// - Parameters:
+    ///   - table: The table's name.
+    ///   - columns: The columns to return, in order, or `nil` for all columns.
+    ///   - condition: A row filter in SQL syntax. A row that stops matching is delivered as a delete.
+    ///     A condition on columns outside the primary key requires the table option `keep_changes`.
+    ///   - parameters: The values for the condition's `?` placeholders.
+    ///   - index: The ``MarbleChange/index`` after which to start, as for
+    ///     ``subscribe(to:columns:after:)``. It can't be combined with a snapshot.
+    ///   - details: What to deliver besides the changed rows.
+    public func subscribe(
+        to table: String, columns: [String]? = nil, where condition: String? = nil,
+        _ parameters: [any Encodable & Sendable] = [], after index: UInt64? = nil,
+        including details: MarbleChange.Details = []
+    ) -> MarbleChanges {
+        MarbleChanges(
+            database: self, table: table, columns: columns, condition: condition,
+            parameters: parameters, details: details, start: index)
     }
 }
 
@@ -71,7 +123,22 @@ public struct MarbleChanges: AsyncSequence, Sendable {
     let database: MarbleDatabase
     let table: String
     let columns: [String]?
+    let condition: String?
+    let parameters: [any Encodable & Sendable]
+    let details: MarbleChange.Details
     let start: UInt64?
+
+    private func ticket(after index: UInt64?, isResumed: Bool) -> [String: any Encodable] {
+        var ticket: [String: any Encodable] = ["changes": table]
+        ticket["columns"] = columns
+        ticket["after"] = index
+        ticket["where"] = condition
+        if !parameters.isEmpty { ticket["params"] = parameters.map(ConditionParameter.init) }
+        if details.contains(.snapshot), !isResumed { ticket["snapshot"] = true }
+        if details.contains(.previous) { ticket["previous"] = true }
+        if details.contains(.commitTime) { ticket["commit_time"] = true }
+        return ticket
+    }
 
     /// Creates an iterator. The subscription starts when the first change is requested.
     public func makeAsyncIterator() -> AsyncIterator {
@@ -99,8 +166,12 @@ public struct MarbleChanges: AsyncSequence, Sendable {
         private var decoder = FlightBatchDecoder()
         /// Nothing up to here is missing; nil before anything was heard.
         private var index: UInt64?
-        /// How many rows behind that have been taken already.
-        private var takenCount = 0
+        /// Whether a node has reported a position, which ends a snapshot.
+        private var hasPosition: Bool = false
+        /// The rows after that entry which have been taken already: the number for each entry.
+        private var takenCounts: [UInt64: Int] = [:]
+        /// What voids the rows of a snapshot that is still incomplete.
+        private var snapshotReset: MarbleChange?
         /// How many of them come once more, after a new beginning.
         private var repeatedCount = 0
         private var ready: [MarbleChange] = []
@@ -140,11 +211,13 @@ public struct MarbleChanges: AsyncSequence, Sendable {
             isolation actor: isolated (any Actor)?
         ) async throws(FlightError) {
             if messages == nil {
-                var ticket: [String: any Encodable] = ["changes": changes.table]
-                ticket["columns"] = changes.columns
-                ticket["after"] = index
+                if let reset = snapshotReset.take() {
+                    takenCounts = [:]
+                    return ready.append(reset)
+                }
+                let ticket = changes.ticket(after: index, isResumed: hasPosition)
                 decoder = FlightBatchDecoder()
-                repeatedCount = takenCount
+                repeatedCount = takenCounts.values.reduce(0, +)
                 messages = try await changes.database.calls.get(
                     FlightTicket(try JSONText.object(ticket))
                 ).makeAsyncIterator()
@@ -153,46 +226,62 @@ public struct MarbleChanges: AsyncSequence, Sendable {
                 throw FlightError(.unavailable, "the node has ended the subscription")
             }
             failedSince = nil
-            let batch = try decoder.decode(data)
-            if let batch, batch.rowCount > 0 {
+            if let batch = try decoder.decode(data), batch.rowCount > 0 {
                 let repeated = Swift.min(repeatedCount, batch.rowCount)
                 repeatedCount -= repeated
-                takenCount += batch.rowCount - repeated
                 take(batch.slice(offset: repeated, length: batch.rowCount - repeated))
             }
             let bytes = Data(data.appMetadata.readableBytesView)
             guard let progress = try? JSONDecoder().decode(Progress.self, from: bytes) else {
                 return
             }
-            if let changed = progress.columnsChanged {
-                (index, takenCount, messages) = (changed, 0, nil)
-                return
-            }
-            guard progress.index != index else { return }
-            index = progress.index
-            takenCount = 0
-            guard let indexes = batch?.columns.last, indexes.type == .uint64 else { return }
-            takenCount = (0..<indexes.length).count { indexes.uint64(at: $0) > progress.index }
+            if progress.columnsChanged != nil { messages = nil }
+            let complete: UInt64 = progress.columnsChanged ?? progress.index
+            (index, hasPosition, snapshotReset) = (complete, true, nil)
+            takenCounts = takenCounts.filter { $0.key > complete }
         }
 
         /// Splits rows into the operations that they came by.
         private mutating func take(_ batch: ArrowRecordBatch) {
-            let columnCount = batch.columns.count - 2
-            guard columnCount >= 0 else { return }
-            let (operations, indexes) = (batch.columns[columnCount], batch.columns[columnCount + 1])
-            guard operations.type == .utf8, indexes.type == .uint64 else { return }
-            let rows = batch.select(Array(0..<columnCount))
+            var columns: [ArrowArray] = batch.columns
+            guard let indexes = columns.popLast(), let operations = columns.popLast(),
+                operations.type == .utf8, indexes.type == .uint64
+            else { return }
+            let times: ArrowArray? = changes.details.contains(.commitTime) ? columns.popLast() : nil
+            let previous: ArrowArray? =
+                changes.details.contains(.previous) ? columns.popLast() : nil
+            let rows = batch.select(Array(columns.indices))
+            let previousRows: ArrowRecordBatch? = previous.flatMap { previous in
+                try? ArrowRecordBatch(
+                    schema: rows.schema,
+                    columns: rows.schema.fields.compactMap { previous.field($0.name) })
+            }
             var first = 0
             for row in 1..<batch.rowCount + 1
             where row == batch.rowCount || indexes.uint64(at: row) != indexes.uint64(at: first)
                 || operations.string(at: row) != operations.string(at: first)
+                || previous?.isNull(row) != previous?.isNull(first)
             {
                 let operation = MarbleChange.Operation(rawValue: operations.string(at: first))
-                ready.append(
-                    MarbleChange(
-                        operation: operation, index: indexes.uint64(at: first),
-                        rows: rows.slice(
-                            offset: first, length: operation == .truncate ? 0 : row - first)))
+                var change = MarbleChange(
+                    operation: operation, index: indexes.uint64(at: first),
+                    rows: rows.slice(
+                        offset: first, length: operation == .truncate ? 0 : row - first)
+                )
+                if previous?.isNull(first) == false {
+                    change.previous = previousRows?.slice(offset: first, length: row - first)
+                }
+                if let times, case .timestamp = times.type, !times.isNull(first) {
+                    change.commitTime = Date(
+                        timeIntervalSince1970: Double(times.int64(at: first)) / 1e6)
+                }
+                if operation == .snapshot {
+                    snapshotReset = MarbleChange(
+                        operation: .truncate, index: change.index,
+                        rows: rows.slice(offset: 0, length: 0))
+                }
+                ready.append(change)
+                takenCounts[change.index, default: 0] += row - first
                 first = row
             }
         }

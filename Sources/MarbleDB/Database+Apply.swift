@@ -56,7 +56,9 @@ extension Database {
     private func apply(_ entry: RaftEntry) -> AppliedOutcome {
         rows.dropStagedBatch { $0.term != entry.term }
         do throws(DatabaseError) {
-            let (verdict, payload) = try Verdict.split(entry.payload)
+            let (time, timed) = try CommitTime.split(entry.payload)
+            rows.journal.entryTime = time ?? CommitTime(microseconds: 0)
+            let (verdict, payload) = try Verdict.split(timed)
             switch try CommandDecoder.decode(payload, attachments: entry.attachments) {
             case .write(var command):
                 command.verdict = verdict
@@ -70,8 +72,15 @@ extension Database {
             case .compactUnkeyedTable(let id):
                 return try rows.compact(id, entry, mergesUnkeyed: true)
             case .transaction(let command): return try apply(command, entry, verdict: verdict)
+            case .expireChanges(let command):
+                journals.expire(command, at: entry.index)
+                return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
             case let command:
-                defer { storage.distribution.noteCopies(in: catalog.current) }
+                let earlier: Catalog = catalog.current
+                defer {
+                    journals.follow(command, at: entry.index, since: earlier)
+                    storage.distribution.noteCopies(in: catalog.current)
+                }
                 return try changeCatalog(command, entry, verdict: verdict)
             }
         } catch {
@@ -81,6 +90,10 @@ extension Database {
             }
             return AppliedOutcome(index: entry.index, term: entry.term, error: error)
         }
+    }
+
+    private var journals: JournalStateMachine {
+        JournalStateMachine(catalog: catalog, storage: storage, writer: rows.journal)
     }
 
     private func changeCatalog(_ command: Command, _ entry: RaftEntry, verdict: Verdict?)
@@ -106,7 +119,8 @@ extension Database {
         case .adoptShards(let adopted, let nodeID):
             shards.adopt(adopted, on: nodeID, at: entry.index)
         case .partitionTable(let command): try shards.partition(command, verdict: verdict)
-        case .write, .pin, .unpin, .compactTable, .compactUnkeyedTable, .transaction:
+        case .write, .expireChanges, .pin, .unpin, .compactTable, .compactUnkeyedTable,
+            .transaction:
             preconditionFailure("\(command.operation.name) doesn't change the catalog")
         }
         return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
@@ -146,6 +160,7 @@ extension Database {
         for (table, newID) in truncated {
             if !table.isDistributed { rowCount += table.store.capture().rowCount }
             let empty = try definitions.empty(table, as: newID, at: entry.index)
+            rows.journal.append(.truncate, to: empty, at: entry.index)
             for position in checked.indices where checked[position].table === table {
                 checked[position].table = empty
             }

@@ -53,11 +53,13 @@ extension Database: RaftFileStateMachine {
 
     package static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect {
         var operation: CommandOperation? = CommandFormat.operation(of: command)
-        if operation == .checked {
+        if operation == .checked || operation == .timed {
             operation = CommandFormat.operation(of: Verdict.command(in: command))
         }
         switch operation {
-        case .delete, .dropTable, .truncateTable, .compactTable, .compactUnkeyedTable: return .frees
+        case .expireChanges, .delete, .dropTable, .truncateTable, .compactTable,
+            .compactUnkeyedTable:
+            return .frees
         case .pin, .unpin, .adoptShards: return .neutral
         case .transaction:
             guard case .transaction(let transaction)? = try? CommandDecoder.decode(command),

@@ -202,21 +202,8 @@ extension Database {
     private func condition(
         of request: ScanRequest, in table: Table
     ) throws(DatabaseError) -> RowCondition? {
-        guard let text = request.condition else {
-            guard request.parameters.isEmpty else {
-                throw DatabaseError(
-                    .invalidArgument, "\"params\" in the ticket needs a \"where\" that uses them")
-            }
-            return nil
-        }
-        do throws(QueryError) {
-            return try RowCondition(
-                conditions.condition(text), parameters: request.parameters.map(\.value),
-                schema: table.schema)
-        } catch {
-            throw DatabaseError(
-                .invalidArgument, "\"where\" for table \"\(table.name)\": \(error.message)")
-        }
+        try conditions.bind(
+            request.condition, parameters: request.parameters, to: table.schema, table: table.name)
     }
 
     static func positions(

@@ -18,7 +18,8 @@ extension Database {
             sessions: sessions, refusedStreams: refusedStreams,
             stagedBatch: rows.staged, scanLimit: configuration.scanLimit(columnCount: 0),
             files: namesFiles ? files : nil, layout: shardLayout,
-            author: storage.distribution.current.nodeID)
+            author: storage.distribution.current.nodeID,
+            journals: catalog.withLock { $0.journals })
     }
 
     /// Replaces the whole state with a snapshot. Scans in progress continue to read the state that
@@ -50,6 +51,7 @@ extension Database {
         rows.staged = reader.stagedBatch
         setLastApplied(index)
         changeFeed.restart(at: index)
+        rows.journal.forgetSegments()
         storage.restart()
         for table in inherited { storage.changeCopies(of: table) { _ in } }
     }

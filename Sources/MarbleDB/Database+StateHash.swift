@@ -32,6 +32,9 @@ extension Database {
             hash.combine(capture.version)
             hash.combine(capture.contentHash(isKeyed: table.isKeyed))
         }
+        for record in ChangeJournal.records(of: catalog.current.journals) {
+            record.withUnsafeReadableBytes { hash.combine($0) }
+        }
         for (name, session) in sequencer.state.sessions.sortedByName {
             hash.combine(name)
             hash.combine(session.usedIndex)

@@ -102,10 +102,11 @@ public final class Database: RaftStateMachine {
 
     /// The tables, sorted by name.
     public var tables: [TableDescription] {
-        tablesIncludingStaged.filter { !StagingTable.isName($0.name) }
+        catalog.withLock { $0.sortedByName }
+            .filter { !$0.isJournalSegment && !StagingTable.isName($0.name) }.map(\.description)
     }
 
-    /// The tables by name, including staging tables.
+    /// The tables by name, including staging tables and the segments of change journals.
     package var tablesIncludingStaged: [TableDescription] {
         catalog.withLock { $0.sortedByName }.map(\.description)
     }
@@ -125,7 +126,7 @@ public final class Database: RaftStateMachine {
     /// The rows and bytes of all partitioned tables, by shard; empty if there are no such tables.
     package var shardSizes: [(rowCount: Int, byteCount: Int)] {
         var sizes: [(rowCount: Int, byteCount: Int)] = []
-        for table in catalog.withLock({ $0.byName.values.filter { $0.partitioned != nil } }) {
+        for table in catalog.withLock({ $0.all.filter { $0.partitioned != nil } }) {
             for (shard, rows) in (table.store.capture().shards?.captures ?? []).enumerated() {
                 if shard == sizes.count { sizes.append((0, 0)) }
                 sizes[shard].rowCount += rows.rowCount

@@ -23,11 +23,35 @@ struct WatchCommand: AsyncParsableCommand {
             valueName: "index"))
     var after: Int?
 
+    @Flag(help: "Print the table's current rows first, with the operation \"snapshot\".")
+    var snapshot: Bool = false
+
+    @Option(
+        name: .customLong("where"),
+        help: ArgumentHelp(
+            "Print only the changes of rows that meet this condition, in SQL syntax.",
+            valueName: "condition"))
+    var condition: String?
+
+    @Flag(help: "Add the replaced or deleted row as _previous. Requires the option keep_changes.")
+    var previous: Bool = false
+
+    @Flag(help: "Add the time of the commit as _commit_time. Requires the option keep_changes.")
+    var commitTime: Bool = false
+
     @OptionGroup var cluster: ClusterAddress
 
     @OptionGroup(title: "TLS and credentials") var access: ClientAccess
 
     private static let retryPause = Duration.milliseconds(500)
+
+    func validate() throws {
+        guard !snapshot || after == nil else {
+            throw ValidationError(
+                "--snapshot starts with the table's current rows, so it can't be combined with --after"
+            )
+        }
+    }
 
     func run() async throws {
         let base = try access.configuration()
@@ -71,10 +95,18 @@ struct WatchCommand: AsyncParsableCommand {
     private func show(
         _ client: FlightClient, from position: inout ChangePosition, received: () -> Void
     ) async throws {
+        if let index = position.abandonSnapshot() {
+            let line = "{\"_operation\":\"truncate\",\"_index\":\(index)}\n"
+            try StandardOutput.write(Data(line.utf8))
+        }
         let start = position.resume()
         let ticket = JSONWriter.object { writer in
             writer.member("changes", table)
             if let start { writer.member("after", start) }
+            if snapshot, start == nil { writer.member("snapshot", true) }
+            if let condition { writer.member("where", condition) }
+            if previous { writer.member("previous", true) }
+            if commitTime { writer.member("commit_time", true) }
         }
         var decoder = FlightBatchDecoder()
         var formatter: ArrowJSONFormatter?
@@ -86,6 +118,7 @@ struct WatchCommand: AsyncParsableCommand {
                 try StandardOutput.write(Data(lines.lines(of: position.take(batch)).utf8))
             }
             let progress = try? JSONValue(parsing: message.appMetadata, subject: "the progress")
+            if let index = progress?["snapshot"]?.integerValue { position.beginSnapshot(at: index) }
             if let changed = progress?["columns_changed"]?.integerValue {
                 return position.complete(through: changed)
             }
@@ -105,7 +138,18 @@ private struct ChangePosition {
     /// How many rows the current stream will repeat.
     private var repeatedCount = 0
 
+    /// The index of a snapshot of which only some rows are printed.
+    private var snapshotIndex: Int64?
+
     init(after index: Int64?) { self.index = index }
+
+    mutating func beginSnapshot(at index: Int64) { (hasBegun, snapshotIndex) = (true, index) }
+
+    /// Returns the index of an incomplete snapshot. It can't be resumed, so its printed rows are void.
+    mutating func abandonSnapshot() -> Int64? {
+        if snapshotIndex != nil { printed = [:] }
+        return snapshotIndex.take()
+    }
 
     /// Returns the index after which a new stream begins.
     mutating func resume() -> Int64? {
@@ -126,7 +170,7 @@ private struct ChangePosition {
     }
 
     mutating func complete(through index: Int64) {
-        hasBegun = true
+        (hasBegun, snapshotIndex) = (true, nil)
         self.index = index
         printed = printed.filter { $0.key > index }
     }

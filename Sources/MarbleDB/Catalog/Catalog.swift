@@ -5,6 +5,10 @@ struct Catalog: Sendable {
     private(set) var byName: [String: Table] = [:]
     /// By every ID that writes name a table by.
     private(set) var byID: [UInt64: Table] = [:]
+    /// The durable change feeds, by the names of their tables.
+    var journals: [String: ChangeJournal] = [:]
+    /// The tables that hold their changes, by ID. They are missing from `byName`.
+    private var journalSegments: [UInt64: Table] = [:]
     /// How often it has changed on this node.
     private(set) var version = 0
 
@@ -15,14 +19,17 @@ struct Catalog: Sendable {
         byName.count
     }
 
-    /// The tables in the order of their names' bytes.
+    /// The tables in any order, including the segments of journals.
+    var all: [Table] { Array(byName.values) + journalSegments.values }
+
+    /// `all` in the order of their names' bytes.
     var sortedByName: [Table] {
-        byName.values.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+        all.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
 
-    /// The tables in the order in which they were created.
+    /// `all` in the order in which they were created, with the segments last.
     var sortedByID: [Table] {
-        byName.values.sorted { $0.id < $1.id }
+        all.sorted { $0.id < $1.id }
     }
 
     /// The table with the name; nil where there is none.
@@ -45,7 +52,11 @@ struct Catalog: Sendable {
     /// Adds a table, in place of the one with its name.
     mutating func add(_ table: Table) {
         version += 1
-        byName[table.name] = table
+        if table.isJournalSegment {
+            journalSegments[table.id] = table
+        } else {
+            byName[table.name] = table
+        }
         for id in table.writeIDs { byID[id] = table }
     }
 
@@ -62,7 +73,11 @@ struct Catalog: Sendable {
     mutating func remove(_ table: Table) {
         firstIDs[table.id] = nil
         version += 1
-        byName[table.name] = nil
+        if table.isJournalSegment {
+            journalSegments[table.id] = nil
+        } else {
+            byName[table.name] = nil
+        }
         for id in table.writeIDs { byID[id] = nil }
     }
 }

@@ -85,6 +85,12 @@ package struct TableOptions: Sendable, Equatable {
             throw Self.refusal(
                 table, "\(dependent.rawValue) has no effect without \(name.rawValue); set both")
         }
+        guard keepChanges == nil || JournalColumns.canRecord(schema) else {
+            throw Self.refusal(
+                table,
+                "keep_changes supports at most \(JournalColumns.columnCountMax) columns, including nested ones; use fewer columns"
+            )
+        }
         guard let period else { return }
         retention = Retention(
             period: period, column: try Self.timeColumn(texts[.retentionColumn], schema, table))
@@ -120,7 +126,9 @@ package struct TableOptions: Sendable, Equatable {
     func following(
         sources: [Int?], from old: ArrowSchema, to new: ArrowSchema, table: String
     ) throws(DatabaseError) -> TableOptions {
-        guard let retention else { return self }
+        guard let retention else {
+            return keepChanges == nil ? self : try TableOptions(texts, schema: new, table: table)
+        }
         let position = old.index(of: retention.column).flatMap { sources.firstIndex(of: $0) }
         guard let position, new.fields.indices.contains(position),
             new.fields[position].type.isPointInTime

@@ -289,9 +289,36 @@ final class ChangeFeed: Sendable {
 
     var subscriberCount: Int { state.withLock { $0.subscribers.count } }
 
-    /// A subscriber's changes after an entry, and the entry up to which these are all.
+    /// The last entry whose changes have all been recorded.
+    var publishedIndex: RaftIndex { state.withLock { $0.end } }
+
+    /// Notes that a subscriber reads the changes up to an entry from the table's journal. Throws if its subscription has ended.
+    func skip(_ id: UInt64, through index: RaftIndex) throws(ChangeFeedError) {
+        let end: ChangeFeedError? = state.withLock { state in
+            state.subscribers[id]?.index = index
+            return state.subscribers[id]?.end
+        }
+        switch end {
+        case nil, .forgotten: return
+        case let end?: throw end
+        }
+    }
+
+    /// The entry that has changed the columns of a subscriber's table, if one has. Throws if its subscription has ended.
+    func columnChange(for id: UInt64) throws(ChangeFeedError) -> RaftIndex? {
+        let (end, change): (ChangeFeedError?, RaftIndex?) = state.withLock { state in
+            let subscriber: Subscriber? = state.subscribers[id]
+            return (
+                subscriber?.end, subscriber.flatMap { state.histories[$0.tableID]?.former?.end }
+            )
+        }
+        if let end { throw end }
+        return change
+    }
+
+    /// A subscriber's changes after an entry and at most up to `limit`, and the entry up to which these are all.
     func changes(
-        for id: UInt64, after index: RaftIndex, byteCountMax: Int
+        for id: UInt64, after index: RaftIndex, through limit: RaftIndex, byteCountMax: Int
     ) throws(ChangeFeedError) -> (changes: [TableChange], through: RaftIndex) {
         let result = state.withLock { state in
             Result { () throws(ChangeFeedError) in
@@ -307,7 +334,7 @@ final class ChangeFeed: Sendable {
                 guard history.reachesBack(to: index) else {
                     throw ChangeFeedError.forgotten(after: index, begin: history.begin)
                 }
-                var end = state.end
+                var end = min(state.end, limit)
                 if let former = history.former, former.end <= end {
                     end = former.end - 1
                     if index >= end { throw ChangeFeedError.columnsChanged(former.end) }
@@ -328,6 +355,10 @@ package enum ChangeFeedError: Error, Equatable {
     case unknown(after: RaftIndex, end: RaftIndex)
     /// Changes after an entry aren't all kept any more; they are from `begin` on.
     case forgotten(after: RaftIndex, begin: RaftIndex)
+    /// The table's journal has only the changes after an entry.
+    case expired(begin: RaftIndex)
+    /// The table no longer has the journal that the subscription needs.
+    case journalRemoved
     /// The table has another name since an entry.
     case renamed(RaftIndex)
     /// The table has other columns since an entry: a new subscription goes on with them after it.

@@ -9,6 +9,8 @@ struct TableChange: Sendable {
         case upsert, insert, delete
         /// All rows went at once.
         case truncate
+        /// The rows before a cut-off went. The change has one row, with the cut-off in the retention column.
+        case expire
     }
 
     /// The entry of the log that made it.

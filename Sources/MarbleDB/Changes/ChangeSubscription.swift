@@ -13,48 +13,38 @@ package final class ChangeSubscription: Sendable {
         package var index: RaftIndex
     }
 
-    package static let operationColumn = "_operation"
-    package static let indexColumn = "_index"
+    /// Where the next changes are.
+    package enum Source: Sendable {
+        case memory(ChangeWindow)
+        /// It has at least one entry.
+        case journal(JournalMerge)
+    }
+
     /// So much is made into batches at a time.
     private static let byteCountMax = 4 << 20
 
-    package let schema: ArrowSchema
     /// The entry after which the changes begin.
     package let startIndex: RaftIndex
-    /// Has an element whenever `window(after:)` may have something new.
+    /// Has an element whenever `source(after:)` may have something new.
     package let signals: AsyncStream<Void>
 
+    private let table: String
+    private let selection: ChangeSelection
     private let feed: ChangeFeed
+    private let catalog: SharedCatalog
     private let id: UInt64
     private let signal: AsyncStream<Void>.Continuation
     private let limit: ScanBatchLimit
-    /// The table's part of the schema.
-    package let columns: ArrowSchema
 
-    /// - Parameters:
-    ///   - id: by which the changes are known.
-    ///   - selected: the columns that are wanted.
+    /// - Parameter tableID: by which the changes in memory are known.
     init(
-        to table: Table, id tableID: UInt64, columns selected: ArrowSchema,
-        after index: RaftIndex?, feed: ChangeFeed, limit: ScanBatchLimit
-    ) throws(DatabaseError) {
-        for name in [Self.operationColumn, Self.indexColumn]
-        where selected.index(of: name) != nil {
-            throw DatabaseError(
-                .invalidArgument,
-                """
-                table "\(table.name)" has a column "\(name)", a name that the change feed \
-                reserves; list the other columns in "columns"
-                """
-            )
-        }
-        columns = selected.forChanges
-        schema = ArrowSchema(
-            columns.fields + [
-                ArrowField(Self.operationColumn, .utf8, nullable: false),
-                ArrowField(Self.indexColumn, .uint64, nullable: false),
-            ], metadata: columns.metadata)
+        to table: String, id tableID: UInt64, _ selection: ChangeSelection, after index: RaftIndex?,
+        feed: ChangeFeed, catalog: SharedCatalog, limit: ScanBatchLimit
+    ) {
+        self.table = table
+        self.selection = selection
         self.feed = feed
+        self.catalog = catalog
         self.limit = limit
         (signals, signal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         (id, startIndex) = feed.subscribe(to: tableID, after: index, signal: signal)
@@ -62,14 +52,102 @@ package final class ChangeSubscription: Sendable {
 
     deinit { feed.unsubscribe(id) }
 
+    package var schema: ArrowSchema { selection.schema }
+
+    /// The table's columns that a window needs.
+    package var columns: ArrowSchema { selection.columns }
+
+    /// The names of `columns`; nil if they are all.
+    package var columnNames: [String]? { selection.isWhole ? nil : columns.fields.map(\.name) }
+
     /// Makes `signals` have an element.
     package func wake() { signal.yield() }
 
-    /// The next changes after an entry. Nothing more is there for now if the window ends at that entry.
-    package func window(after index: RaftIndex) throws(ChangeFeedError) -> ChangeWindow {
+    /// The next changes after an entry. Nothing more is there for now if they are a window that ends at that entry.
+    ///
+    /// A journal takes precedence over memory, so that all nodes return the same rows.
+    package func source(after index: RaftIndex) throws(ChangeFeedError) -> Source {
+        // In this order: the journal then has all published entries, and is still this table's if the subscription hasn't ended.
+        let published: RaftIndex = feed.publishedIndex
+        let found: (journal: ChangeJournal, segment: Table?)? = catalog.withLock { catalog in
+            catalog.journals[table].map {
+                ($0, catalog.byID[$0.segment(after: index).segment.tableID])
+            }
+        }
+        guard case (let journal, let segment?)? = found else {
+            let window: ChangeWindow = try window(after: index, through: published)
+            guard selection.journalOption == nil else { throw .journalRemoved }
+            return .memory(window)
+        }
+        guard journal.reachesBack(to: index) else {
+            return .memory(try window(after: index, before: journal, published: published))
+        }
+        try feed.skip(id, through: published)
+        guard index <= published else { throw .unknown(after: index, end: published) }
+        var end: RaftIndex = published
+        if let next = journal.segment(after: index).next, next.begin <= published {
+            end = next.changesColumns ? next.begin - 1 : next.begin
+            if index >= end { throw .columnsChanged(next.begin) }
+        }
+        guard index < min(end, journal.lastIndex) else {
+            return .memory(ChangeWindow([], after: index, through: end))
+        }
+        let columns: [Int] = selection.journalColumns
+        return .journal(
+            JournalMerge(
+                JournalRange(segmentID: segment.id, end: end, columns: columns), after: index,
+                schema: segment.schema.select(columns),
+                shardCount: segment.partitioning?.shardCount ?? 1))
+    }
+
+    /// The changes from before a journal began, if memory still has them.
+    private func window(
+        after index: RaftIndex, before journal: ChangeJournal, published: RaftIndex
+    ) throws(ChangeFeedError) -> ChangeWindow {
+        let expired = ChangeFeedError.expired(begin: journal.resumeIndexMin)
+        guard journal.resumeIndexMin == journal.begin, selection.journalOption == nil else {
+            try feed.skip(id, through: published)
+            throw expired
+        }
+        do { return try window(after: index, through: min(journal.begin, published)) } catch {
+            if case .forgotten = error { throw expired }
+            throw error
+        }
+    }
+
+    /// The next changes in memory after an entry, at most up to `end`.
+    package func window(after index: RaftIndex, through end: RaftIndex = .max)
+        throws(ChangeFeedError) -> ChangeWindow
+    {
         let (changes, through) = try feed.changes(
-            for: id, after: index, byteCountMax: Self.byteCountMax)
+            for: id, after: index, through: end, byteCountMax: Self.byteCountMax)
         return ChangeWindow(changes, after: index, through: through)
+    }
+
+    /// The entry after which changes continue a read that began after the subscription. Throws unless the read is of the same
+    /// table and columns.
+    ///
+    /// - Parameter index: the read's index, which this node has applied.
+    package func start(afterSnapshotAt index: RaftIndex) throws(ChangeFeedError) -> RaftIndex {
+        if let changed = try feed.columnChange(for: id), changed <= index {
+            throw .interrupted("the table's columns changed while the subscription began")
+        }
+        // A read's index may be that of an entry without a command.
+        return min(index, feed.publishedIndex)
+    }
+
+    /// The batches for rows of a read.
+    package func batches(ofSnapshot rows: ArrowRecordBatch, at index: RaftIndex) throws -> [Batch] {
+        let marked = try selection.marked(rows, as: ChangeSelection.snapshotOperation, at: index)
+        return try cut([marked], from: index, through: index)
+    }
+
+    /// The batches for rows of a `JournalMerge`; none if no row meets the condition.
+    package func batches(
+        ofJournal stored: ArrowRecordBatch, from start: RaftIndex, through end: RaftIndex
+    ) throws -> [Batch] {
+        let rows: ArrowRecordBatch = try selection.rows(ofJournal: stored)
+        return rows.rowCount == 0 ? [] : try cut([rows], from: start, through: end)
     }
 
     /// The rows of a window, which must not lack any shard.
@@ -81,7 +159,7 @@ package final class ChangeSubscription: Sendable {
         var (rowCount, byteCount) = (0, 0)
         var complete = index
         for (position, change) in changes.enumerated() {
-            for rows in try rows(of: change) {
+            for rows in try selection.rows(of: change) {
                 pending.append(rows)
                 rowCount += rows.rowCount
                 byteCount += rows.byteCount
@@ -98,26 +176,6 @@ package final class ChangeSubscription: Sendable {
         }
         if !batches.isEmpty { batches[batches.count - 1].index = through }
         return batches
-    }
-
-    /// A change's rows with all columns, the two that say what happened included.
-    private func rows(of change: TableChange) throws(ArrowError) -> [ArrowRecordBatch] {
-        guard change.operation != .truncate else {
-            return [try marked(ArrowRecordBatch(schema: ArrowSchema([]), columns: []), 1, change)]
-        }
-        return try change.batchesInShardOrder.map { (batch) throws(ArrowError) in
-            try marked(batch, batch.rowCount, change)
-        }
-    }
-
-    private func marked(
-        _ batch: ArrowRecordBatch, _ rowCount: Int, _ change: TableChange
-    ) throws(ArrowError) -> ArrowRecordBatch {
-        var arrays = try batch.changeColumns(columns, rowCount: rowCount)
-        arrays.append(
-            try ArrowArray([String](repeating: change.operation.rawValue, count: rowCount)))
-        arrays.append(try ArrowArray([UInt64](repeating: change.index, count: rowCount)))
-        return try ArrowRecordBatch(schema: schema, columns: arrays)
     }
 
     /// Joins batches, and halves what is beyond the limits.
@@ -141,32 +199,5 @@ package final class ChangeSubscription: Sendable {
             left.append(rows.slice(offset: 0, length: half))
         }
         return batches
-    }
-}
-
-extension ArrowSchema {
-    /// The same columns, all nullable, because a deleted row has only its key.
-    var forChanges: ArrowSchema {
-        ArrowSchema(
-            fields.map { ArrowField($0.name, $0.type, nullable: true, metadata: $0.metadata) },
-            metadata: metadata)
-    }
-}
-
-extension ArrowRecordBatch {
-    /// The values of a change for the subscribed columns, with nulls for those that it lacks.
-    func changeColumns(_ schema: ArrowSchema, rowCount: Int) throws(ArrowError) -> [ArrowArray] {
-        var byteCountMax = Table.batchByteCountMax
-        var arrays: [ArrowArray] = []
-        for field in schema.fields {
-            if let values = column(field.name) {
-                arrays.append(values)
-            } else {
-                arrays.append(
-                    try ArrowConversion.nulls(
-                        rowCount, of: field.type, name: field.name, byteCountMax: &byteCountMax))
-            }
-        }
-        return arrays
     }
 }

@@ -76,6 +76,8 @@ package struct ChangeWindow: Sendable {
         self.end = end
     }
 
+    package var isEmpty: Bool { changes.isEmpty }
+
     /// Nil if the window is complete.
     package var gap: ChangeGap? {
         let lacking = changes.lazy.filter { !$0.missingShards.isEmpty }

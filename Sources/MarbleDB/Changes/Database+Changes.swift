@@ -10,22 +10,44 @@ extension Database {
     ///   - index: the entry of the log after which the changes begin; 0 for the table's beginning, nil for now.
     /// - Throws: `notFound` if there is no such table, `invalidArgument` for columns that it doesn't have.
     package func subscribe(
-        to name: String, columns: [String]?, after index: RaftIndex?
+        to name: String, columns: [String]?, after index: RaftIndex?,
+        options: ChangeOptions = ChangeOptions()
     ) throws(DatabaseError) -> ChangeSubscription {
         // Nothing is applied meanwhile: a table that went before the feed knows of the subscription would never end it.
         let result = applying.withLock { _ in
             Result { () throws(DatabaseError) in
                 let table = try catalog.find(name)
                 let (id, schema) = history(of: table, after: index)
-                let positions = try Self.positions(of: columns, in: table, schema: schema)
-                return try ChangeSubscription(
-                    to: table, id: id,
-                    columns: positions.map { schema.select($0) } ?? schema, after: index,
-                    feed: changeFeed,
+                let stored: JournalColumns =
+                    formerJournalColumns(of: table, after: index)
+                    ?? JournalColumns(schema, primaryKey: table.primaryKey)
+                let selection = try ChangeSelection(
+                    of: stored, named: table.name,
+                    positions: Self.positions(of: columns, in: table, schema: stored.table),
+                    options: options, conditions: conditions)
+                if let option = selection.journalOption, table.options.keepChanges == nil {
+                    throw DatabaseError(
+                        .failedPrecondition,
+                        "\(option) requires the option keep_changes, which table \"\(table.name)\" doesn't have; set it, for example with ALTER TABLE … SET (keep_changes = '1 hour')"
+                    )
+                }
+                return ChangeSubscription(
+                    to: table.name, id: id, selection, after: index, feed: changeFeed,
+                    catalog: catalog,
                     limit: configuration.scanLimit(columnCount: table.schema.fields.count + 2))
             }
         }
         return try result.get()
+    }
+
+    /// The columns of the changes after an entry, if the table's journal has them and the columns have changed since.
+    private func formerJournalColumns(of table: Table, after index: RaftIndex?) -> JournalColumns? {
+        let catalog: Catalog = catalog.current
+        guard let index, let journal = catalog.journals[table.name], journal.reachesBack(to: index),
+            journal.segments.dropFirst().contains(where: { $0.begin > index && $0.changesColumns })
+        else { return nil }
+        return catalog.byID[journal.segment(after: index).segment.tableID]
+            .map { JournalColumns(ofSegment: $0.schema) }
     }
 
     /// The ID under which a table's changes after an entry are retained, and their columns.

@@ -12,6 +12,7 @@ enum Command {
     case alterTable(AlterTableCommand)
     case pin(PinCommand)
     case unpin(RaftIndex)
+    case expireChanges(ExpireChangesCommand)
     /// By the ID that writes name it by.
     case compactTable(UInt64)
     case compactUnkeyedTable(UInt64)
@@ -47,6 +48,7 @@ enum Command {
         case .alterTable: .alterTable
         case .pin: .pin
         case .unpin: .unpin
+        case .expireChanges: .expireChanges
         case .compactTable: .compactTable
         case .compactUnkeyedTable: .compactUnkeyedTable
         case .truncateTable: .truncateTable

@@ -69,6 +69,10 @@ enum CommandDecoder {
                 AlterTableCommand(
                     tableID: prefix.tableID, schemaMessage: try slice(payload, prefix.header)))
         case .checked: throw damaged("it has two verdicts")
+        case .timed: throw damaged("it has two commit times")
+        case .expireChanges:
+            return .expireChanges(
+                ExpireChangesCommand(journalID: prefix.tableID, index: prefix.sequence))
         case .setLayout:
             guard let layout = ShardLayout(shardCount: prefix.tableID, splitCount: prefix.sequence)
             else { throw damaged("its number of shards is invalid") }

@@ -184,6 +184,19 @@ enum CommandEncoder {
         return buffer
     }
 
+    static func timed(_ command: ByteBuffer, at time: CommitTime) -> ByteBuffer {
+        var buffer = prefix(
+            operation: .timed, layout: 0, tableID: 0,
+            sequence: UInt64(bitPattern: time.microseconds), rowCount: 0, headerByteCount: 0,
+            textByteCount: 0, bodyByteCount: command.readableBytes)
+        buffer.writeImmutableBuffer(command)
+        return buffer
+    }
+
+    static func expireChanges(_ command: ExpireChangesCommand) -> ByteBuffer {
+        bare(.expireChanges, id: command.journalID, number: command.index)
+    }
+
     static func setLayout(_ layout: ShardLayout) -> ByteBuffer {
         bare(.setLayout, id: UInt64(layout.shardCount), number: UInt64(layout.splitCount))
     }

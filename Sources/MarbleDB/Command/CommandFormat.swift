@@ -120,6 +120,9 @@ enum CommandOperation: UInt8, Sendable {
     // All members must have `RaftFeatures.streamTables`.
     case setOptions = 20
     case createTableWithOptions = 21
+    /// Another command, with its `CommitTime`.
+    case timed = 24
+    case expireChanges = 25
     case merge = 27
     case changeColumns = 28
     case addColumns = 29
@@ -145,6 +148,8 @@ enum CommandOperation: UInt8, Sendable {
         case .addColumns: "add_columns"
         case .publishTable: "publish_table"
         case .checked: "checked"
+        case .timed: "timed"
+        case .expireChanges: "expire_changes"
         case .setLayout: "set_layout"
         case .adoptShards: "adopt_shards"
         case .partitionTable: "partition_table"

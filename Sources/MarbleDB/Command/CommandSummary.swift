@@ -65,6 +65,10 @@ extension CommandSummary {
             return CommandSummary(
                 operation: operation, table: catalog.byID[command.tableID]?.name,
                 tableID: command.tableID, rowCount: 0, byteCount: payload.readableBytes)
+        case .expireChanges(let command):
+            return CommandSummary(
+                operation: operation, table: catalog.journal(command.journalID)?.key, tableID: nil,
+                rowCount: 0, byteCount: payload.readableBytes)
         case .pin, .unpin, .setLayout, .adoptShards:
             return CommandSummary(
                 operation: operation, table: nil, tableID: nil, rowCount: 0,

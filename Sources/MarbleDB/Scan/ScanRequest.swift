@@ -1,5 +1,5 @@
 internal import Foundation
-internal import MarbleJSON
+package import MarbleJSON
 public import MarbleRaft
 package import MarbleStore
 public import NIOCore
@@ -149,7 +149,8 @@ public struct ScanRequest: Sendable, Equatable {
         }
     }
 
-    private static func parameters(_ value: JSONValue?) throws(DatabaseError) -> [ScanParameter] {
+    /// Parses the value of a ticket's `params`.
+    package static func parameters(_ value: JSONValue?) throws(DatabaseError) -> [ScanParameter] {
         guard let value else { return [] }
         guard case .array(let values) = value else {
             throw DatabaseError(

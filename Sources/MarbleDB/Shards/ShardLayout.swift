@@ -54,7 +54,7 @@ final class Distribution: Sendable {
     /// Recomputes `skipped`. Only while no entries are being applied by another thread.
     func noteCopies(in catalog: Catalog) {
         guard let layout else { return }
-        let tables = catalog.byName.values.compactMap(\.partitioned)
+        let tables = catalog.all.compactMap(\.partitioned)
         var skipped = tables.isEmpty ? [] : ShardSet.all(layout.shardCount)
         for table in tables {
             for shard in skipped.shards where table.copies.isFollowing(shard) {

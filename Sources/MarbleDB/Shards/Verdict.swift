@@ -65,10 +65,11 @@ package enum Verdict: Sendable {
         CommandEncoder.checked(command, verdict: encoded)
     }
 
-    /// Separates a payload into its verdict, if it has one, and its command.
+    /// Separates a payload into its verdict, if it has one, and its command. A commit time is skipped.
     static func split(_ payload: ByteBuffer) throws(DatabaseError) -> (
         verdict: Verdict?, command: ByteBuffer
     ) {
+        let payload: ByteBuffer = try CommitTime.split(payload).command
         guard CommandFormat.operation(of: payload) == .checked else { return (nil, payload) }
         let prefix = try CommandDecoder.prefix(of: ArrowBuffer(payload))
         return (
@@ -77,9 +78,10 @@ package enum Verdict: Sendable {
         )
     }
 
-    /// A payload without its verdict; unchanged if that is malformed.
+    /// A payload without its verdict and commit time; unchanged if that is malformed.
     static func command(in payload: ByteBuffer) -> ByteBuffer {
-        guard CommandFormat.operation(of: payload) == .checked else { return payload }
+        let operation: CommandOperation? = CommandFormat.operation(of: payload)
+        guard operation == .checked || operation == .timed else { return payload }
         return (try? split(payload).command) ?? payload
     }
 }

@@ -31,7 +31,8 @@ package struct PinnedSnapshot: Sendable {
             index: index, tables: captured, sessions: pin.sessions,
             refusedStreams: pin.refusedStreams, stagedBatch: pin.stagedBatch,
             scanLimit: database.configuration.scanLimit(columnCount: 0), files: database.files,
-            keepsFiles: false, patience: .untilFailure, layout: pin.layout)
+            keepsFiles: false, patience: .untilFailure, layout: pin.layout,
+            journals: pin.catalog.journals)
     }
 
     /// The shards that were on other nodes.

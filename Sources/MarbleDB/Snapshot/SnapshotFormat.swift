@@ -23,6 +23,8 @@ enum SnapshotFormat {
         case shardsEnd = 12
         /// Precedes the other records of a table whose schema's options are in effect.
         case options = 13
+        /// The state of a table's durable change feed.
+        case journal = 14
         /// Follows the options of a table whose columns have changed without a rewrite.
         case columnHistory = 17
     }

@@ -70,6 +70,10 @@ struct SnapshotReader {
         if isDistributed { try readShards(source, areOwn: hasOwnShards) }
         try readSessions(source, count: sessionCount)
         var record = try next(source)
+        while let journal = record, journal.kind == .journal {
+            try ChangeJournal.restore(journal, into: &catalog)
+            record = try next(source)
+        }
         if let streams = record, streams.kind == .refusedStreams {
             try readRefusedStreams(streams)
             record = try next(source)
@@ -260,8 +264,9 @@ struct SnapshotReader {
             throw damaged("columns of \"\(name)\" are out of order")
         }
         let writeID: UInt64 = evolution?.history.changes.last?.index ?? firstID
-        guard id <= index, writeID <= index, version <= index, catalog.byID[id] == nil,
-            catalog.byName[name] == nil
+        let flag: UInt64 = id & ChangeJournal.Segment.idFlag
+        guard id ^ flag <= index, writeID ^ flag <= index, version <= index,
+            catalog.byID[id] == nil, flag != 0 || catalog.byName[name] == nil
         else {
             throw damaged(
                 "table \"\(name)\" occurs twice, or has an index later than the snapshot's")

@@ -35,6 +35,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
     var layout: ShardLayout?
     /// The node whose shards the snapshot has; 0 if it has all, for any node.
     var author: RaftNodeID = 0
+    var journals: [String: ChangeJournal] = [:]
 
     /// The shards that some table lacks.
     var missingShards: ShardSet { tables.reduce([]) { $0.union($1.rows.missingShards) } }
@@ -92,6 +93,9 @@ struct DatabaseCapture: RaftSnapshotCapture {
         // Before the snapshot counts: from then on its files are needed.
         if keepsFiles { files?.name(named, snapshot: index) }
         try writeSessions(to: sink)
+        for record in ChangeJournal.records(of: journals) {
+            try Self.write(.journal, record, to: sink)
+        }
         try writeStreams(to: sink)
         var end = ByteBuffer()
         end.writeInteger(UInt64(rowCount), endianness: .little)

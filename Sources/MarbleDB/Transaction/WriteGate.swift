@@ -11,7 +11,7 @@ import Synchronization
 /// A reservation holds back new writes that overlap a read set, which lets a statement that has conflicted succeed on its next
 /// attempt. Reservations only provide progress: safety never depends on one.
 ///
-/// The gate has no clock and does no I/O. Its caller must ensure that all entries of earlier terms are applied before it
+/// The gate has no timer and does no I/O. Its caller must ensure that all entries of earlier terms are applied before it
 /// validates, and that a validated commit is accepted only in that term.
 package final class WriteGate: Sendable {
     /// Consecutive commands of one proposer.
@@ -20,16 +20,16 @@ package final class WriteGate: Sendable {
         var owner: ObjectIdentifier
         var lastToken: UInt64
         var stream: ObjectIdentifier
-        var propose: @Sendable () -> Void
+        var propose: @Sendable ([ByteBuffer]) -> Void
 
         /// - Parameters:
         ///   - owner: calls `settle` for the tokens `firstToken` and following, one for each payload.
         ///   - stream: proposals of the same stream keep their order when one of them is held back.
-        ///   - propose: appends the commands to the log, after those of all earlier calls. The gate calls it with its lock held,
-        ///     so it must not block or call the gate.
+        ///   - propose: appends the commands to the log, after those of all earlier calls. It receives them with their commit times.
+        ///     The gate calls it with its lock held, so it must not block or call the gate.
         package init(
             _ payloads: [ByteBuffer], owner: ObjectIdentifier, firstToken: UInt64,
-            stream: ObjectIdentifier, propose: @escaping @Sendable () -> Void
+            stream: ObjectIdentifier, propose: @escaping @Sendable ([ByteBuffer]) -> Void
         ) {
             precondition(!payloads.isEmpty, "a proposal needs at least one command")
             self.payloads = payloads
@@ -91,12 +91,6 @@ package final class WriteGate: Sendable {
             Array(unsettled.reversed().prefix { $0.number > number })
         }
 
-        mutating func propose(_ entry: Entry) {
-            lastNumber += 1
-            unsettled.append(Unsettled(number: lastNumber, entry: entry))
-            entry.proposal.propose()
-        }
-
         /// The callbacks of the reservations that no longer wait for anything.
         mutating func takeGrants() -> [@Sendable () -> Void] {
             reservations.indices.compactMap { position in
@@ -108,9 +102,21 @@ package final class WriteGate: Sendable {
     }
 
     private let database: Database
+    private let clock: @Sendable () -> CommitTime
     private let state = Mutex(State())
 
-    package init(_ database: Database) { self.database = database }
+    /// - Parameter clock: gives the commit time of changes that a journal records.
+    package init(_ database: Database, clock: @escaping @Sendable () -> CommitTime = { .now }) {
+        self.database = database
+        self.clock = clock
+    }
+
+    private func propose(_ entry: Entry, _ state: inout State) {
+        state.lastNumber += 1
+        state.unsettled.append(Unsettled(number: state.lastNumber, entry: entry))
+        entry.proposal.propose(
+            CommitTime.stamp(entry.proposal.payloads, in: database.catalog, now: clock))
+    }
 
     // MARK: Writes
 
@@ -126,7 +132,7 @@ package final class WriteGate: Sendable {
         {
             state.held.append(entry)
         } else {
-            state.propose(entry)
+            propose(entry, &state)
         }
     }
 
@@ -196,7 +202,7 @@ package final class WriteGate: Sendable {
             guard !validators.contains(where: { overlaps(arrived, $0.validator) }),
                 !entries.contains(where: { isReserved($0, except: reservation, state) })
             else { return false }
-            for entry in entries { state.propose(entry) }
+            for entry in entries { propose(entry, &state) }
             return true
         }
     }

@@ -8,6 +8,7 @@ import Synchronization
 
 /// Applies the commands that change a table's rows. It knows nothing of sessions, streams or changes of the catalog.
 final class RowStateMachine: Sendable {
+    let journal: JournalWriter
     private let catalog: SharedCatalog
     private let storage: TableStorage
     private let changeFeed: ChangeFeed
@@ -17,6 +18,7 @@ final class RowStateMachine: Sendable {
         self.catalog = catalog
         self.storage = storage
         self.changeFeed = changeFeed
+        journal = JournalWriter(catalog, storage: storage)
     }
 
     /// The batch whose last part hasn't been applied yet.
@@ -97,13 +99,16 @@ final class RowStateMachine: Sendable {
             }
         }
         let shardCount: Int = store.shardCount
+        let effect: StagedChange = table.change(command.operation, command.layout)
+        let pending: JournalWriter.Pending? = journal.prepare(write, effect, of: table)
+        var confirmed: JournalWriter.Pending?
+        defer { journal.append(confirmed, at: version) }
         let losesCopy = write.missingShards.contains(where: store.copies.isFollowing)
         let unsealedByteCount = store.changes.memoryByteCount
         defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
         let local: Int
         do throws(StoreError) {
-            local = try store.write(
-                write, as: table.change(command.operation, command.layout), version: version)
+            local = try store.write(write, as: effect, version: version)
         } catch {
             throw DatabaseError(error, table: table.name)
         }
@@ -111,6 +116,7 @@ final class RowStateMachine: Sendable {
         let rowCount = try rowCount(
             of: command, in: table, local: local, batchRowCount: write.rowCount)
         guard rowCount > 0 else { return 0 }
+        confirmed = pending
         if write.deferredMerge != nil {
             // This node doesn't know the whole rows of a shard that it doesn't hold.
             write.missingShards += write.pieces.map(\.shard).filter { !store.holds($0) }
@@ -158,11 +164,15 @@ final class RowStateMachine: Sendable {
         if command.operation == .merge {
             return try merge(batch, of: command, into: table, term, version: version)
         }
-        let unsealedByteCount = table.store.changes.memoryByteCount
-        defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
         if let part = command.part {
             return try write(part, of: command, batch, to: table, term, version: version)
         }
+        let pending: JournalWriter.Pending? = journal.prepare(
+            [batch], of: command, to: table, at: version)
+        var confirmed: JournalWriter.Pending?
+        defer { journal.append(confirmed, at: version) }
+        let unsealedByteCount = table.store.changes.memoryByteCount
+        defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
         var rowCount = batch.rowCount
         do throws(StoreError) {
             switch command.operation {
@@ -182,7 +192,9 @@ final class RowStateMachine: Sendable {
         }
         rowCount = try self.rowCount(
             of: command, in: table, local: rowCount, batchRowCount: batch.rowCount)
-        if rowCount > 0 { noteChange([batch], command.operation, table, at: version) }
+        guard rowCount > 0 else { return 0 }
+        confirmed = pending
+        noteChange([batch], command.operation, table, at: version)
         return rowCount
     }
 
@@ -283,9 +295,15 @@ final class RowStateMachine: Sendable {
         _ part: BatchPart, of command: WriteCommand, _ batch: ArrowRecordBatch, to table: Table,
         _ term: RaftTerm, version: RaftIndex
     ) throws(DatabaseError) -> Int {
+        var confirmed: JournalWriter.Pending?
+        defer { journal.append(confirmed, at: version) }
+        let unsealedByteCount = table.store.changes.memoryByteCount
+        defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
         guard let staged = try stage(part, of: command, batch, for: table, term) else {
             return batch.rowCount
         }
+        let pending: JournalWriter.Pending? = journal.prepare(
+            staged.parts, of: command, to: table, at: version)
         let local: Int
         do throws(StoreError) { local = try staged.finish(version: version) } catch {
             throw DatabaseError(error, table: table.name)
@@ -293,7 +311,9 @@ final class RowStateMachine: Sendable {
         let rowCount = try rowCount(
             of: command, in: table, local: local,
             batchRowCount: staged.parts.reduce(0) { $0 + $1.rowCount })
-        if rowCount > 0 { noteChange(staged.parts, command.operation, table, at: version) }
+        guard rowCount > 0 else { return 0 }
+        confirmed = pending
+        noteChange(staged.parts, command.operation, table, at: version)
         return rowCount
     }
 

@@ -21,7 +21,8 @@ struct UpsertJoiner {
         guard entries.count > 1,
             let tableID = SmallUpsert.peek(entries[entries.startIndex])?.tableID,
             SmallUpsert.peek(entries[entries.startIndex + 1])?.tableID == tableID,
-            let table = catalog.withLock({ $0.byID[tableID] }), table.writeID == tableID
+            let table = catalog.withLock({ $0.byID[tableID] }), table.writeID == tableID,
+            table.options.keepChanges == nil
         else { return [] }
         let term: RaftTerm = entries[entries.startIndex].term
         rows.dropStagedBatch { $0.term != term }

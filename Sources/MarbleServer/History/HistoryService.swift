@@ -6,6 +6,7 @@ internal import NIOCore
 /// the request.
 enum HistoryTicket: String, CaseIterable {
     case changes = "marble.changes"
+    case journal = "marble.journal"
     case sections = "marble.backup_sections"
     case pieces = "marble.pieces"
 
@@ -59,6 +60,7 @@ struct HistoryService: Sendable {
         try context.require(.peer, for: "the ticket \(kind.rawValue)")
         switch kind {
         case .changes: try await RemoteChanges.answer(request, database, barrier, to: writer)
+        case .journal: try await JournalReader.answer(request, database, barrier, to: writer)
         case .sections:
             try await BackupStream(database: database, router: router, barrier: barrier)
                 .write(RemoteSections.Request(request), to: writer)

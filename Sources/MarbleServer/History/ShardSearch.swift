@@ -60,6 +60,9 @@ struct ShardSearch: Sendable {
         }
     }
 
+    /// Begins the search for something else, still without the nodes that have failed.
+    mutating func askAgain() { asked = [:] }
+
     /// Whether a call to the node has failed.
     func hasFailed(_ node: RaftNodeID) -> Bool { failures[node] != nil }
 

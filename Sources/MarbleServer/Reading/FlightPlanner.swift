@@ -21,7 +21,8 @@ struct FlightPlanner: Sendable {
         _ request: ChangesRequest, _ descriptor: FlightDescriptor, at locations: [FlightLocation]
     ) throws -> FlightInfo {
         let subscription = try database.subscribe(
-            to: request.table, columns: request.columns, after: request.index)
+            to: request.table, columns: request.columns, after: request.index,
+            options: request.options)
         return FlightInfo(
             schema: ByteBuffer(encapsulating: subscription.schema.withoutPandasRangeLabels),
             descriptor: descriptor,

@@ -222,7 +222,7 @@ final class CheckedWrites: Sendable {
                 stream: ObjectIdentifier(request.sequence)
             ) {
                 raft.propose(
-                    payloads, owner: request.owner, firstToken: token, in: request.sequence,
+                    $0, owner: request.owner, firstToken: token, in: request.sequence,
                     haveLinks: request.haveLinks)
             }
         }

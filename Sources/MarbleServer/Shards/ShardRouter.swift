@@ -256,7 +256,7 @@ struct ShardRouter: Sendable {
             WriteGate.Proposal(
                 payloads, owner: ObjectIdentifier(owner), firstToken: 0,
                 stream: ObjectIdentifier(owner)
-            ) { raft.propose(payloads, owner: owner, firstToken: 0, in: sequence, haveLinks: true) }
+            ) { raft.propose($0, owner: owner, firstToken: 0, in: sequence, haveLinks: true) }
         )
     }
 }

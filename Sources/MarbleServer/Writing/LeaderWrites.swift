@@ -230,7 +230,7 @@ extension WriteGate.Proposal {
         self.init(
             payloads, owner: ObjectIdentifier(owner), firstToken: firstToken,
             stream: ObjectIdentifier(sequence)
-        ) { raft.propose(payloads, owner: owner, firstToken: firstToken, in: sequence) }
+        ) { raft.propose($0, owner: owner, firstToken: firstToken, in: sequence) }
     }
 }
 

@@ -238,7 +238,7 @@ package final class CommitSimulation {
         WriteGate.Proposal(
             [write.command], owner: ObjectIdentifier(write), firstToken: 0,
             stream: ObjectIdentifier(stream)
-        ) { [log] in log.withLockedValue { $0.append(write) } }
+        ) { [log] _ in log.withLockedValue { $0.append(write) } }
     }
 
     private func proposed(_ write: Write) {

@@ -202,7 +202,8 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
             }
     }
 
-    private func split(
+    /// Divides a batch as a write at a log index does.
+    package func split(
         _ batch: ArrowRecordBatch, for change: StagedChange, _ version: UInt64
     ) throws(StoreError) -> [ShardRows] {
         if case .delete(let columns) = change {

@@ -1,0 +1,271 @@
+import MarbleArrow
+import MarbleQuery
+import MarbleRaft
+
+/// What a subscriber asks for besides a table's columns.
+package struct ChangeOptions: Sendable, Equatable {
+    /// Which rows are wanted, as in a read; nil for all.
+    package var condition: String?
+    package var parameters: [ScanParameter] = []
+    package var includesPrevious: Bool = false
+    package var includesCommitTime: Bool = false
+
+    package init() {}
+}
+
+/// The columns and rows that a subscriber receives. Turns changes into its record batches.
+struct ChangeSelection: Sendable {
+    static let operationColumn: String = "_operation"
+    static let indexColumn: String = "_index"
+    static let previousColumn: String = "_previous"
+    static let commitTimeColumn: String = "_commit_time"
+    /// The operation of the rows that a table had when the subscription began.
+    static let snapshotOperation: String = "snapshot"
+
+    /// What the subscriber receives.
+    let schema: ArrowSchema
+    /// The table's columns that are read: the subscribed ones, then those that only the condition needs.
+    let columns: ArrowSchema
+    /// Whether `columns` are the table's.
+    let isWhole: Bool
+    /// The positions of what is read from a journal's segment.
+    let journalColumns: [Int]
+    /// The option that only a journal can serve; nil if there is none.
+    let journalOption: String?
+
+    /// The subscribed columns.
+    private let selected: ArrowSchema
+    private let options: ChangeOptions
+    /// Bound to `columns`.
+    private let condition: RowCondition?
+    /// Whether a write can make an existing row stop matching the condition.
+    private let testsPrevious: Bool
+    /// By position in `columns`.
+    private let isKey: [Bool]
+
+    /// - Parameter positions: of the subscribed columns; nil for all.
+    init(
+        of table: JournalColumns, named name: String, positions: [Int]?, options: ChangeOptions,
+        conditions: ConditionCache
+    ) throws(DatabaseError) {
+        func bind(to schema: ArrowSchema) throws(DatabaseError) -> RowCondition? {
+            try conditions.bind(
+                options.condition, parameters: options.parameters, to: schema, table: name)
+        }
+        let subscribed: [Int] = positions ?? Array(table.table.fields.indices)
+        let tested: [Int] = try bind(to: table.table)?.columns ?? []
+        let read: [Int] = subscribed + tested.filter { !subscribed.contains($0) }
+        self.options = options
+        isWhole = positions == nil
+        selected = positions.map { table.table.select($0) } ?? table.table
+        columns = read == subscribed ? selected : table.table.select(read)
+        condition = try bind(to: columns)
+        isKey = read.map(table.keyPositions.contains)
+        testsPrevious = table.isKeyed && !tested.allSatisfy(table.keyPositions.contains)
+        guard table.isKeyed || !options.includesPrevious else {
+            throw DatabaseError(
+                .failedPrecondition,
+                "table \"\(name)\" has no primary key, so no write replaces a row; omit \"previous\"",
+                reason: .noPrimaryKey)
+        }
+        journalColumns = table.positions(
+            of: read, withPrevious: options.includesPrevious || testsPrevious)
+        journalOption =
+            if options.includesPrevious {
+                "\"previous\""
+            } else if options.includesCommitTime {
+                "\"commit_time\""
+            } else {
+                testsPrevious ? "\"where\" on columns outside the primary key" : nil
+            }
+        let added: [ArrowField] = Self.addedFields(options, selected: selected)
+        for field in added where selected.index(of: field.name) != nil {
+            throw DatabaseError(
+                .invalidArgument,
+                """
+                table "\(name)" has a column "\(field.name)", a name that the change feed \
+                reserves; list the other columns in "columns"
+                """
+            )
+        }
+        schema = ArrowSchema(selected.fields + added, metadata: selected.metadata)
+    }
+
+    private static func addedFields(_ options: ChangeOptions, selected: ArrowSchema) -> [ArrowField]
+    {
+        var fields: [ArrowField] = []
+        if options.includesPrevious {
+            fields.append(ArrowField(previousColumn, .struct(selected.fields), nullable: true))
+        }
+        if options.includesCommitTime {
+            fields.append(ArrowField(commitTimeColumn, JournalColumns.timeType, nullable: true))
+        }
+        return fields + [
+            ArrowField(operationColumn, .utf8, nullable: false),
+            ArrowField(indexColumn, .uint64, nullable: false),
+        ]
+    }
+
+    // MARK: Rows without previous values
+
+    /// The rows of a change in memory.
+    func rows(of change: TableChange) throws(ArrowError) -> [ArrowRecordBatch] {
+        let isOfTable: Bool = change.operation == .truncate || change.operation == .expire
+        var sources: [ArrowRecordBatch] = change.batchesInShardOrder
+        if change.operation == .truncate {
+            sources = [try ArrowRecordBatch(schema: ArrowSchema([]), columns: [])]
+        }
+        var batches: [ArrowRecordBatch] = []
+        for source in sources {
+            var rows = try ArrowRecordBatch(
+                schema: columns,
+                columns: source.changeColumns(columns, rowCount: isOfTable ? 1 : source.rowCount))
+            if let condition, !isOfTable {
+                rows = try rows.filter(bits: condition.select(in: rows).words)
+                if rows.rowCount == 0 { continue }
+            }
+            batches.append(try marked(rows, as: change.operation.rawValue, at: change.index))
+        }
+        return batches
+    }
+
+    /// Adds the feed's columns to rows that begin with the subscribed ones.
+    func marked(
+        _ rows: ArrowRecordBatch, as operation: String, at index: RaftIndex
+    ) throws(ArrowError) -> ArrowRecordBatch {
+        var arrays: [ArrowArray] = Array(rows.columns.prefix(selected.fields.count))
+        for field in schema.fields.dropFirst(arrays.count).dropLast(2) {
+            arrays.append(try .nulls(rows.rowCount, of: field))
+        }
+        arrays.append(try ArrowArray([String](repeating: operation, count: rows.rowCount)))
+        arrays.append(try .repeating(index, rows.rowCount, as: .uint64))
+        return try ArrowRecordBatch(schema: schema, columns: arrays)
+    }
+
+    // MARK: Rows of a journal
+
+    /// - Parameter stored: rows with the columns `journalColumns`.
+    func rows(ofJournal stored: ArrowRecordBatch) throws(ArrowError) -> ArrowRecordBatch {
+        let stored: ArrowRecordBatch = try matching(stored)
+        var arrays: [ArrowArray] = Array(values(in: stored).prefix(selected.fields.count))
+        if options.includesPrevious {
+            let exists: ArrowArray = stored.columns[JournalColumns.hasPrevious]
+            var bits = [UInt8](repeating: 0, count: (stored.rowCount + 7) / 8)
+            for row in 0..<stored.rowCount where exists.bool(at: row) {
+                bits[row / 8] |= 1 << UInt8(row % 8)
+            }
+            arrays.append(
+                try ArrowArray(
+                    type: .struct(selected.fields), length: stored.rowCount,
+                    validity: ArrowBuffer(bits), buffers: [],
+                    children: Array(previous(in: stored).prefix(selected.fields.count))))
+        }
+        if options.includesCommitTime { arrays.append(stored.columns[JournalColumns.time]) }
+        arrays.append(try Self.names(of: stored.columns[JournalColumns.operation]))
+        arrays.append(stored.columns[JournalColumns.index])
+        return try ArrowRecordBatch(schema: schema, columns: arrays)
+    }
+
+    private func values(in stored: ArrowRecordBatch) -> ArraySlice<ArrowArray> {
+        stored.columns.dropFirst(JournalColumns.fixedFields.count).prefix(columns.fields.count)
+    }
+
+    private func previous(in stored: ArrowRecordBatch) -> ArraySlice<ArrowArray> {
+        stored.columns.suffix(columns.fields.count)
+    }
+
+    /// The changes that a copy of the matching rows needs. An upsert after which its row no longer matches becomes a delete.
+    private func matching(_ stored: ArrowRecordBatch) throws(ArrowError) -> ArrowRecordBatch {
+        guard let condition else { return stored }
+        func select(_ arrays: ArraySlice<ArrowArray>) throws(ArrowError) -> [UInt64] {
+            condition.select(in: try ArrowRecordBatch(schema: columns, columns: Array(arrays)))
+                .words
+        }
+        let new: [UInt64] = try select(values(in: stored))
+        let old: [UInt64] = testsPrevious ? try select(previous(in: stored)) : new
+        let exists: ArrowArray = stored.columns[JournalColumns.hasPrevious]
+        var gather = ArrowGather(schema: stored.schema)
+        let source: Int = try gather.addSource(stored)
+        var deletes: Int?
+        for row in 0..<stored.rowCount {
+            let bit: UInt64 = 1 << UInt64(row % 64)
+            let matches: Bool = new[row / 64] & bit != 0
+            let matched: Bool = old[row / 64] & bit != 0 && exists.bool(at: row)
+            switch try Self.operation(stored.columns[JournalColumns.operation], row) {
+            case .truncate, .expire: gather.append(source: source, row: row)
+            case .delete: if matched { gather.append(source: source, row: row) }
+            case .upsert, .insert:
+                if matches { gather.append(source: source, row: row) }
+                guard matched, !matches else { continue }
+                if deletes == nil { deletes = try gather.addSource(asDeletes(stored)) }
+                if let deletes { gather.append(source: deletes, row: row) }
+            }
+        }
+        return try gather.finish()
+    }
+
+    private func asDeletes(_ stored: ArrowRecordBatch) throws(ArrowError) -> ArrowRecordBatch {
+        var arrays: [ArrowArray] = stored.columns
+        arrays[JournalColumns.operation] = try .repeating(
+            JournalColumns.code(of: .delete), stored.rowCount, as: .uint8)
+        for position in columns.fields.indices where !isKey[position] {
+            arrays[JournalColumns.fixedFields.count + position] = try .nulls(
+                stored.rowCount, of: columns.fields[position])
+        }
+        return try ArrowRecordBatch(schema: stored.schema, columns: arrays)
+    }
+
+    private static func operation(_ codes: ArrowArray, _ row: Int) throws(ArrowError)
+        -> TableChange.Operation
+    {
+        let code = Int(codes.uint64(at: row))
+        guard code < JournalColumns.operations.count else {
+            throw ArrowError(.malformed, "a change has the unknown operation \(code)")
+        }
+        return JournalColumns.operations[code]
+    }
+
+    private static func names(of codes: ArrowArray) throws(ArrowError) -> ArrowArray {
+        var names: [String] = []
+        names.reserveCapacity(codes.length)
+        for row in 0..<codes.length { names.append(try operation(codes, row).rawValue) }
+        return try ArrowArray(names)
+    }
+}
+
+extension ArrowSchema {
+    /// The same columns, all nullable, because a deleted row has only its key.
+    var forChanges: ArrowSchema {
+        ArrowSchema(
+            fields.map { ArrowField($0.name, $0.type, nullable: true, metadata: $0.metadata) },
+            metadata: metadata)
+    }
+}
+
+extension ArrowRecordBatch {
+    /// The values of a change for the subscribed columns, with nulls for those that it lacks.
+    func changeColumns(_ schema: ArrowSchema, rowCount: Int) throws(ArrowError) -> [ArrowArray] {
+        var byteCountMax = Table.batchByteCountMax
+        var arrays: [ArrowArray] = []
+        for field in schema.fields {
+            if let values = column(field.name) {
+                arrays.append(values)
+            } else {
+                arrays.append(
+                    try ArrowConversion.nulls(
+                        rowCount, of: field.type, name: field.name, byteCountMax: &byteCountMax))
+            }
+        }
+        return arrays
+    }
+}
+
+extension ArrowArray {
+    fileprivate static func nulls(_ count: Int, of field: ArrowField) throws(ArrowError)
+        -> ArrowArray
+    {
+        var byteCountMax: Int = Table.batchByteCountMax
+        return try ArrowConversion.nulls(
+            count, of: field.type, name: field.name, byteCountMax: &byteCountMax)
+    }
+}

@@ -1,0 +1,148 @@
+import MarbleRaft
+
+/// The replicated state of a table's durable change feed (`docs/formats/change-journal.md`). The changes themselves are the rows
+/// of hidden tables, its segments.
+struct ChangeJournal: Sendable, Equatable {
+    /// A hidden table without a key, which has the changes after an entry and up to the next segment.
+    struct Segment: Sendable, Equatable {
+        /// The entry that created it.
+        var begin: RaftIndex
+        /// Whether that entry changed the table's columns.
+        var changesColumns: Bool
+
+        /// Distinguishes the ID from that of a table which the same entry creates.
+        static let idFlag: UInt64 = 1 << 62
+
+        var tableID: UInt64 { Self.idFlag | begin }
+    }
+
+    /// Consecutive changes that expire together.
+    struct Span: Sendable, Equatable {
+        var lastIndex: RaftIndex
+        var firstTime: CommitTime
+        var lastTime: CommitTime
+        var byteCount: Int
+    }
+
+    /// A name that another table has lost.
+    struct Vacancy: Sendable, Equatable {
+        var name: String
+        var index: RaftIndex
+    }
+
+    /// The entry after which it began to record. It also identifies the journal.
+    let begin: RaftIndex
+    /// Whether the table was created by that entry, without rows.
+    let isWhole: Bool
+    /// The oldest first; at least one.
+    var segments: [Segment]
+    var spans: [Span] = []
+    /// The last change that has expired; 0 if none has.
+    var expiredIndex: RaftIndex = 0
+    /// The latest commit time. Times never decrease, even if the next leader's clock is behind.
+    var time: CommitTime
+    /// The mean size of a row in the latest write of whole rows.
+    var rowByteCount: Int = 0
+    /// Before this entry, the table's name may have been another table's, whose subscribers must not continue here.
+    var nameIndex: RaftIndex = 0
+    /// The oldest first.
+    var vacancies: [Vacancy] = []
+    /// The latest vacancy that is no longer listed.
+    var unlistedVacancyIndex: RaftIndex = 0
+
+    private static let vacancyCountMax: Int = 64
+    /// A period and a size limit are each divided into about this many spans.
+    private static let spanCount: Int = 100
+    private static let spanDurationMin: Duration = .milliseconds(100)
+    /// The size limit spares the latest span for this long, so that connected subscribers receive a write of any size.
+    private static let latestSpanDuration: Duration = .seconds(5)
+
+    init(begin: RaftIndex, isWhole: Bool, time: CommitTime) {
+        self.begin = begin
+        self.isWhole = isWhole
+        self.time = time
+        segments = [Segment(begin: begin, changesColumns: false)]
+    }
+
+    /// The segment that takes new changes.
+    var openSegment: Segment { segments[segments.count - 1] }
+
+    /// The last entry that has changes.
+    var lastIndex: RaftIndex { spans.last?.lastIndex ?? expiredIndex }
+
+    /// The earliest entry after which a subscriber can resume.
+    var resumeIndexMin: RaftIndex { max(begin, expiredIndex, nameIndex) }
+
+    /// Whether it has all changes after an entry; 0 stands for the table's beginning.
+    func reachesBack(to index: RaftIndex) -> Bool {
+        index >= resumeIndexMin || (index == 0 && isWhole && expiredIndex == 0)
+    }
+
+    /// The segment with the first changes after an entry, and the one that follows it.
+    func segment(after index: RaftIndex) -> (segment: Segment, next: Segment?) {
+        let position: Int = segments.lastIndex { $0.begin <= index } ?? 0
+        return (segments[position], segments.dropFirst(position + 1).first)
+    }
+
+    // MARK: Expiry
+
+    /// Accounts for a change at the journal's `time`.
+    mutating func add(byteCount: Int, at index: RaftIndex, options: TableOptions) {
+        let durationMax: Duration = max(
+            (options.keepChanges ?? .zero) / Self.spanCount, Self.spanDurationMin)
+        let byteCountMax: Int = (options.keepChangesByteCount ?? .max) / Self.spanCount
+        guard let last = spans.last,
+            last.lastIndex == index
+                || (time.duration(since: last.firstTime) < durationMax
+                    && last.byteCount + byteCount <= byteCountMax)
+        else {
+            return spans.append(
+                Span(lastIndex: index, firstTime: time, lastTime: time, byteCount: byteCount))
+        }
+        spans[spans.count - 1] = Span(
+            lastIndex: index, firstTime: last.firstTime, lastTime: time,
+            byteCount: last.byteCount + byteCount)
+    }
+
+    /// The last entry whose changes are beyond the period or the size limit; nil if there is none.
+    func dueIndex(at now: CommitTime, options: TableOptions) -> RaftIndex? {
+        guard let period = options.keepChanges else { return nil }
+        var byteCount: Int = spans.reduce(0) { $0 + $1.byteCount }
+        var due: RaftIndex?
+        for span in spans {
+            let age: Duration = now.duration(since: span.lastTime)
+            let isSpared: Bool = span.lastIndex == lastIndex && age < Self.latestSpanDuration
+            let isTooLarge: Bool = byteCount > options.keepChangesByteCount ?? .max && !isSpared
+            guard age > period || isTooLarge else { break }
+            (due, byteCount) = (span.lastIndex, byteCount - span.byteCount)
+        }
+        return due
+    }
+
+    /// Forgets the spans up to an entry, and returns the segments that are no longer needed.
+    mutating func expire(through index: RaftIndex) -> [Segment] {
+        let expired: [Span] = Array(spans.prefix { $0.lastIndex <= index })
+        expiredIndex = expired.last?.lastIndex ?? expiredIndex
+        spans.removeFirst(expired.count)
+        vacancies.removeAll { [expiredIndex] in $0.index <= expiredIndex }
+        let count: Int = segments.lastIndex { $0.begin <= expiredIndex } ?? 0
+        defer { segments.removeFirst(count) }
+        return Array(segments.prefix(count))
+    }
+
+    // MARK: Names
+
+    /// Records that another table was dropped or renamed.
+    mutating func noteVacancy(of name: String, at index: RaftIndex) {
+        vacancies.removeAll { $0.name == name }
+        vacancies.append(Vacancy(name: name, index: index))
+        if vacancies.count > Self.vacancyCountMax {
+            unlistedVacancyIndex = vacancies.removeFirst().index
+        }
+    }
+
+    /// Records the table's new name.
+    mutating func noteName(_ name: String) {
+        nameIndex = vacancies.first { $0.name == name }?.index ?? unlistedVacancyIndex
+    }
+}

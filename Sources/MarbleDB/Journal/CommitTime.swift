@@ -1,0 +1,62 @@
+import Foundation
+import MarbleArrow
+import MarbleArrowNIO
+import NIOCore
+
+/// A time on the clock of the root's leader.
+package struct CommitTime: Sendable, Comparable {
+    /// Since 1970, in UTC.
+    package var microseconds: Int64
+
+    package init(microseconds: Int64) { self.microseconds = microseconds }
+
+    /// This node's clock. State machines must not read it.
+    package static var now: CommitTime {
+        CommitTime(microseconds: Int64(Date().timeIntervalSince1970 * 1e6))
+    }
+
+    package static func < (left: CommitTime, right: CommitTime) -> Bool {
+        left.microseconds < right.microseconds
+    }
+
+    func duration(since earlier: CommitTime) -> Duration {
+        .microseconds(microseconds) - .microseconds(earlier.microseconds)
+    }
+
+    /// Separates a payload into its time, if it has one, and the command that it wraps.
+    static func split(_ payload: ByteBuffer) throws(DatabaseError) -> (
+        time: CommitTime?, command: ByteBuffer
+    ) {
+        guard CommandFormat.operation(of: payload) == .timed else { return (nil, payload) }
+        let prefix = try CommandDecoder.prefix(of: ArrowBuffer(payload))
+        return (
+            CommitTime(microseconds: Int64(bitPattern: prefix.sequence)),
+            try CommandDecoder.slice(payload, prefix.body)
+        )
+    }
+
+    /// Adds the time to those commands that a journal needs it for. The clock is read only if there is one.
+    static func stamp(
+        _ payloads: [ByteBuffer], in catalog: SharedCatalog, now: () -> CommitTime
+    ) -> [ByteBuffer] {
+        let hasJournals: Bool = catalog.withLock { !$0.journals.isEmpty }
+        func needsTime(_ payload: ByteBuffer) -> Bool {
+            guard hasJournals || CommandFormat.operation(of: payload)?.isWrite == false,
+                let prefix = try? CommandDecoder.prefix(
+                    of: ArrowBuffer(Verdict.command(in: payload)))
+            else { return false }
+            switch prefix.operation {
+            // Writes that the leader proposes before it has applied one of these get its time.
+            case .setOptions, .createTableWithOptions: return true
+            case .transaction: return hasJournals
+            case .pin, .unpin, .setLayout, .adoptShards: return false
+            default:
+                return prefix.part?.role != .goesOn
+                    && catalog.withLock { $0.byID[prefix.tableID]?.options.keepChanges != nil }
+            }
+        }
+        guard payloads.contains(where: needsTime) else { return payloads }
+        let time: CommitTime = now()
+        return payloads.map { needsTime($0) ? CommandEncoder.timed($0, at: time) : $0 }
+    }
+}

@@ -1,0 +1,143 @@
+import MarbleArrow
+import MarbleRaft
+import MarbleStore
+import NIOCore
+
+/// Removes the oldest changes of a journal.
+struct ExpireChangesCommand {
+    /// `ChangeJournal.begin`.
+    var journalID: RaftIndex
+    /// The last entry whose changes expire.
+    var index: RaftIndex
+}
+
+/// Creates, continues, expires and drops the journals of tables.
+struct JournalStateMachine: Sendable {
+    let catalog: SharedCatalog
+    let storage: TableStorage
+    let writer: JournalWriter
+
+    /// Makes the journals follow a command that has changed the catalog.
+    ///
+    /// - Parameter earlier: the catalog before the command.
+    func follow(_ command: Command, at index: RaftIndex, since earlier: Catalog) {
+        let current: Catalog = catalog.current
+        guard current.version != earlier.version else { return }
+        let (old, new): (Table?, Table?) = Self.subject(of: command, earlier, current)
+        let time: CommitTime = writer.entryTime
+        var journal: ChangeJournal? = old.flatMap { current.journals[$0.name] }
+        var (dropped, added): ([ChangeJournal.Segment], Table?) = ([], nil)
+        let isPublished: Bool = command.operation == .publishTable
+        let isTruncated: Bool = command.operation == .truncateTable
+        if new?.options.keepChanges == nil || isPublished {
+            dropped = journal.take()?.segments ?? []
+        }
+        if let new, new.options.keepChanges != nil, !StagingTable.isName(new.name) {
+            if let old, journal != nil {
+                let changesColumns: Bool = old.writeID != new.writeID && !isTruncated
+                if changesColumns || (old.partitioned == nil) != (new.partitioned == nil) {
+                    journal?.segments.append(.init(begin: index, changesColumns: changesColumns))
+                }
+                if old.name != new.name { journal?.noteName(new.name) }
+            } else {
+                journal = ChangeJournal(
+                    begin: index, isWhole: old == nil && !isPublished, time: time)
+            }
+            if let open = journal?.openSegment, open.begin == index {
+                // Only a table at the limits of a schema fails here. Its subscribers then find no journal.
+                added = try? table(for: open, of: new)
+                if added == nil { dropped = journal.take()?.segments ?? [] }
+            }
+        }
+        let vacatedName: String? = old?.name != new?.name || isPublished ? old?.name : nil
+        let removed: [Table] = dropped.compactMap { current.byID[$0.tableID] }
+        // One step, because subscribers look journals up while entries are applied.
+        catalog.withLock { catalog in
+            if let old { catalog.journals[old.name] = nil }
+            if let vacatedName, !StagingTable.isName(vacatedName) {
+                for name in catalog.journals.keys {
+                    catalog.journals[name]?.noteVacancy(of: vacatedName, at: index)
+                }
+            }
+            if let new { catalog.journals[new.name] = journal }
+            if let added { catalog.add(added) }
+            for table in removed { catalog.remove(table) }
+        }
+        for table in removed { storage.release(table) }
+        if added != nil || !removed.isEmpty { writer.forgetSegments() }
+        if isTruncated, let new { writer.append(.truncate, to: new, at: index) }
+    }
+
+    /// The table that a command has changed, as it was and as it is. A published table succeeds the one that it replaces.
+    private static func subject(
+        of command: Command, _ earlier: Catalog, _ current: Catalog
+    ) -> (old: Table?, new: Table?) {
+        if case .publishTable(let command) = command {
+            return (earlier.byName[command.name], current.byName[command.name])
+        }
+        return (
+            earlier.byName.first { current.byName[$0.key] !== $0.value }?.value,
+            current.byName.first { earlier.byName[$0.key] !== $0.value }?.value
+        )
+    }
+
+    private func table(for segment: ChangeJournal.Segment, of owner: Table) throws(DatabaseError)
+        -> Table
+    {
+        var partitioning: Partitioning? = owner.partitioning
+        partitioning?.keyMask = 0
+        let columns = JournalColumns(owner.schema, primaryKey: owner.primaryKey)
+        let schema: [UInt8] = ArrowIPC.encodeSchema(columns.schema)
+        let definition = try TableDefinition(
+            name: "marble.changes.\(segment.begin)", schemaMessage: ByteBuffer(bytes: schema),
+            primaryKey: [], partitioning: partitioning, options: TableOptions())
+        return Table(id: segment.tableID, definition: definition, store: storage.storeConfiguration)
+    }
+
+    /// A journal that is gone is no error: its table may have been dropped since the leader proposed the command.
+    func expire(_ command: ExpireChangesCommand, at index: RaftIndex) {
+        let current: Catalog = catalog.current
+        guard case (let name, var journal)? = current.journal(command.journalID) else { return }
+        let removed: [Table] = journal.expire(through: command.index).compactMap {
+            current.byID[$0.tableID]
+        }
+        // A reader that finds rows missing must find the journal changed.
+        catalog.withLock { catalog in
+            catalog.journals[name] = journal
+            for table in removed { catalog.remove(table) }
+        }
+        for table in removed { storage.release(table) }
+        if !removed.isEmpty { storage.distribution.noteCopies(in: catalog.current) }
+        guard let oldest = current.byID[journal.segments[0].tableID] else { return }
+        let expiry = RowExpiry(
+            column: JournalColumns.index, type: .uint64,
+            cutoff: Int64(clamping: journal.expiredIndex + 1))
+        do throws(StoreError) {
+            try storage.changing(oldest) { () throws(StoreError) in
+                _ = try oldest.store.expire(expiry, version: index)
+            }
+        } catch {
+            storage.fail(error)
+        }
+    }
+}
+
+extension Table {
+    /// Whether it holds changes of another table. No name leads to such a table.
+    var isJournalSegment: Bool { id & ChangeJournal.Segment.idFlag != 0 }
+}
+
+extension Catalog {
+    /// The journal with an ID, and the name of its table.
+    func journal(_ id: RaftIndex) -> (key: String, value: ChangeJournal)? {
+        journals.first { $0.value.begin == id }
+    }
+
+    /// The commands that remove the changes which are beyond their table's period or size limit.
+    func changeExpiries(at now: CommitTime) -> [ExpireChangesCommand] {
+        journals.compactMap { name, journal in
+            byName[name].flatMap { journal.dueIndex(at: now, options: $0.options) }
+                .map { ExpireChangesCommand(journalID: journal.begin, index: $0) }
+        }
+    }
+}

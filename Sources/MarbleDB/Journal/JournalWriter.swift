@@ -1,0 +1,201 @@
+import MarbleArrow
+import MarbleRaft
+import MarbleStore
+import Synchronization
+
+/// Appends a table's changes to its journal, in the step that applies them.
+final class JournalWriter: Sendable {
+    /// A change whose previous values have been read, and which is yet to take effect.
+    struct Pending {
+        fileprivate let table: Table
+        fileprivate let encoder: JournalEncoder
+        fileprivate let operation: TableChange.Operation
+        fileprivate var parts: [(shard: Int, rows: ReplacedRows)] = []
+        /// The shards whose changes this node can't determine.
+        fileprivate var missingShards: [Int]
+        /// The size of the write in all shards.
+        fileprivate let size: (rowCount: Int, byteCount: Int)
+    }
+
+    private let catalog: SharedCatalog
+    private let storage: TableStorage
+    /// By the table ID of the segment.
+    private let encoders = Mutex<[UInt64: JournalEncoder]>([:])
+    private let entryMicroseconds = Atomic<Int64>(0)
+
+    init(_ catalog: SharedCatalog, storage: TableStorage) {
+        self.catalog = catalog
+        self.storage = storage
+    }
+
+    /// The time of the entry that is being applied; 1970 if it has none.
+    var entryTime: CommitTime {
+        get { CommitTime(microseconds: entryMicroseconds.load(ordering: .relaxed)) }
+        set { entryMicroseconds.store(newValue.microseconds, ordering: .relaxed) }
+    }
+
+    /// Releases what it keeps of segments. Call it when segments have left the catalog.
+    func forgetSegments() { encoders.withLock { $0 = [:] } }
+
+    // MARK: Before the change
+
+    /// Reads what a write is about to replace; nil if the table has no journal.
+    func prepare(
+        _ batches: [ArrowRecordBatch], of command: WriteCommand, to table: Table,
+        at index: RaftIndex
+    ) -> Pending? {
+        guard table.options.keepChanges != nil else { return nil }
+        let change: StagedChange = table.change(command.operation, command.layout)
+        var pieces: [ShardRows] = []
+        do throws(StoreError) {
+            for batch in batches {
+                pieces +=
+                    try table.partitioned?.split(batch, for: change, index)
+                    ?? [ShardRows(shard: 0, rows: batch)]
+            }
+        } catch {
+            // The table refuses the write for the same reason.
+            return nil
+        }
+        return prepare(ShardedWrite(pieces, of: batches), change, of: table)
+    }
+
+    /// The same for a write that is already divided among the shards.
+    func prepare(_ write: ShardedWrite, _ change: StagedChange, of table: Table) -> Pending? {
+        guard table.options.keepChanges != nil, let encoder = encoder(of: table) else { return nil }
+        let (operation, keyColumns): (TableChange.Operation, [Int]) =
+            switch change {
+            case .upsert: (.upsert, table.keyPositions)
+            case .insert: (.insert, [])
+            case .delete(let keyColumns): (.delete, keyColumns)
+            }
+        var pending = Pending(
+            table: table, encoder: encoder, operation: operation,
+            missingShards: write.missingShards, size: (write.rowCount, write.byteCount))
+        for (shard, pieces) in Dictionary(grouping: write.pieces, by: \.shard) {
+            let batches: [ArrowRecordBatch] = pieces.map(\.rows)
+            guard !keyColumns.isEmpty else {
+                pending.parts += batches.flatMap { ReplacedRows.none(of: $0, blank: encoder.blank) }
+                    .map { (shard, $0) }
+                continue
+            }
+            guard let store = (table.ordinary ?? table.partitioned?.copies[shard]) as? KeyedTable
+            else {
+                pending.missingShards.append(shard)
+                continue
+            }
+            orFail {
+                for var part in try store.replacedRows(
+                    by: batches, keyColumns: keyColumns, isDelete: operation == .delete,
+                    blank: encoder.blank)
+                {
+                    // A delete may carry whole rows, but their other values are not the table's.
+                    if operation == .delete { part.written = part.written.select(keyColumns) }
+                    pending.parts.append((shard, part))
+                }
+            }
+        }
+        return pending
+    }
+
+    private func encoder(of table: Table) -> JournalEncoder? {
+        let segment: Table? = catalog.withLock { catalog in
+            catalog.journals[table.name].flatMap { catalog.byID[$0.openSegment.tableID] }
+        }
+        guard let segment else { return nil }
+        var encoder: JournalEncoder? = encoders.withLock { $0[segment.id] }
+        if encoder?.segment === segment { return encoder }
+        encoder = nil
+        orFail { encoder = try JournalEncoder(segment) }
+        encoders.withLock { $0[segment.id] = encoder }
+        return encoder
+    }
+
+    // MARK: After the change
+
+    /// Records a change of the whole table as one row, which precedes the entry's other changes.
+    ///
+    /// - Parameter values: one row with some of the table's columns.
+    func append(
+        _ operation: TableChange.Operation, values: ArrowRecordBatch? = nil, to table: Table,
+        at index: RaftIndex
+    ) {
+        guard table.options.keepChanges != nil, let encoder = encoder(of: table) else { return }
+        let row: ArrowRecordBatch = values ?? encoder.blank.slice(offset: 0, length: 1)
+        append(
+            Pending(
+                table: table, encoder: encoder, operation: operation,
+                parts: ReplacedRows.none(of: row, blank: encoder.blank).map { (0, $0) },
+                missingShards: [], size: (1, 0)), at: index)
+    }
+
+    /// Records a write that has taken effect. `TableStorage` must have accounted for it, because this may seal its table.
+    func append(_ pending: Pending?, at index: RaftIndex) {
+        guard let pending else { return }
+        let (table, segment): (Table, Table) = (pending.table, pending.encoder.segment)
+        let entryTime: CommitTime = entryTime
+        let known = catalog.withLock { catalog in
+            catalog.journals[table.name].map { ($0.time, $0.rowByteCount) }
+        }
+        guard case (var time, var rowByteCount)? = known, pending.size.rowCount > 0 else { return }
+        time = max(time, entryTime)
+        if pending.operation == .upsert || pending.operation == .insert {
+            rowByteCount = pending.size.byteCount / pending.size.rowCount
+        }
+        let sizes = sizes(of: pending, rowByteCount: rowByteCount)
+        storage.changing(segment) {
+            orFail {
+                let pieces: [ShardRows] = try pending.parts.map { shard, part in
+                    ShardRows(
+                        shard: shard,
+                        rows: try pending.encoder.rows(
+                            of: part, pending.operation, at: index, time: time))
+                }
+                guard let store = segment.partitioned else {
+                    for piece in pieces { segment.store.upsert(piece.rows, version: index) }
+                    return
+                }
+                let write = ShardedWrite(
+                    pieces: pieces, missingShards: pending.missingShards,
+                    rowCount: pending.size.rowCount, byteCount: sizes.memory)
+                let losesCopy: Bool = write.missingShards.contains(where: store.isFollowing)
+                _ = try store.write(write, as: .upsert, version: index)
+                if losesCopy { storage.distribution.noteCopies(in: catalog.current) }
+            }
+        }
+        catalog.withLock { catalog in
+            catalog.journals[table.name]?.time = time
+            catalog.journals[table.name]?.rowByteCount = rowByteCount
+            catalog.journals[table.name]?.add(
+                byteCount: sizes.counted, at: index, options: table.options)
+        }
+    }
+
+    /// What a change counts towards `keep_changes_bytes`, and what it takes in memory, where nulls need room too.
+    ///
+    /// No node knows all previous values of a distributed table, so all assume that each key had a row of the usual size.
+    private func sizes(of pending: Pending, rowByteCount: Int) -> (counted: Int, memory: Int) {
+        let (rowCount, byteCount) = pending.size
+        let own: Int = byteCount + rowCount * JournalColumns.fixedByteCount
+        let nulls: Int = pending.table.isKeyed ? rowCount * pending.encoder.rowByteCountMin : 0
+        guard pending.table.isKeyed, pending.operation == .upsert || pending.operation == .delete
+        else { return (own, own + nulls) }
+        guard pending.table.isDistributed else {
+            let previous: Int = pending.parts.reduce(0) { sum, part in
+                sum + (part.rows.existed.contains(true) ? part.rows.previous.byteCount : 0)
+            }
+            return (own + previous, own + max(previous, nulls))
+        }
+        let counted: Int = own + max(rowCount * rowByteCount, nulls)
+        return (counted, counted + (pending.operation == .delete ? nulls : 0))
+    }
+
+    /// Other nodes record the change, so this one can't continue without it.
+    private func orFail(_ body: () throws -> Void) {
+        do { try body() } catch {
+            storage.fail(
+                error as? StoreError
+                    ?? StoreError(.gather, "a change can't be recorded: \(error)", cause: error))
+        }
+    }
+}

@@ -1,0 +1,182 @@
+internal import MarbleArrow
+internal import MarbleCluster
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleJSON
+internal import NIOCore
+
+/// Sends one subscriber its rows, from a snapshot, the table's journal or memory, and tracks its position.
+struct ChangeDelivery {
+    /// All changes up to this entry have been sent.
+    private(set) var index: RaftIndex
+    private let subscription: ChangeSubscription
+    private let table: String
+    private let hold: ChangeHolds.Hold
+    private let writer: FlightWriter<FlightData>
+    private let reads: ClusterReads
+    /// The index in the last message.
+    private var reportedIndex: RaftIndex?
+    private var reportTime: ContinuousClock.Instant?
+
+    /// A subscriber whose condition matches nothing learns its position this often.
+    private static let filteredInterval: Duration = .seconds(1)
+
+    init(
+        _ subscription: ChangeSubscription, of table: String, hold: ChangeHolds.Hold,
+        to writer: FlightWriter<FlightData>, _ reads: ClusterReads
+    ) {
+        index = subscription.startIndex
+        self.subscription = subscription
+        self.table = table
+        self.hold = hold
+        self.writer = writer
+        self.reads = reads
+    }
+
+    /// Whether the last message had the current position.
+    var isIndexReported: Bool { reportedIndex == index }
+
+    /// Sends a message without rows.
+    mutating func sendProgress(columnsChanged: RaftIndex? = nil) async throws {
+        let summary: ByteBuffer = report(index, columnsChanged: columnsChanged)
+        try await writer.write(FlightData(summary: summary, schema: subscription.schema))
+    }
+
+    private mutating func report(_ index: RaftIndex, columnsChanged: RaftIndex? = nil) -> ByteBuffer
+    {
+        (reportedIndex, reportTime) = (index, .now)
+        return JSONWriter.object { writer in
+            writer.member("index", index)
+            if let columnsChanged { writer.member("columns_changed", columnsChanged) }
+        }
+    }
+
+    /// Sends what remains of some changes after the condition, and advances the position.
+    private mutating func send(_ batches: [ChangeSubscription.Batch], through end: RaftIndex)
+        async throws
+    {
+        for batch in batches {
+            var message = FlightData(batch: batch.rows)
+            message.appMetadata = report(batch.index)
+            try await writer.write(message)
+        }
+        index = end
+        guard batches.isEmpty else { return }
+        try Task.checkCancellation()
+        await Task.yield()
+        if reportTime.map({ .now - $0 >= Self.filteredInterval }) ?? true {
+            try await sendProgress()
+        }
+    }
+
+    // MARK: The snapshot
+
+    /// Sends the table's current rows. Their messages have no `index`, because a subscriber can't resume among them.
+    mutating func sendSnapshot(_ request: ScanRequest) async throws {
+        var route = ScanRouter(request, reads)
+        do {
+            switch try await route.start() {
+            case .local(let scan): try await sendSnapshot(at: scan.index) { try scan.next() }
+            case .sharded(var scan):
+                try await sendSnapshot(at: scan.cut.index) { try await scan.next() }
+            }
+        } catch let failure as RemoteRows.Failure {
+            throw failure.status
+        } catch ChangeFeedError.interrupted(let reason) {
+            throw FlightError(.unavailable, "\(reason); subscribe again on any node")
+        }
+        try await sendProgress()
+    }
+
+    private mutating func sendSnapshot(
+        at scanIndex: RaftIndex, _ next: () async throws -> ArrowRecordBatch?
+    ) async throws {
+        try await reads.barrier.waitUntilApplied(scanIndex)
+        let start: RaftIndex = try subscription.start(afterSnapshotAt: scanIndex)
+        let metadata: ByteBuffer = JSONWriter.object { $0.member("snapshot", start) }
+        while let rows = try await next() {
+            for batch in try subscription.batches(ofSnapshot: rows, at: start) {
+                var message = FlightData(batch: batch.rows)
+                message.appMetadata = metadata
+                try await writer.write(message)
+            }
+        }
+        index = start
+    }
+
+    // MARK: Changes
+
+    /// Sends all changes that this node has applied, and returns whether there were any, even if none met the condition.
+    mutating func sendChanges() async throws -> Bool {
+        var hasChanges: Bool = false
+        while true {
+            let start: RaftIndex = index
+            switch try subscription.source(after: start) {
+            case .memory(var window):
+                try await fill(&window)
+                hold.advance(to: window.end)
+                if window.isEmpty {
+                    index = window.end
+                } else {
+                    try await send(subscription.batches(of: window), through: window.end)
+                    hasChanges = true
+                }
+                if index == start { return hasChanges }
+            case .journal(let merge):
+                // The other nodes needn't keep in memory what their journals have.
+                hold.advance(to: merge.range.end)
+                if try await send(merge) { hasChanges = true }
+            }
+        }
+    }
+
+    /// Returns whether the range had changes. Ends early if the journal is dropped between two entries.
+    private mutating func send(_ merge: consuming JournalMerge) async throws -> Bool {
+        var reader = JournalReader(database: reads.database, router: reads.router)
+        var lastRowIndex: RaftIndex = 0
+        while true {
+            let missing: ShardSet = try await reader.fill(&merge)
+            guard missing.isEmpty else {
+                // Other nodes may be ahead in expiring or dropping the journal.
+                try await reads.barrier.linearize()
+                guard case .journal = try subscription.source(after: index) else {
+                    if lastRowIndex > index { throw ChangeFeedError.journalRemoved }
+                    return lastRowIndex > 0
+                }
+                throw resumable(
+                    reader.search.outage(of: missing) ?? reads.router.directory.unavailable(missing)
+                )
+            }
+            guard let rows = try merge.next() else { break }
+            lastRowIndex = rows.columns[0].uint64(at: rows.rowCount - 1)
+            let end: RaftIndex = merge.completeIndex
+            try await send(
+                subscription.batches(ofJournal: rows, from: index, through: end), through: end)
+        }
+        index = merge.range.end
+        return lastRowIndex > 0
+    }
+
+    /// Adds the rows of the shards that this node lacks.
+    private func fill(_ window: inout ChangeWindow) async throws {
+        guard window.gap != nil else { return }
+        var search = ShardSearch(reads.router)
+        try await RemoteChanges(table: table, columns: subscription.columnNames)
+            .fill(&window, schema: subscription.columns, &search)
+        guard let gap = window.gap else { return }
+        // The other nodes discard the changes of a table that is dropped or renamed, and may be ahead of this node.
+        try await reads.barrier.linearize()
+        _ = try subscription.window(after: index)
+        if let outage = search.outage(of: gap.shards) { throw resumable(outage) }
+        throw FlightError(
+            .outOfRange,
+            "the nodes no longer retain all changes of table \(JSONValue.quoted(table)) in \(gap.shards) after index \(index); read the table, then resume after the index of that read",
+            reason: .changesUnavailable)
+    }
+
+    private func resumable(_ outage: FlightError) -> FlightError {
+        var error: FlightError = outage
+        error.message += "; then resume after index \(index) on any node"
+        return error
+    }
+}
