@@ -71,6 +71,8 @@ extension Database {
             case .compactTable(let id): return try rows.compact(id, entry, mergesUnkeyed: false)
             case .compactUnkeyedTable(let id):
                 return try rows.compact(id, entry, mergesUnkeyed: true)
+            case .expireRows(let id, let time): return try expiry.expire(id, at: time, entry)
+            case .rewriteRuns(let id, let runs): return expiry.rewrite(runs, of: id, entry)
             case .transaction(let command): return try apply(command, entry, verdict: verdict)
             case .expireChanges(let command):
                 journals.expire(command, at: entry.index)
@@ -96,6 +98,11 @@ extension Database {
         JournalStateMachine(catalog: catalog, storage: storage, writer: rows.journal)
     }
 
+    private var expiry: ExpiryStateMachine {
+        ExpiryStateMachine(
+            catalog: catalog, storage: storage, changeFeed: changeFeed, journal: rows.journal)
+    }
+
     private func changeCatalog(_ command: Command, _ entry: RaftEntry, verdict: Verdict?)
         throws(DatabaseError) -> AppliedOutcome
     {
@@ -119,7 +126,8 @@ extension Database {
         case .adoptShards(let adopted, let nodeID):
             shards.adopt(adopted, on: nodeID, at: entry.index)
         case .partitionTable(let command): try shards.partition(command, verdict: verdict)
-        case .write, .expireChanges, .pin, .unpin, .compactTable, .compactUnkeyedTable,
+        case .write, .expireRows, .rewriteRuns, .expireChanges, .pin, .unpin, .compactTable,
+            .compactUnkeyedTable,
             .transaction:
             preconditionFailure("\(command.operation.name) doesn't change the catalog")
         }

@@ -1,7 +1,7 @@
 import MarbleEnvironment
 package import MarbleRaft
 public import MarbleReplication
-import MarbleStore
+package import MarbleStore
 package import NIOCore
 import Synchronization
 
@@ -37,7 +37,19 @@ extension Database: RaftFileStateMachine {
 
     package var isWritingFiles: Bool { storage.isWritingFiles }
 
-    package func maintain() -> Bool { storage.maintain(at: lastApplied, pins: pins) }
+    package func maintain() -> Bool {
+        applying.withLock { _ in
+            storage.releaseDeadRows(at: lastApplied)
+        }
+        return storage.maintain(at: lastApplied, pins: pins)
+    }
+
+    /// The disk space that pins and readers keep occupied. From any thread.
+    package func measure(_ retired: inout RetiredFiles, uptime: Duration) -> RetiredFiles.Usage {
+        retired.measure(
+            tables: catalog.current.sortedByID.map { $0.store.capture() }, pinned: pins.captures,
+            named: files?.namedFiles ?? [], uptime: uptime)
+    }
 
     /// Changes about how many bytes of rows may be in memory before they are in files; nil for a quarter of the
     /// machine's memory.
@@ -58,9 +70,9 @@ extension Database: RaftFileStateMachine {
         }
         switch operation {
         case .expireChanges, .delete, .dropTable, .truncateTable, .compactTable,
-            .compactUnkeyedTable:
+            .compactUnkeyedTable, .expireRows, .rewriteRuns:
             return .frees
-        case .pin, .unpin, .adoptShards: return .neutral
+        case .pin, .unpin, .adoptShards, .setOptions: return .neutral
         case .transaction:
             guard case .transaction(let transaction)? = try? CommandDecoder.decode(command),
                 transaction.writes.allSatisfy({ $0.operation == .delete })

@@ -53,7 +53,7 @@ package protocol SQLHost: Sendable {
     /// Ends a reservation without a commit. Doesn't wait.
     func release(_ reservation: WriteGate.ReservationID)
 
-    /// Applies a change of the catalog, and returns how many rows a truncation removed.
+    /// Applies a change of the catalog, and returns how many rows a truncation removed, or a retention period will.
     @discardableResult
     func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64
 
@@ -79,6 +79,8 @@ package enum CatalogChange: Sendable {
     case rename(table: String, to: String)
     /// `by` is a value of the option `marble.partition_by`.
     case partition(table: String, by: String)
+    /// An option without a text is reset.
+    case options(table: String, [(name: String, text: String?)])
     /// `renamed` has the former names of columns by their new names; `defaults` has one row with the values of new columns.
     /// `writeID` identifies the columns from which `schema` was derived.
     case alter(
@@ -102,6 +104,9 @@ extension CatalogChange {
             _ = try database.commands.redefineTableCommand(
                 name: table, schemaMessage: ByteBuffer(encapsulating: schema), renamed: renamed,
                 defaults: defaults)
+        case .options(let table, let values):
+            _ = try database.commands.setOptionsCommand(
+                name: table, OptionChange(values, table: table))
         case .drop, .truncate: break
         }
     }

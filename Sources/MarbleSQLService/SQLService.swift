@@ -25,6 +25,9 @@ package final class SQLResources: Sendable {
         transactions = SQLTransactions(database)
         sessions = SQLSessions(transactions)
     }
+
+    /// Rolls back abandoned transactions, whose snapshots keep obsolete files. To be called regularly.
+    package func endIdleTransactions() { transactions.endIdle(now: .now) }
 }
 
 /// Runs the statements of a node's clients, however they come.
@@ -132,7 +135,7 @@ package struct SQLService: Sendable {
         try transaction?.checkWritable()
         do {
             switch change {
-            case .create, .drop, .alter, .rename, .partition:
+            case .create, .drop, .alter, .rename, .partition, .options:
                 let run = TableChangeRun(
                     sql: self, parameters: ticket.parameters, transaction: transaction,
                     context: context)

@@ -44,6 +44,7 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.memoryByteCountMax) var memoryByteCountMax: Int?
     @Option(.changesByteCountMax) var changesByteCountMax: Int?
     @Option(.archiveLogByteCountMax) var archiveLogByteCountMax: Int?
+    @Option(.stalledReadTimeout) var stalledReadTimeoutMilliseconds: Int?
     @Option(.logLevel) var logLevel: String?
     @Option(.logLevels) var logLevels: String?
     @Option(.zone) var zone: String?
@@ -92,6 +93,7 @@ struct ServeCommand: AsyncParsableCommand {
         settings.memoryByteCountMax = memoryByteCountMax
         settings.changesByteCountMax = changesByteCountMax
         settings.archiveLogByteCountMax = archiveLogByteCountMax
+        settings.stalledReadTimeoutMilliseconds = stalledReadTimeoutMilliseconds
         settings.logLevel = logLevel
         settings.logLevels = logLevels.map { list in
             list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }

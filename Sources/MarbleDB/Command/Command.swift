@@ -30,6 +30,8 @@ enum Command {
     case adoptShards(ShardSet, nodeID: RaftNodeID)
     case partitionTable(PartitionTableCommand)
     case setOptions(tableID: UInt64, OptionChange)
+    case expireRows(tableID: UInt64, CommitTime)
+    case rewriteRuns(tableID: UInt64, [RunAddress])
 
     /// The writes that it consists of.
     var writes: [WriteCommand] {
@@ -61,6 +63,8 @@ enum Command {
         case .adoptShards: .adoptShards
         case .partitionTable: .partitionTable
         case .setOptions: .setOptions
+        case .expireRows: .expireRows
+        case .rewriteRuns: .rewriteRuns
         }
     }
 }

@@ -88,6 +88,12 @@ enum CommandDecoder {
                     tableID: prefix.tableID,
                     partitioning: Partitioning(keyMask: keyMask, shardCount: prefix.rowCount),
                     schemaMessage: try slice(payload, prefix.header)))
+        case .expireRows:
+            return .expireRows(
+                tableID: prefix.tableID,
+                CommitTime(microseconds: Int64(bitPattern: prefix.sequence)))
+        case .rewriteRuns:
+            return .rewriteRuns(tableID: prefix.tableID, try runs(slice(payload, prefix.body)))
         case .setOptions:
             return .setOptions(
                 tableID: prefix.tableID, try optionChange(slice(payload, prefix.body)))
@@ -240,6 +246,19 @@ enum CommandDecoder {
             ifNotExists: prefix.layout & CommandFormat.ifNotExistsFlag != 0,
             schemaMessage: try slice(payload, prefix.header), partitioning: partitioning,
             hasOptions: hasOptions)
+    }
+
+    private static func runs(_ body: ByteBuffer) throws(DatabaseError) -> [RunAddress] {
+        var body = body
+        var runs: [RunAddress] = []
+        while body.readableBytes > 0 {
+            guard
+                let (shard, runID) = body.readMultipleIntegers(
+                    endianness: .little, as: (UInt64, UInt64).self), shard < ShardPool.countMax
+            else { throw damaged("its list of runs is invalid") }
+            runs.append(RunAddress(shard: Int(shard), runID: runID))
+        }
+        return runs
     }
 
     private static func optionChange(_ body: ByteBuffer) throws(DatabaseError) -> OptionChange {

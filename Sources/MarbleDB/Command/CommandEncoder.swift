@@ -230,6 +230,18 @@ enum CommandEncoder {
         return buffer
     }
 
+    static func expireRows(id: UInt64, at time: CommitTime) -> ByteBuffer {
+        bare(.expireRows, id: id, number: UInt64(bitPattern: time.microseconds))
+    }
+
+    static func rewriteRuns(_ runs: [RunAddress], id: UInt64) -> ByteBuffer {
+        var buffer = bare(.rewriteRuns, id: id)
+        for run in runs {
+            buffer.writeMultipleIntegers(UInt64(run.shard), run.runID, endianness: .little)
+        }
+        return buffer
+    }
+
     /// A command that is said by its fixed fields.
     private static func bare(
         _ operation: CommandOperation, id: UInt64, number: UInt64 = 0, layout: UInt8 = 0

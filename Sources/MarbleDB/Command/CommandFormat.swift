@@ -120,6 +120,8 @@ enum CommandOperation: UInt8, Sendable {
     // All members must have `RaftFeatures.streamTables`.
     case setOptions = 20
     case createTableWithOptions = 21
+    case expireRows = 22
+    case rewriteRuns = 23
     /// Another command, with its `CommitTime`.
     case timed = 24
     case expireChanges = 25
@@ -154,6 +156,8 @@ enum CommandOperation: UInt8, Sendable {
         case .adoptShards: "adopt_shards"
         case .partitionTable: "partition_table"
         case .setOptions: "set_options"
+        case .expireRows: "expire_rows"
+        case .rewriteRuns: "rewrite_runs"
         }
     }
 }

@@ -56,7 +56,7 @@ extension CommandSummary {
                 operation: operation, table: publish.name, tableID: publish.tableID, rowCount: 0,
                 byteCount: payload.readableBytes)
         case .compactTable(let id), .compactUnkeyedTable(let id), .truncateTable(let id),
-            .setOptions(let id, _):
+            .setOptions(let id, _), .expireRows(let id, _), .rewriteRuns(let id, _):
             let name = catalog.byID[id]?.name
             return CommandSummary(
                 operation: operation, table: name, tableID: id, rowCount: 0,

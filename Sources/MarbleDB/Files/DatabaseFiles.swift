@@ -99,6 +99,15 @@ final class DatabaseFiles: Sendable {
         snapshots.withLock { Set($0.flatMap(\.files).map(\.name)) }
     }
 
+    /// The last command in the newest snapshot.
+    var namedIndex: RaftIndex? { snapshots.withLock { $0.last?.appliedIndex } }
+
+    /// The size of the files that only snapshots need.
+    func obsoleteByteCount(current: Set<String>) -> Int {
+        snapshots.withLock { $0.flatMap(\.files) }.filter { !current.contains($0.name) }
+            .reduce(0) { $0 + $1.byteCount }
+    }
+
     func removeUnused() {
         // What stays though nobody needs it is removed the next time.
         try? directory.removeUnused {

@@ -191,6 +191,7 @@ package final class TableStorage: Sendable {
         let (count, isQuiet) = maintenance.withLock { maintenance in
             // A snapshot names its files when it is written, which may be long after a table of its capture was dropped.
             if hasJobs || maintenance.namingCount != namingCount { maintenance.tidyIndex = nil }
+            if maintenance.namingCount != namingCount { maintenance.obsoleteSince = nil }
             maintenance.namingCount = namingCount
             let isQuiet =
                 !hasJobs && maintenance.appliedIndex == index && maintenance.tidyIndex != index
@@ -212,10 +213,45 @@ package final class TableStorage: Sendable {
             try? files.directory.restoreRemoved()
         }
         if hasEndedPins || count % Maintenance.removalInterval == 0 { files.removeUnused() }
-        guard isQuiet else { return false }
-        let isTidy = files.namedFiles.isSubset(of: tableFiles.map(\.file.name))
-        if isTidy { maintenance.withLock { $0.tidyIndex = index } }
-        return !isTidy
+        guard isQuiet || count % Maintenance.removalInterval == 0 else { return false }
+        let obsoleteByteCount: Int = files.obsoleteByteCount(
+            current: Set(tableFiles.map(\.file.name)))
+        let (isCovered, memtableByteCount) = (files.namedIndex == index, memtableByteCount)
+        return maintenance.withLock { maintenance in
+            guard obsoleteByteCount > 0 else {
+                if isQuiet, !maintenance.isReleasing { maintenance.tidyIndex = index }
+                (maintenance.obsoleteSince, maintenance.blockedIndex) = (nil, nil)
+                return false
+            }
+            let since: Int = maintenance.obsoleteSince ?? count
+            maintenance.obsoleteSince = since
+            maintenance.blockedIndex = isQuiet && isCovered && count > since + 1 ? index : nil
+            // While writes continue, a snapshot has to be worth the memtables that it writes.
+            let patience: Int =
+                obsoleteByteCount >= memtableByteCount / 2
+                ? Maintenance.removalInterval : Maintenance.obsoleteTimeMax
+            return isQuiet || count - since >= patience
+        }
+    }
+
+    /// Has the tables release their dead files and rows: at each call while the node is idle, and less often under load.
+    ///
+    /// - Parameter index: the last applied entry.
+    func releaseDeadRows(at index: RaftIndex) {
+        let isDue: Bool = maintenance.withLock { maintenance in
+            maintenance.appliedIndex == index
+                ? maintenance.tidyIndex != index
+                : maintenance.count % Maintenance.releaseInterval == 0
+        }
+        guard isDue, files != nil else { return }
+        let tables: [Table] = catalog.current.sortedByID.filter(\.store.holdsDeadRows)
+        for table in tables { table.store.releaseDeadRows() }
+        maintenance.withLock { $0.isReleasing = !tables.isEmpty }
+    }
+
+    /// Whether obsolete files stay because the newest snapshot is of the last entry. Any further entry allows the next one.
+    func awaitsEntry(after index: RaftIndex) -> Bool {
+        maintenance.withLock { $0.blockedIndex == index }
     }
 
     /// On a full disk, their files would use the space that the next snapshot needs.
@@ -260,12 +296,20 @@ private struct Maintenance: Sendable {
     /// In seconds, as maintenance comes once in each.
     static let removalInterval = 10
     static let checkInterval = 60
+    static let releaseInterval: Int = 5
+    static let obsoleteTimeMax: Int = 300
 
     var count = 0
     var appliedIndex: RaftIndex = 0
     /// The state whose files all are needed.
     var tidyIndex: RaftIndex?
     var namingCount: Int = 0
+    /// Whether the last call of `releaseDeadRows` found work, so that the next one may find more.
+    var isReleasing: Bool = false
+    /// The count at which the newest snapshot was first seen to name obsolete files.
+    var obsoleteSince: Int?
+    /// See `awaitsEntry`.
+    var blockedIndex: RaftIndex?
     /// About how many bytes a snapshot needs to record which rows of the files are live.
     var livenessByteCount = 0
 }

@@ -92,6 +92,9 @@ package final class PinRegistry: Sendable {
     /// The catalogs of all pinned snapshots.
     var catalogs: [Catalog] { pins.withLock { $0.values.map(\.catalog) } }
 
+    /// The tables of all pinned snapshots.
+    var captures: [TableCapture] { pins.withLock { $0.values.flatMap(\.captures.values) } }
+
     /// Throws unless a snapshot can be pinned, or the pin at `index` be extended.
     func checkPin(
         for duration: Duration, extending index: RaftIndex?, purpose: PinPurpose

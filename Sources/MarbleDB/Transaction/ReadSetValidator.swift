@@ -124,7 +124,8 @@ struct ReadSetValidator: Sendable {
                     "the change history lacks some of those writes (they exceed changes_memory_bytes, a node has restarted, or a shard has moved), so row conflicts can't be ruled out"
                 )
             }
-            for change in changes {
+            // A transaction counts as earlier than an expiry. If it writes an expired row, the next expiry removes that.
+            for change in changes where change.operation != .expire {
                 let isDelete = change.operation == .delete
                 let unseen =
                     test.isWhole || change.missingShards.isEmpty

@@ -64,7 +64,7 @@ struct WriteFootprint: Sendable {
             case .truncateTable(let id): add(definitionOf: id, catalog)
             case .partitionTable(let command): add(definitionOf: command.tableID, catalog)
             case .createTable, .pin, .unpin, .compactTable, .compactUnkeyedTable, .setLayout,
-                .adoptShards, .setOptions, .expireChanges, nil:
+                .adoptShards, .setOptions, .expireRows, .rewriteRuns, .expireChanges, nil:
                 break
             }
         }

@@ -18,6 +18,8 @@ package enum SQLChange: Sendable, Equatable {
     case rename(table: String, to: String, ifExists: Bool)
     /// An ordinary table becomes partitioned.
     case partition(table: String, by: SQLPartitionKey, ifExists: Bool)
+    /// Options are set or reset.
+    case options(table: String, [SQLTableOption], ifExists: Bool)
     /// ``SQLTransactionMode`` has its options.
     case begin
     case commit
@@ -28,7 +30,7 @@ package enum SQLChange: Sendable, Equatable {
         switch self {
         case .query, .begin, .commit, .rollback: nil
         case .alter(let alteration): alteration.table
-        case .rename(let table, _, _), .partition(let table, _, _): table
+        case .rename(let table, _, _), .partition(let table, _, _), .options(let table, _, _): table
         case .insert(let insert): insert.table
         case .update(let rows), .delete(let rows): rows.table
         case .truncate(let table, _), .drop(let table, _): table
@@ -187,4 +189,6 @@ package struct SQLCreation: Sendable, Equatable {
     package var reads: String?
     /// Nil for an ordinary table. It isn't part of `text`.
     package var partitionKey: SQLPartitionKey?
+    /// They aren't part of `text` either.
+    package var options: [SQLTableOption] = []
 }

@@ -302,7 +302,7 @@ struct StatementReader {
         }
         let columns = columnsStart..<position
         let clauses = TableClauses(tokens: tokens)
-        let partitionKey = try clauses.take(at: &position)
+        let (partitionKey, options) = try clauses.take(at: &position)
         let rest = position..<end
         let query = try skip("AS") ? takeCreationQuery() : nil
         guard position == end else {
@@ -315,7 +315,7 @@ struct StatementReader {
         return SQLCreation(
             table: table, ifNotExists: ifNotExists, isReplacing: isReplacing,
             text: "CREATE TEMP TABLE \(SQLChange.target) \(definition.joined(separator: " "))",
-            reads: query, partitionKey: partitionKey)
+            reads: query, partitionKey: partitionKey, options: options)
     }
 
     /// The query of `CREATE TABLE … AS`, without `WITH [NO] DATA`.
@@ -361,6 +361,9 @@ struct StatementReader {
         if let key = try TableClauses(tokens: tokens).partitionKey(setAt: action) {
             return .partition(table: table, by: key, ifExists: ifExists)
         }
+        if let options = try TableClauses(tokens: tokens).options(changedAt: action) {
+            return .options(table: table, options, ifExists: ifExists)
+        }
         let word = tokens.tokens[action].kind
         position += 1
         _ = skip("COLUMN")
@@ -381,7 +384,7 @@ struct StatementReader {
         else {
             throw .unsupported(
                 "ALTER TABLE … \(tokens.text(action..<end))",
-                "ALTER TABLE can add, drop and rename columns, change their types, and rename the table or partition it"
+                "ALTER TABLE can add, drop and rename columns, change their types, and rename the table or partition it, or set and reset its options"
             )
         }
         let clauses = ColumnClauses(tokens: tokens)

@@ -9,8 +9,11 @@ struct TableClauses {
     private static let partitionOption = "partition_by"
 
     /// Reads the clauses of a `CREATE TABLE` that begin at `position`, and advances it past them.
-    func take(at position: inout Int) throws(FlightError) -> SQLPartitionKey? {
+    func take(at position: inout Int) throws(FlightError) -> (
+        key: SQLPartitionKey?, options: [SQLTableOption]
+    ) {
         var keys: [SQLPartitionKey] = []
+        var options: [SQLTableOption] = []
         while true {
             if isPartitionClause(position) {
                 position += 2
@@ -18,14 +21,18 @@ struct TableClauses {
             } else if tokens.isWord(position, "WITH"), tokens.isSymbol(position + 1, "(") {
                 position += 1
                 for item in try takeList(at: &position, after: "WITH") {
-                    keys.append(try option(item))
+                    if isPartitionOption(item) {
+                        keys.append(try partitionOption(item))
+                    } else {
+                        try options.add(SQLTableOption(item, in: tokens, hasValue: true))
+                    }
                 }
             } else {
                 break
             }
         }
         guard keys.count <= 1 else { throw Self.repeatedKey }
-        return keys.first
+        return (keys.first, options)
     }
 
     /// Refuses a `CREATE TABLE … AS` whose partition key is misplaced, or needs a primary key.
@@ -46,7 +53,7 @@ struct TableClauses {
         var options: [Range<Int>] = []
         if !isPartitionClause(position) {
             options = (try? takeList(at: &position, after: "SET")) ?? []
-            guard options.contains(where: { isPartitionOption($0.lowerBound) }) else { return nil }
+            guard options.contains(where: isPartitionOption) else { return nil }
         }
         let clause = options.isEmpty ? "PARTITIONED BY" : "(\(Self.partitionOption))"
         guard tokens.isWord(action, "SET") else {
@@ -55,7 +62,13 @@ struct TableClauses {
                 "a table's partitioning can't be removed. Create an ordinary table, copy the rows into it, and rename it"
             )
         }
-        var keys = try options.map { (item) throws(FlightError) in try option(item) }
+        for item in options where !isPartitionOption(item) {
+            let other = try SQLTableOption(item, in: tokens, hasValue: true)
+            throw .syntax(
+                "\(Self.partitionOption) can't be set together with \(other.name); run separate statements"
+            )
+        }
+        var keys = try options.map { (item) throws(FlightError) in try partitionOption(item) }
         if options.isEmpty {
             position += 2
             keys = [try partitionKey(takeList(at: &position, after: clause))]
@@ -69,6 +82,25 @@ struct TableClauses {
         return keys.first
     }
 
+    /// The options of an action `SET (…)` or `RESET (…)` of `ALTER TABLE`; nil for another action.
+    func options(changedAt action: Int) throws(FlightError) -> [SQLTableOption]? {
+        guard tokens.isWord(action, "SET", "RESET"), tokens.isSymbol(action + 1, "(") else {
+            return nil
+        }
+        let isSet: Bool = tokens.isWord(action, "SET")
+        var position: Int = action + 1
+        var options: [SQLTableOption] = []
+        for item in try takeList(at: &position, after: isSet ? "SET" : "RESET") {
+            try options.add(SQLTableOption(item, in: tokens, hasValue: isSet))
+        }
+        guard position == tokens.tokens.count else {
+            throw .syntax(
+                "expected the end of the statement after the options; run other actions as separate statements"
+            )
+        }
+        return options
+    }
+
     private static var repeatedKey: FlightError {
         .syntax("the partition key is specified more than once; keep one of them")
     }
@@ -77,8 +109,9 @@ struct TableClauses {
         tokens.areWords(position, ["PARTITIONED", "BY"])
     }
 
-    private func isPartitionOption(_ position: Int) -> Bool {
-        tokens.name(position)?.sqlKey == Self.partitionOption.sqlKey
+    private func isPartitionOption(_ item: Range<Int>) -> Bool {
+        tokens.name(item.lowerBound)?.sqlKey == Self.partitionOption.sqlKey
+            && (item.count == 1 || tokens.isSymbol(item.lowerBound + 1, "="))
     }
 
     /// The items of the parenthesized list at `position`, of which none is empty.
@@ -126,16 +159,9 @@ struct TableClauses {
         )
     }
 
-    /// `partition_by = 'a, b'`, which is the only option.
-    private func option(_ item: Range<Int>) throws(FlightError) -> SQLPartitionKey {
-        let equals = item.first { tokens.isSymbol($0, "=") } ?? item.upperBound
-        guard equals > item.lowerBound else { throw .syntax("expected an option name in WITH") }
-        guard equals == item.lowerBound + 1, isPartitionOption(item.lowerBound) else {
-            throw .unsupported(
-                "the table option \(tokens.text(item.lowerBound..<equals))",
-                "the only option is \(Self.partitionOption) = '…'")
-        }
-        let value = item.count == 3 ? tokens.string(equals + 1) : nil
+    /// `partition_by = 'a, b'`.
+    private func partitionOption(_ item: Range<Int>) throws(FlightError) -> SQLPartitionKey {
+        let value = item.count == 3 ? tokens.string(item.lowerBound + 2) : nil
         let space = UInt8(ascii: " ")
         let names = (value ?? "").utf8
             .split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)

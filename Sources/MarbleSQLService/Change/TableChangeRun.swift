@@ -17,7 +17,7 @@ struct TableChangeRun: Sendable {
 
     private var host: any SQLHost { sql.host }
 
-    /// - Returns: how many rows a `CREATE TABLE … AS` has written.
+    /// - Returns: how many rows a `CREATE TABLE … AS` has written, or a shorter retention period removes.
     func perform(_ change: SQLChange) async throws -> Int64 {
         try await host.linearize()
         switch change {
@@ -34,6 +34,16 @@ struct TableChangeRun: Sendable {
             }
         case .partition(let name, let key, let ifExists):
             try await ifThere(ifExists) { try await partition(sql.table(name), by: key) }
+        case .options(let name, let options, let ifExists):
+            var rowCount: Int64 = 0
+            try await ifThere(ifExists) {
+                let table = try sql.table(name)
+                let values = options.map {
+                    (name: $0.name, text: $0.resolved(in: table.schema).value)
+                }
+                rowCount = try await apply(.options(table: table.name, values))
+            }
+            return rowCount
         case .alter(let alteration):
             try await ifThere(alteration.ifExists) { try await perform(alteration) }
         default: throw FlightError(.internal, "the statement changes no table")
@@ -47,9 +57,10 @@ struct TableChangeRun: Sendable {
         {}
     }
 
-    private func apply(_ change: CatalogChange) async throws {
+    @discardableResult
+    private func apply(_ change: CatalogChange) async throws -> Int64 {
         try await commitTransaction(before: change)
-        try await host.apply(change, context)
+        return try await host.apply(change, context)
     }
 
     /// Commits the client's transaction, unless it is already known that the change will be refused.
@@ -251,9 +262,10 @@ struct SQLColumnChanges {
 }
 
 extension SQLCreation {
-    /// The schema of the new table, with its partition key.
+    /// The schema of the new table, with its partition key and options.
     fileprivate func schema(_ columns: ArrowSchema, primaryKey: [String]) throws -> ArrowSchema {
-        try partitionKey?.applied(to: columns, primaryKey: primaryKey) ?? columns
+        options.applied(
+            to: try partitionKey?.applied(to: columns, primaryKey: primaryKey) ?? columns)
     }
 }
 

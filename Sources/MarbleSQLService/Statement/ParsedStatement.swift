@@ -31,7 +31,7 @@ extension SQLChange {
         case .insert, .update, .delete, .commit: .writer
         case .create(let creation): creation.isReplacing ? .admin : .writer
         case .truncate(_, let isDelete): isDelete ? .writer : .admin
-        case .drop, .alter, .rename, .partition: .admin
+        case .drop, .alter, .rename, .partition, .options: .admin
         }
     }
 

@@ -108,9 +108,14 @@ final class SQLTransactions: Sendable {
         reason: .transactionNotFound)
 
     /// Rolls back what a client has left open.
-    func endAll(of client: SQLClient) {
+    func endAll(of client: SQLClient) { endAll { $0.owners.contains(client) } }
+
+    /// Rolls back the transactions that have been unused for an hour.
+    func endIdle(now: ContinuousClock.Instant) { endAll { now - $0.lastUse > Self.idleTimeMax } }
+
+    private func endAll(where isEnded: (Entry) -> Bool) {
         let ended = entries.withLockedValue { entries in
-            let ended = entries.filter { $0.value.owners.contains(client) }
+            let ended = entries.filter { isEnded($0.value) }
             for name in ended.keys { entries[name] = nil }
             return ended
         }

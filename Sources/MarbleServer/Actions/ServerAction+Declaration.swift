@@ -22,7 +22,7 @@ extension ServerAction {
             Declaration(
                 purpose: "Lists the tables with their columns and sizes.",
                 result:
-                    #"`{"tables": [{"name", "rows", "bytes", "primary_key": [column], "partition_by": [column] or null, "columns": [{"name", "type", "nullable"}]}]}`"#
+                    #"`{"tables": [{"name", "rows", "bytes", "primary_key": [column], "partition_by": [column] or null, "columns": [{"name", "type", "nullable"}]}]}`; a table with options also has `"options": {option: value}`"#
             )
         case .createTable:
             Declaration(
@@ -46,12 +46,14 @@ extension ServerAction {
                 result: #"`{"table", "index", "rows"}`"#)
         case .alterTable:
             Declaration(
-                purpose: "Renames a table, changes its columns, or partitions it.",
+                purpose: "Renames a table, changes its columns or options, or partitions it.",
                 body:
-                    #"{"table", "rename_to"}, {"table", "partition_by": "a,b"}, or {"table", "schema", "renamed": {new: old}, "defaults": base64 of an IPC stream with one row}"#,
+                    #"{"table", "rename_to"}, {"table", "partition_by": "a,b"}, {"table", "set": {option: value}, "reset": [option], "dry_run"}, or {"table", "schema", "renamed": {new: old}, "defaults": base64 of an IPC stream with one row}"#,
                 details:
-                    "`schema` is encoded as for `create_table`. `renamed` maps new column names to old ones, and `defaults` holds the values of added columns. Columns are matched by name, and omitted columns are dropped. With `columns_unchanged_since`, a log index, the change fails if the columns have changed after that index. Adding, dropping and renaming columns changes only metadata, and open write streams continue. A new type or `NOT NULL` rewrites the table, and its open write streams fail with `NOT_FOUND`. `partition_by` partitions an ordinary table by primary key columns, or by `*` if it has no primary key",
-                result: #"`{"table", "index"}`"#)
+                    "`schema` is encoded as for `create_table`. `renamed` maps new column names to old ones, and `defaults` holds the values of added columns. Columns are matched by name, and omitted columns are dropped. With `columns_unchanged_since`, a log index, the change fails if the columns have changed after that index. Adding, dropping and renaming columns changes only metadata, and open write streams continue. A new type or `NOT NULL` rewrites the table, and its open write streams fail with `NOT_FOUND`. `partition_by` partitions an ordinary table by primary key columns, or by `*` if it has no primary key. `set` and `reset` change the table's options; with `dry_run`, they are only validated, and `index` is null",
+                result:
+                    #"`{"table", "index"}`; for options also `rows`, the number of rows that a new or shorter retention period removes"#
+            )
         case .writeTables:
             Declaration(
                 purpose: "Writes to several tables atomically.",

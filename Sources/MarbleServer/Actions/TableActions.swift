@@ -13,7 +13,7 @@ struct TableActions: Sendable {
     let barrier: ReadBarrier
     let writes: WriteService
 
-    /// `tables`: `{}` → `{"tables": [{"name", "rows", "bytes", "primary_key", "partition_by", "columns": [{"name", "type", "nullable"}]}]}`.
+    /// `tables`: `{}` → `{"tables": [{"name", "rows", "bytes", "primary_key", "partition_by", "options", "columns": [{"name", "type", "nullable"}]}]}`.
     func listTables(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
         try await barrier.linearize()
@@ -38,6 +38,16 @@ struct TableActions: Sendable {
                         writer.array(columns) { $0.value($1) }
                     } else {
                         writer.null()
+                    }
+                    if !table.options.texts.isEmpty {
+                        writer.key("options")
+                        writer.object { writer in
+                            for name in TableOptions.Name.allCases {
+                                if let text = table.options.texts[name] {
+                                    writer.member(name.rawValue, text)
+                                }
+                            }
+                        }
                     }
                     writer.key("columns")
                     writer.array(table.schema.fields) { writer, field in
@@ -112,8 +122,20 @@ struct TableActions: Sendable {
         let renamed = reader.value("renamed")
         let unchangedSince: Int64? = try reader.count("columns_unchanged_since")
         let defaults = try Self.rows(try reader.string("defaults"), "\"defaults\"")
+        let options = try OptionAction(&reader)
         try reader.finish()
         guard let name else { throw reader.missing("table") }
+        if let options {
+            guard other == nil, partitionKey == nil, schemaText == nil, renamed == nil,
+                defaults == nil
+            else {
+                throw FlightError(
+                    .invalidArgument,
+                    "\"set\" and \"reset\" can't be combined with other changes; use a separate call"
+                )
+            }
+            return try await options.perform(on: name, writes)
+        }
         guard unchangedSince == nil || schemaText != nil else {
             throw FlightError(.invalidArgument, "\"columns_unchanged_since\" needs \"schema\"")
         }

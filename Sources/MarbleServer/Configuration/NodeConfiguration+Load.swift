@@ -119,6 +119,8 @@ private struct NodeConfigurationLoader {
         if let byteCount = try await number(.archiveLogByteCountMax) {
             configuration.archiveLogByteCountMax = byteCount
         }
+        configuration.stalledReadTimeout =
+            try await milliseconds(.stalledReadTimeout) ?? configuration.stalledReadTimeout
         configuration.zone = try await string(.zone) ?? ""
         configuration.leaderZone = try await string(.leaderZone) ?? ""
         configuration.network = try await network()

@@ -43,6 +43,8 @@ public struct NodeConfiguration: Sendable {
     public var changesByteCountMax = 64 << 20
     /// The approximate size of the log that is retained for a lagging archiver, in bytes.
     public var archiveLogByteCountMax = Self.archiveLogByteCountMaxDefault
+    /// How long a read may wait for its client while obsolete table files are kept for readers; zero for no limit.
+    public var stalledReadTimeout = Self.stalledReadTimeoutDefault
     /// The node's failure domain; empty for none. A shard's replicas are placed in different zones.
     public var zone = ""
     /// The zone whose nodes are preferred as leaders; empty for no preference.
@@ -70,6 +72,7 @@ public struct NodeConfiguration: Sendable {
     public static let electionTimeoutDefault = Duration.milliseconds(1500)
     public static let heartbeatIntervalDefault = Duration.milliseconds(300)
     static let archiveLogByteCountMaxDefault = 1 << 30
+    static let stalledReadTimeoutDefault = Duration.seconds(600)
     package static let shardReplicaCountDefault = 3
     static let repairDelayDefault = Duration.seconds(300)
     static let moveBytesPerSecondDefault = 64 << 20
@@ -158,6 +161,8 @@ public struct NodeConfiguration: Sendable {
     func validateAssignedSettings() throws(ServerError) {
         try NodeSetting.shardReplicaCount.check(shardReplicaCount)
         try NodeSetting.repairDelay.check(Int(clamping: repairDelay.wholeMilliseconds))
+        try NodeSetting.stalledReadTimeout.check(
+            Int(clamping: stalledReadTimeout.wholeMilliseconds))
         try NodeSetting.moveBytesPerSecond.check(moveBytesPerSecond)
         for (setting, name) in [(NodeSetting.zone, zone), (.leaderZone, leaderZone)]
         where !Self.isName(name) {

@@ -149,6 +149,15 @@ extension NodeSetting {
                 details:
                     "At least \(1 << 20). Up to four times this amount is used while connected subscribers lag. See [change retention](../usage/changes.md#retention)",
                 canChange: true)
+        case .stalledReadTimeout:
+            Declaration(
+                kind: .number(0...Int(Int32.max)), placeholder: "MS",
+                standard: "\(NodeConfiguration.stalledReadTimeoutDefault.wholeMilliseconds)",
+                text:
+                    "The time after which a read is cancelled if its client has stopped reading; 0 disables the timeout.",
+                details:
+                    "It applies only while reads have kept obsolete table files on the disk for as long",
+                canChange: true)
         case .archiveLogByteCountMax:
             Declaration(
                 kind: .number(1 << 20...Int.max), placeholder: "BYTES",

@@ -28,6 +28,7 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case memoryByteCountMax = "memory_budget_bytes"
     case changesByteCountMax = "changes_memory_bytes"
     case archiveLogByteCountMax = "archive_log_bytes"
+    case stalledReadTimeout = "stalled_read_timeout_ms"
     case logLevel = "log_level"
     case logLevels = "log_levels"
 

@@ -23,6 +23,7 @@ public struct NodeSettings: Sendable {
     public var memoryByteCountMax: Int?
     public var changesByteCountMax: Int?
     public var archiveLogByteCountMax: Int?
+    public var stalledReadTimeoutMilliseconds: Int?
     public var logLevel: String?
     /// Log levels per component, each in the form `component=level`.
     public var logLevels: [String]?
@@ -81,6 +82,7 @@ public struct NodeSettings: Sendable {
         set(.memoryByteCountMax, memoryByteCountMax.map { .int($0) })
         set(.changesByteCountMax, changesByteCountMax.map { .int($0) })
         set(.archiveLogByteCountMax, archiveLogByteCountMax.map { .int($0) })
+        set(.stalledReadTimeout, stalledReadTimeoutMilliseconds.map { .int($0) })
         set(.logLevel, logLevel.map { .string($0) })
         set(.logLevels, logLevels.map { .stringArray($0) })
         set(.zone, zone.map { .string($0) })

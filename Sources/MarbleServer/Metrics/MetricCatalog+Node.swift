@@ -110,6 +110,19 @@ extension MetricCatalog {
             meaning:
                 "Corrupt table files on this node that have not yet been repaired from another node."
         ),
+        gauge(
+            "table_files_pinned_bytes",
+            meaning: "Bytes of obsolete table files that pinned snapshots keep on the disk."),
+        gauge(
+            "table_files_held_bytes",
+            meaning: "Bytes of obsolete table files that reads and transactions keep on the disk."),
+        gauge(
+            "table_files_held_seconds",
+            meaning: "How long reads and transactions have kept the oldest obsolete table file."),
+        gauge("reads_stalled", meaning: "Reads whose client has not read anything for 3 seconds."),
+        counter(
+            "reads_stalled_cancelled",
+            meaning: "Stalled reads that were cancelled to free obsolete table files."),
         counter(
             "table_written_bytes", meaning: "Bytes written to table files, including compaction."),
         counter(

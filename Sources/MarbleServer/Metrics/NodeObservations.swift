@@ -16,6 +16,7 @@ struct NodeObservations: Sendable {
     let tableReads: TableReads
     let statements: RunningStatements
     let settings: LiveSettings
+    let stalledReads: StalledReads
 
     /// Only so many tables, the largest, have series of their own: users decide how many tables there are.
     private static let observedTableCountMax = 100
@@ -82,10 +83,16 @@ struct NodeObservations: Sendable {
         }
         let load = database.storage.load
         let reads = tableReads.rowCounts
+        let stalls: StalledReads.Status = stalledReads.status
         var observations = [
             MetricObservation("table_sealed_bytes", Double(load.sealedByteCount)),
             MetricObservation("table_merging_bytes", Double(load.mergedByteCount)),
             MetricObservation("table_files_damaged", Double(load.damagedFileCount)),
+            MetricObservation("table_files_pinned_bytes", Double(stalls.files.pinnedByteCount)),
+            MetricObservation("table_files_held_bytes", Double(stalls.files.readByteCount)),
+            MetricObservation("table_files_held_seconds", stalls.files.readAge / .seconds(1)),
+            MetricObservation("reads_stalled", Double(stalls.stalledCount)),
+            counter("reads_stalled_cancelled", Double(stalls.cancelledCount)),
             counter("table_written_bytes", Double(load.counters.writtenByteCount)),
             counter("table_write_pause_seconds", load.writePauses / .seconds(1)),
             counter("read_rows_scanned", Double(reads.scannedCount)),

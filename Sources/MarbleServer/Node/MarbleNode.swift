@@ -163,6 +163,7 @@ public final class MarbleNode: Service {
             services.backups.loadLeases(
                 into: raft, byteCountMax: configuration.archiveLogByteCountMax)
             shardAgent.start(raft)
+            services.upkeep.start(raft)
             credentials.start(on: MultiThreadedEventLoopGroup.singleton.next())
             Task { [services] in
                 await services.readiness.becomeReady()

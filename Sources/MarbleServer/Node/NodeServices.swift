@@ -15,6 +15,7 @@ final class NodeServices: Sendable {
     let readiness: NodeReadiness
     let resources: NodeResources
     let backups: BackupMonitor
+    let upkeep: TableUpkeep
     let admin: AdminService
     let pins: FlightPins
     let commits: CommitRouter
@@ -56,9 +57,11 @@ final class NodeServices: Sendable {
             logging: logging, callLog: callLog)
         readiness = NodeReadiness(database, router: router, logger: logger)
         backups = BackupMonitor(dataDirectory: configuration.dataDirectory, logger: logger)
+        upkeep = TableUpkeep(writes: writes, sql: sql, settings: settings, logger: logger)
         let observations = NodeObservations(
             database: database, router: router, metrics: metrics, backups: backups,
-            tableReads: tableReads, statements: statements, settings: settings)
+            tableReads: tableReads, statements: statements, settings: settings,
+            stalledReads: upkeep.stalledReads)
         resources = NodeResources(router: router, readiness: readiness, observations: observations)
         let diagnostics = DiagnosticActions(
             router: router, readiness: readiness, observations: observations, settings: settings,
@@ -82,11 +85,13 @@ final class NodeServices: Sendable {
     func prepareToStop() {
         readiness.prepareToStop()
         writes.prepareToStop()
+        upkeep.stop()
         writes.database.endSubscriptions("node \(router.nodeID) is stopping")
     }
 
     /// Ends the SQL process, and closes the connections to other nodes.
     func stop() async {
+        upkeep.stop()
         await sqlProcess.stop()
         await router.stop()
     }

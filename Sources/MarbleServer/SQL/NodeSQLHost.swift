@@ -148,6 +148,14 @@ final class NodeSQLHost: SQLHost {
             return (.alterTable, body(table) { $0.member("rename_to", name) })
         case .partition(let table, let key):
             return (.alterTable, body(table) { $0.member("partition_by", key) })
+        case .options(let table, let values):
+            let request = body(table) { writer in
+                writer.key("set")
+                writer.object { for case (let name, let text?) in values { $0.member(name, text) } }
+                writer.key("reset")
+                writer.array(values.filter { $0.text == nil }) { $0.value($1.name) }
+            }
+            return (.alterTable, request)
         case .create(let table, let schema, let primaryKey):
             let request = body(table) { writer in
                 writer.member("schema", base64(schema))

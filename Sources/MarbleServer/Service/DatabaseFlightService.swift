@@ -25,10 +25,12 @@ struct DatabaseFlightService: FlightService {
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
         try await answering {
-            if context.metadata.first(PeerTicket.header) != nil {
-                return try await services.shardReads.read(ticket, to: writer, context)
+            try await services.upkeep.stalledReads.watching(writer) {
+                if context.metadata.first(PeerTicket.header) != nil {
+                    return try await services.shardReads.read(ticket, to: writer, context)
+                }
+                try await services.reads.read(ticket, to: writer, context)
             }
-            try await services.reads.read(ticket, to: writer, context)
         }
     }
 
@@ -75,6 +77,7 @@ struct DatabaseFlightService: FlightService {
             return try await writer.gather(result)
         }
         if try await services.reads.history.holds.answer(action, context) { return }
+        if try await answering({ try await services.upkeep.answer(action, context) }) { return }
         let cut = try await answering { try await services.shardReads.answer(action, context) }
         if let cut { return try await writer.gather(cut) }
         // A commit's body is binary, and contains rows.

@@ -86,8 +86,14 @@ final class WriteService: Sendable {
     /// Consecutive numbers, so that a node's streams take turns among the shards.
     func nextStreamSeed() -> UInt64 { streamSeed.wrappingAdd(1, ordering: .relaxed).newValue }
 
-    /// Throws if a schema asks for a partitioned table while the leader may be of a release that would ignore that.
+    /// Throws if a schema asks for options or partitions while the leader may be of a release that would ignore that.
     func checkForwardedCreation(schema: ByteBuffer) throws(FlightError) {
+        if !database.membersHave(.streamTables), TableCreation.asksForOptions(schema) {
+            throw FlightError(
+                .failedPrecondition,
+                "a table with options needs all nodes to run this version; upgrade the others",
+                reason: .upgradeRequired)
+        }
         guard !database.membersHave(.shards), try router.raft().shards?.count == 0,
             TableCreation.asksForPartitions(schema)
         else { return }

@@ -195,6 +195,7 @@ struct ClusterExamination: Sendable {
                     "if this persists, start all nodes and check whether transfer_bytes_per_second throttles the repair; marble store verify DATA_DIR names the files"
                 ))
         }
+        findings += Self.heldFiles(subject, metrics)
         if (metrics.total("credentials_reload_failures_total") ?? 0) > 0 {
             findings.append(
                 .warning(
@@ -203,6 +204,21 @@ struct ClusterExamination: Sendable {
                     "check the node's log for the file and whether it has been loaded since"))
         }
         return findings
+    }
+
+    /// Any read keeps files for a moment, so they are reported only if a read is stalled or has taken long.
+    private static func heldFiles(_ subject: String, _ metrics: NodeMetrics) -> [Finding] {
+        let byteCount: Double = metrics.total("table_files_held_bytes") ?? 0
+        let age: Double = metrics.total("table_files_held_seconds") ?? 0
+        let stalledCount = Int(metrics.total("reads_stalled") ?? 0)
+        guard byteCount > 0, stalledCount > 0 || age >= 60 else { return [] }
+        return [
+            .warning(
+                subject,
+                "reads and transactions have kept \(byteText(Int(byteCount))) of obsolete table files on the disk for \(seconds(age)); stalled reads: \(stalledCount)",
+                "close abandoned readers and transactions; the node cancels a stalled read after stalled_read_timeout_ms, and an idle transaction after an hour"
+            )
+        ]
     }
 
     // MARK: Limits that a node's own machine is examined by, too

@@ -1,0 +1,40 @@
+import MarbleArrow
+import MarbleStore
+
+/// How many rows of a table a retention would remove.
+package enum ExpiryForecast: Sendable {
+    case rowCount(Int)
+    /// Some shards are on other nodes. This scan returns the rows.
+    case scan(ScanRequest)
+}
+
+extension Database {
+    /// The rows that have expired at a time under new options; none unless those shorten the period or change the column.
+    ///
+    /// It reads the retention column where statistics are inconclusive, and may block.
+    package func forecastExpiry(
+        of name: String, under options: TableOptions, at time: CommitTime
+    ) throws(DatabaseError) -> ExpiryForecast {
+        let table: Table = try catalog.find(name)
+        guard let retention = options.retention,
+            let expiry = retention.expiry(at: time, in: table.schema)
+        else { return .rowCount(0) }
+        if let old = table.options.retention, old.column == retention.column,
+            old.period <= retention.period
+        {
+            return .rowCount(0)
+        }
+        let rows: TableCapture = table.store.capture()
+        guard !rows.missingShards.isEmpty else {
+            do throws(StoreError) { return .rowCount(try rows.count(expiry)) } catch {
+                throw DatabaseError(error, table: name)
+            }
+        }
+        var request = ScanRequest(table: name)
+        request.columns = [retention.column]
+        request.isUnordered = true
+        request.condition = "\"\(retention.column.replacing("\"", with: "\"\""))\" < ?"
+        request.parameters = [.text(ArrowValueText.text(.int(expiry.cutoff), expiry.type))]
+        return .scan(request)
+    }
+}

@@ -1,0 +1,110 @@
+import MarbleReplication
+import MarbleStore
+package import NIOCore
+
+/// Decides when rows and changes expire, and when runs are rewritten to free disk space. It reads tables, which may block, and changes none.
+package struct UpkeepPlanner: Sendable {
+    /// The last time that a table was examined for expired rows.
+    private struct Check {
+        var retention: TableOptions.Retention
+        var uptime: Duration
+    }
+
+    /// The time between two searches for wasted space.
+    static let searchInterval = Duration.seconds(5)
+
+    private let database: Database
+    /// By write ID.
+    private var checks: [UInt64: Check] = [:]
+    /// By write ID: the result of the last search.
+    private var wasteful: [UInt64: [RunAddress: Int]] = [:]
+    private var searchUptime = Duration.zero
+
+    package init(_ database: Database) { self.database = database }
+
+    /// The commands that are due. Only the leader expires rows. Another node asks for what the leader can't see.
+    ///
+    /// - Parameters:
+    ///   - time: decides which rows have expired.
+    ///   - uptime: a monotonic clock, which decides when to look.
+    package mutating func commands(at time: CommitTime, uptime: Duration, isLeader: Bool)
+        -> [ByteBuffer]
+    {
+        guard database.membersHave(.streamTables) else { return [] }
+        let catalog: Catalog = database.catalog.current
+        let tables: [Table] = catalog.sortedByID
+        var commands: [ByteBuffer] = expiries(of: isLeader ? tables : [], at: time, uptime: uptime)
+        if isLeader {
+            commands += catalog.changeExpiries(at: time).map(CommandEncoder.expireChanges)
+        }
+        guard uptime - searchUptime >= Self.searchInterval else { return commands }
+        searchUptime = uptime
+        let isDistributed: Bool = database.isDistributed
+        commands += rewrites(
+            of: tables.filter { isLeader || isDistributed && $0.partitioned != nil }, at: time)
+        if commands.isEmpty, database.storage.awaitsEntry(after: database.lastApplied) {
+            commands.append(CommandEncoder.rewriteRuns([], id: 0))
+        }
+        return commands
+    }
+
+    /// Makes the next call examine all tables again, after a command has failed.
+    package mutating func retry() { checks = [:] }
+
+    /// Whether another node may ask the leader to propose a command.
+    package static func isRequest(_ command: ByteBuffer) -> Bool {
+        guard CommandFormat.operation(of: command) == .rewriteRuns else { return false }
+        return (try? CommandDecoder.decode(command)) != nil
+    }
+
+    private mutating func expiries(of tables: [Table], at time: CommitTime, uptime: Duration)
+        -> [ByteBuffer]
+    {
+        let earlier: [UInt64: Check] = exchange(&checks, with: [:])
+        var commands: [ByteBuffer] = []
+        for table in tables {
+            guard let retention = table.options.retention,
+                let expiry = retention.expiry(at: time, in: table.schema)
+            else { continue }
+            if let check = earlier[table.writeID], check.retention == retention,
+                uptime - check.uptime < retention.expiryInterval
+            {
+                checks[table.writeID] = check
+                continue
+            }
+            let rows: TableCapture = table.store.capture()
+            // A damaged file is being repaired meanwhile, and the next call tries again.
+            guard let hasExpiredRows = try? !rows.missingShards.isEmpty || rows.contains(expiry)
+            else { continue }
+            checks[table.writeID] = Check(retention: retention, uptime: uptime)
+            if hasExpiredRows {
+                commands.append(CommandEncoder.expireRows(id: table.writeID, at: time))
+            }
+        }
+        return commands
+    }
+
+    /// A run that is still losing rows quickly gets cheaper to rewrite, so it waits.
+    private mutating func rewrites(of tables: [Table], at time: CommitTime) -> [ByteBuffer] {
+        let earlier: [UInt64: [RunAddress: Int]] = exchange(&wasteful, with: [:])
+        var commands: [ByteBuffer] = []
+        for table in tables {
+            var soon: TableOptions.Retention? = table.options.retention
+            soon?.period = (table.options.retention?.period ?? .zero) * 3 / 4
+            let imminent: RowExpiry? = soon?.expiry(at: time, in: table.schema)
+            guard let runs = try? table.store.capture().wastefulRuns(imminent: imminent),
+                !runs.isEmpty
+            else { continue }
+            wasteful[table.writeID] = runs
+            let settled: [RunAddress] = runs.compactMap { run, liveCount in
+                earlier[table.writeID]?[run].flatMap { liveCount >= $0 - $0 / 50 ? run : nil }
+            }
+            guard !settled.isEmpty else { continue }
+            commands.append(
+                CommandEncoder.rewriteRuns(
+                    settled.sorted { ($0.shard, $0.runID) < ($1.shard, $1.runID) },
+                    id: table.writeID))
+        }
+        return commands
+    }
+}

@@ -1,0 +1,73 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleJSON
+internal import NIOCore
+internal import NIOPosix
+
+/// The form of `alter_table` that changes options: `{"table", "set", "reset", "dry_run"}` → `{"table", "index", "rows"}`.
+struct OptionAction: Sendable {
+    private let values: [(name: String, text: String?)]
+    private let isDryRun: Bool
+
+    /// Takes its keys from a body. Nil if that has none of them.
+    init?(_ reader: inout JSONObjectReader) throws {
+        let set: JSONValue? = reader.value("set")
+        let reset: [String]? = try reader.strings("reset")
+        let isDryRun: Bool? = try reader.bool("dry_run")
+        guard set != nil || reset != nil || isDryRun != nil else { return nil }
+        let malformed = FlightError(
+            .invalidArgument,
+            "\"set\" must be an object that maps option names to strings, such as {\"retention\": \"30 days\"}"
+        )
+        guard set == nil || set?.members != nil else { throw malformed }
+        var values: [(name: String, text: String?)] = (reset ?? []).map { ($0, nil) }
+        for member in set?.members ?? [] {
+            let value: JSONValue = member.value
+            var text: String? = value.stringValue ?? value.integerValue?.description
+            if case .bool(let isOn) = value { text = isOn.description }
+            guard text != nil else { throw malformed }
+            values.append((member.key, text))
+        }
+        guard !values.isEmpty else {
+            throw FlightError(
+                .invalidArgument, "specify at least one option in \"set\" or \"reset\"")
+        }
+        self.values = values
+        self.isDryRun = isDryRun ?? false
+    }
+
+    /// `rows` is the number of rows that a new or shorter retention period removes. A dry run reports only that, with a null index.
+    func perform(on table: String, _ writes: WriteService) async throws -> ByteBuffer {
+        let change = try OptionChange(values, table: table)
+        try await writes.barrier.linearize()
+        let (command, options) = try writes.database.commands.setOptionsCommand(name: table, change)
+        let rowCount: Int = try await expiredRowCount(of: table, under: options, writes)
+        let index: UInt64? = isDryRun ? nil : try await writes.commit(command).index
+        return JSONWriter.object { writer in
+            writer.member("table", table)
+            writer.key("index")
+            if let index { writer.value(index) } else { writer.null() }
+            writer.member("rows", rowCount)
+        }
+    }
+
+    private func expiredRowCount(
+        of table: String, under options: TableOptions, _ writes: WriteService
+    ) async throws -> Int {
+        let database: Database = writes.database
+        let forecast: ExpiryForecast = try await NIOThreadPool.singleton.runIfActive {
+            try database.forecastExpiry(of: table, under: options, at: .now)
+        }
+        switch forecast {
+        case .rowCount(let rowCount): return rowCount
+        case .scan(let request):
+            var rowCount: Int = 0
+            try await ClusterReads(
+                database: database, router: writes.router, barrier: writes.barrier
+            )
+            .scan(request) { rowCount += $0.rowCount }
+            return rowCount
+        }
+    }
+}

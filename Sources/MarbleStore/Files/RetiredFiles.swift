@@ -1,0 +1,58 @@
+/// Measures the files that have left their tables, and still occupy the disk because something reads them.
+///
+/// A scan keeps a file mapped even after its name is deleted, so a listing of the directory doesn't show them.
+package struct RetiredFiles: Sendable {
+    package struct Usage: Sendable, Equatable {
+        /// Held by pinned snapshots.
+        package var pinnedByteCount: Int = 0
+        /// Held by scans, statements and transactions.
+        package var readByteCount: Int = 0
+        /// For how long the oldest of the latter has been held.
+        package var readAge: Duration = .zero
+
+        package init() {}
+    }
+
+    private struct Known: Sendable {
+        /// What all batches of the file share.
+        weak var mapping: (any AnyObject & Sendable)?
+        var byteCount: Int
+        /// When a table, a snapshot or a pin last had the file.
+        var neededAt: Duration
+    }
+
+    private var known: [String: Known] = [:]
+
+    package init() {}
+
+    /// To be called regularly. A file that comes and goes between two calls isn't seen.
+    ///
+    /// - Parameter named: the files of the node's snapshots.
+    package mutating func measure(
+        tables: [TableCapture], pinned: [TableCapture], named: Set<String>, uptime: Duration
+    ) -> Usage {
+        func files(_ captures: [TableCapture]) -> [TableFile] {
+            captures.flatMap(\.runs).flatMap(\.parts).flatMap { $0.files ?? [] }
+        }
+        let (current, pinned) = (files(tables), files(pinned))
+        for file in current + pinned {
+            known[file.name] = Known(
+                mapping: file.chunks.first?.stored?.file, byteCount: file.byteCount,
+                neededAt: uptime)
+        }
+        known = known.filter { $0.value.mapping != nil }
+        let (currentNames, pinnedNames) = (Set(current.map(\.name)), Set(pinned.map(\.name)))
+        var usage = Usage()
+        for (name, file) in known where !currentNames.contains(name) {
+            if pinnedNames.contains(name) {
+                usage.pinnedByteCount += file.byteCount
+            } else if named.contains(name) {
+                known[name]?.neededAt = uptime
+            } else {
+                usage.readByteCount += file.byteCount
+                usage.readAge = max(usage.readAge, uptime - file.neededAt)
+            }
+        }
+        return usage
+    }
+}
