@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [import] [transactions] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [space] [import] [transactions] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import cost, failover, files, memory, nodes, partitions, scale, sql, store, tables, transactions, wan  # noqa: E402
+from bench import cost, failover, files, memory, nodes, partitions, scale, space, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -30,6 +30,8 @@ NODES = "nodes"
 WAN = "wan"
 # Compares counts with thresholds that depend on the toolchain, and runs only when it is named.
 COST = "cost"
+# Installs ClickHouse's library and generates data, and runs only when it is named.
+SPACE = "space"
 NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "failover", *(name for name in BENCHMARKS if name != "flight"))
 
 
@@ -137,6 +139,11 @@ def run_wan(options):
     write(WAN, {"benchmark": WAN, "machine": machine(), **wan.run(options)})
 
 
+def run_space(options):
+    print("\n## Compressed files\n")
+    write(SPACE, {"benchmark": SPACE, "machine": machine(), **space.run(options)})
+
+
 def run_cost(options):
     print("\n## Cost of a committed entry\n")
     report = cost.run(options)
@@ -163,12 +170,14 @@ def main():
     (wan if WAN in sys.argv else nodes).add_options(parser)
     if COST in sys.argv:
         cost.add_options(parser)
+    if SPACE in sys.argv:
+        space.add_options(parser)
     arguments = parser.parse_args()
     if {NODES, WAN} <= set(arguments.names):
         parser.error(f"{NODES} and {WAN} have different options; run them separately")
-    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST}
+    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST, SPACE}
     if unknown:
-        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST))}")
+        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST, SPACE))}")
     for name in arguments.names or NAMES:
         if name == "memory":
             run_memory(min(arguments.rounds, 3))
@@ -192,6 +201,8 @@ def main():
             run_wan(arguments)
         elif name == COST:
             run_cost(arguments)
+        elif name == SPACE:
+            run_space(arguments)
         elif name == "store":
             run_store(min(arguments.rounds, 3))
         else:

@@ -749,6 +749,9 @@ def table_files():
         index = section(1, bytes(8) + b"\xff" * 8) + section(3, struct.pack("<QQ", 0, 1 << 63))
         write("table-file", rows + index + section(4, b"\xff" * 32) + section(5, statistics))
         write("table-file", rows + index)
+    write("table-file", bytes(2))
+    for first in range(0, 16384, 2048):
+        write("table-file", bytes(2) + b"".join(struct.pack("<HB", first + step, 0xFF) for step in (300, 1100, 1900)))
 
 
 def tickets():

@@ -181,24 +181,24 @@ GENERATOR = """
 import sys, duckdb, duckdb_extension_tpch as tpch
 connection = duckdb.connect(config={"allow_unsigned_extensions": True})
 folder = f"{tpch.__path__[0]}/extensions/v{duckdb.__version__}"
-connection.execute(f"load '{folder}/tpch.duckdb_extension'; call dbgen(sf = 1)")
-for table in [*sys.argv[2:], "tpch_queries()"]:
+connection.execute(f"load '{folder}/tpch.duckdb_extension'; call dbgen(sf = {sys.argv[2]})")
+for table in [*sys.argv[3:], "tpch_queries()"]:
     name = table.removesuffix("()")
     connection.execute(f"copy (from {table}) to '{sys.argv[1]}/{name}.parquet'")
 """
 
 
-def generate() -> Path:
-    """The folder with TPC-H's tables at scale 1, and its queries, as Parquet files."""
+def generate(scale: float = 1) -> Path:
+    """The folder with TPC-H's tables at a scale, and its queries, as Parquet files."""
     folder = ROOT / ".build" / "tpch"
-    data = folder / "data"
+    data = folder / f"scale-{scale:g}"
     if not (data / "tpch_queries.parquet").exists():
         venv.create(folder / "venv", with_pip=True)
         python = str(folder / "venv" / "bin" / "python")
         packages = ["duckdb==1.5.5", "duckdb-extension-tpch==1.5.5"]
         subprocess.run([python, "-m", "pip", "install", "--quiet", *packages], check=True)
         data.mkdir(exist_ok=True)
-        subprocess.run([python, "-c", GENERATOR, str(data), *KEYS], check=True)
+        subprocess.run([python, "-c", GENERATOR, str(data), str(scale), *KEYS], check=True)
     return data
 
 

@@ -67,7 +67,7 @@ public final class Database: RaftStateMachine {
         self.configuration = configuration
         memoryBudget = Atomic(configuration.memoryByteCount)
         changeFeed = ChangeFeed(byteCountMax: configuration.changesByteCountMax)
-        storage = TableStorage(catalog, files: files, storeConfiguration: store)
+        storage = TableStorage(catalog, files: files, storeConfiguration: store, features: features)
         rows = RowStateMachine(catalog, storage: storage, changeFeed: changeFeed)
         sequencer = WriteSequencer(configuration, rows: rows)
         definitions = CatalogStateMachine(

@@ -177,20 +177,26 @@ package struct SQLScanRequest: Codable, Sendable {
 /// Rows of a table that lie in one of its files: the SQL process reads them there, as both are on one machine. In the metadata of
 /// a message without a batch.
 package struct SQLStoredRows: Codable, Sendable {
+    /// Consecutive rows of a batch.
+    package struct Stretch: Codable, Sendable {
+        /// The number of the batch in the file.
+        var batch: Int
+        var rows: Range<Int>
+
+        package init(batch: Int, rows: Range<Int>) {
+            self.batch = batch
+            self.rows = rows
+        }
+    }
+
     package var path: String
-    /// The number of the batch in the file, and of its first row in that.
-    package var batch: Int
-    package var row: Int
-    package var rowCount: Int
     /// The positions of the stream's columns in the file, where they may have other names.
     package var columns: [Int]
+    package var stretches: [Stretch] = []
 
-    package init(path: String, batch: Int, row: Int, rowCount: Int, columns: [Int]) {
-        self.columns = columns
+    package init(path: String, columns: [Int]) {
         self.path = path
-        self.batch = batch
-        self.row = row
-        self.rowCount = rowCount
+        self.columns = columns
     }
 }
 

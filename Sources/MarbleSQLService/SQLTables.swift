@@ -158,18 +158,36 @@ package final class SQLTables: FlightService {
                 try await writer.write(FlightData(batch: $0))
             }
         }
-        while let (batch, place) = try scan.nextStored() {
-            guard let place, let directory = database.tableDirectory else {
-                try await writer.write(FlightData(batch: batch))
-                continue
-            }
-            // The state keeps the file where it is.
-            let rows = SQLStoredRows(
-                path: "\(directory)/\(place.file)", batch: place.batch, row: place.row,
-                rowCount: batch.rowCount, columns: place.columns)
+        var pending: SQLStoredRows?
+        // The first rows go out at once, for a query that needs few.
+        var stretchCountMax: Int = 1
+        func flush() async throws {
+            guard let rows = pending.take() else { return }
+            stretchCountMax = min(stretchCountMax * 2, Self.stretchCountMax)
             try await writer.write(FlightData(appMetadata: try ByteBuffer(json: rows)))
         }
+        while let next = try scan.nextStored() {
+            switch next {
+            case .batch(let batch):
+                try await flush()
+                try await writer.write(FlightData(batch: batch))
+            case .stored(let place):
+                // The state keeps the file where it is.
+                let path: String = "\(database.tableDirectory ?? ".")/\(place.file)"
+                if pending?.path != path {
+                    try await flush()
+                    pending = SQLStoredRows(path: path, columns: place.columns)
+                }
+                pending?.stretches.append(
+                    .init(batch: place.batch, rows: place.row..<place.row + place.rowCount))
+                if pending?.stretches.count == stretchCountMax { try await flush() }
+            }
+        }
+        try await flush()
     }
+
+    /// A message costs more than DuckDB needs for a batch of numbers, so one message names several.
+    private static let stretchCountMax: Int = 16
 
     /// Narrows a scan to DuckDB's columns and condition, and calls `body` with it; again without the condition if that is refused.
     private static func begin<Result>(

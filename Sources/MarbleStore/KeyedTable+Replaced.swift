@@ -118,7 +118,10 @@ extension KeyedTable {
             schema: blank.schema, rowCountMax: blank.rowCount,
             byteCountMax: Self.replacedByteCountMax)
         let blankSource: Int = try gather.addSource(blank)
-        var chunkSources: [UInt32: Int] = [:]
+        var found: ArraySlice<ScanStep> = origins.prefix(blank.rowCount).compactMap {
+            if case .table(let place) = $0 { place.step } else { nil }
+        }[...]
+        var steps: ArraySlice<ScanStep> = []
         var batchSources: [Int: Int] = [:]
         var existed: [Bool] = []
         for origin in origins {
@@ -128,11 +131,15 @@ extension KeyedTable {
                 let source: Int = try batchSources[batch] ?? gather.addSource(batches[batch])
                 batchSources[batch] = source
                 gather.append(source: source, row: row)
-            case .table(let place):
-                let source: Int =
-                    try chunkSources[place.chunk] ?? gather.addSource(rows(ofChunk: place.chunk))
-                chunkSources[place.chunk] = source
-                gather.append(source: source, row: Int(place.row))
+            case .table:
+                if steps.isEmpty {
+                    steps = try gather.addSources(
+                        for: &found, columns: Array(blank.columns.indices),
+                        byteCountMax: Self.replacedByteCountMax,
+                        noting: configuration.files?.directory.lookups, rows(ofChunk:))
+                }
+                let step: ScanStep = steps.removeFirst()
+                gather.append(source: step.chunk, rows: step.rows)
             }
             if case .none = origin { existed.append(false) } else { existed.append(true) }
             if gather.isFull { break }
@@ -140,11 +147,10 @@ extension KeyedTable {
         return (try gather.finish(), existed)
     }
 
-    private func rows(ofChunk place: UInt32) throws(StoreError) -> ArrowRecordBatch {
-        guard let rows = content.withLock({ $0.chunks[Int(place)]?.rows }) else {
+    private func rows(ofChunk place: Int) -> ChunkRows {
+        guard let rows = content.withLock({ $0.chunks[place]?.rows }) else {
             preconditionFailure("a live row is in chunk \(place), which is gone")
         }
-        try rows.check(columns: nil, oncePerRound: true)
-        return rows.batch
+        return rows
     }
 }

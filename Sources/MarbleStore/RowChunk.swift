@@ -161,10 +161,13 @@ final class ChunkRows: Sendable {
         if case .file(let stored) = source { stored } else { nil }
     }
 
-    /// The rows. Those of a file may be read only after `check(columns:oncePerRound:)`.
+    /// The rows of a chunk in memory. Those of a file are read through `checked(columns:oncePerRound:)`.
     var batch: ArrowRecordBatch {
-        guard let columnMap else { return storedBatch }
-        do throws(ArrowError) { return try columnMap.columns.viewed(storedBatch) } catch {
+        guard case .memory(let batch) = source else {
+            preconditionFailure("rows of a file are read without a check")
+        }
+        guard let columnMap else { return batch }
+        do throws(ArrowError) { return try columnMap.columns.viewed(batch) } catch {
             preconditionFailure("\(rowCount) rows can't be mapped to the table's columns: \(error)")
         }
     }
@@ -183,36 +186,42 @@ final class ChunkRows: Sendable {
         return positions.count == columns.count ? positions : nil
     }
 
-    private var storedBatch: ArrowRecordBatch {
-        switch source {
-        case .memory(let batch): batch
-        case .file(let stored): stored.batch
-        }
-    }
-
-    /// Throws `damaged` if a column lies in a file and isn't as it was written.
+    /// Returns the rows, of which the given columns may be read. Throws `damaged` if one of those is in a file and isn't as it was
+    /// written.
     ///
     /// - Parameters:
     ///   - columns: positions in the schema; nil for all.
     ///   - oncePerRound: leaves out what was checked a moment ago, for single rows.
-    func check(columns: [Int]?, oncePerRound: Bool = false) throws(StoreError) {
-        guard let version = columnMap?.columns else {
-            try stored?.check(columns: columns, oncePerRound: oncePerRound)
-            return
+    func checked(columns: [Int]?, oncePerRound: Bool = false) throws(StoreError) -> CheckedRows {
+        let version: ColumnVersion? = columnMap?.columns
+        let rows: CheckedRows
+        switch source {
+        case .memory(let batch): rows = .plain(batch)
+        case .file(let stored):
+            let positions: [Int]? = version.map {
+                (columns ?? Array($0.sources.indices)).compactMap($0.storedPosition(of:))
+            }
+            rows = try stored.check(columns: positions ?? columns, oncePerRound: oncePerRound)
         }
-        try stored?.check(
-            columns: (columns ?? Array(version.sources.indices))
-                .compactMap(version.storedPosition(of:)), oncePerRound: oncePerRound)
-        do throws(ArrowError) { _ = try version.viewed(storedBatch) } catch {
+        do throws(ArrowError) { return try version?.viewed(rows) ?? rows } catch {
             throw StoreError(.gather, "rows can't be mapped to the table's columns", cause: error)
         }
+    }
+
+    /// Throws `damaged` if a column is in a file and isn't as it was written.
+    func check(columns: [Int]?) throws(StoreError) { _ = try checked(columns: columns) }
+
+    /// Checks and decodes columns, as `CheckedRows.read` does.
+    ///
+    /// - Parameter rows: nil for all.
+    func read(columns: [Int]?, rows: Range<Int>? = nil) throws(StoreError) -> ArrowRecordBatch {
+        try checked(columns: columns).read(columns, rows: rows ?? 0..<rowCount)
     }
 
     /// The keys, read anew for rows of a file.
     func readKeys() throws(StoreError) -> ChunkKeys {
         if let keys { return keys }
-        try check(columns: keyColumns)
-        return ChunkKeys(of: batch, columns: keyColumns)
+        return ChunkKeys(of: try read(columns: keyColumns), columns: keyColumns)
     }
 
     /// The keys of some rows.
@@ -222,12 +231,9 @@ final class ChunkRows: Sendable {
             for row in rows { builder.append(keys, row: row) }
             return builder.finish()
         }
-        try check(columns: keyColumns, oncePerRound: true)
-        let batch = batch
+        let checked: CheckedRows = try checked(columns: keyColumns, oncePerRound: true)
         for row in rows {
-            for column in keyColumns {
-                batch.columns[column].appendKeyBytes(row, to: &builder.bytes)
-            }
+            try checked.appendKey(of: row, columns: keyColumns, to: &builder.bytes)
             builder.endKey()
         }
         return builder.finish()
@@ -280,25 +286,6 @@ final class ChunkRows: Sendable {
         let made = KeyFilter(ArrowBuffer(builder.bytes))
         filter.withLock { $0 = made }
         return made
-    }
-
-    /// The row with a key among rows in the order of their keys.
-    func findKey(_ key: UnsafeRawBufferPointer, in rows: Range<Int>) -> Int? {
-        let batch = batch
-        if keyColumns.count == 1 { return batch.columns[keyColumns[0]].findKey(key, in: rows) }
-        var low = rows.lowerBound
-        var high = rows.upperBound
-        var found: [UInt8] = []
-        found.reserveCapacity(key.count + 16)
-        while low < high {
-            let middle = (low + high) / 2
-            found.removeAll(keepingCapacity: true)
-            for column in keyColumns { batch.columns[column].appendKeyBytes(middle, to: &found) }
-            let order = found.withUnsafeBytes { ChunkKeys.compare($0, key) }
-            if order == 0 { return middle }
-            if order < 0 { low = middle + 1 } else { high = middle }
-        }
-        return nil
     }
 }
 

@@ -44,8 +44,7 @@ package struct RowExpiry: Sendable, Equatable {
                 return left
             }
         }
-        try chunk.rows.check(columns: [column])
-        let values: ArrowArray = chunk.rows.batch.columns[column]
+        let values: ArrowArray = try chunk.rows.read(columns: [column]).columns[column]
         left.keep(
             type == .uint64
                 ? Self.survivors(in: values, from: UInt64(cutoff))

@@ -88,16 +88,19 @@ package struct RowMerge: Sendable {
             }
             var gather = ArrowGather(
                 schema: schema.select(omitted), byteCountMax: Self.batchByteCountMax)
-            // By the chunks' places; nil stands for the row of nulls.
-            var sources: [UInt32?: Int] = [:]
+            // A row of nulls is the first source if a key is new.
+            if places.contains(where: { $0 == nil }) { _ = try gather.addSource(nulls()) }
+            var found: ArraySlice<ScanStep> = places.compactMap { $0?.step }[...]
+            var steps: ArraySlice<ScanStep> = []
             var result: [ArrowRecordBatch] = []
             for (row, place) in places.enumerated() {
-                let source: Int =
-                    try sources[place?.chunk]
-                    ?? gather.addSource(
-                        values(of: place.flatMap { capture.chunks[Int($0.chunk)]?.rows }, lookups))
-                sources[place?.chunk] = source
-                gather.append(source: source, row: Int(place?.row ?? 0))
+                if place != nil, steps.isEmpty {
+                    steps = try gather.addSources(
+                        for: &found, columns: omitted, byteCountMax: Self.batchByteCountMax,
+                        noting: lookups, capture.rows(at:))
+                }
+                let step: ScanStep? = place == nil ? nil : steps.removeFirst()
+                gather.append(source: step?.chunk ?? 0, rows: step?.rows ?? 0..<1)
                 guard gather.isFull || row + 1 == places.count else { continue }
                 let added: ArrowRecordBatch = try gather.finish()
                 byteCountMax -= added.byteCount
@@ -116,21 +119,16 @@ package struct RowMerge: Sendable {
     private static let tooLarge = StoreError(
         .rowsTooLarge, "the rows that the batch merges into are too large for one write")
 
-    /// The omitted columns of a chunk, or one row of nulls.
-    private func values(of rows: ChunkRows?, _ lookups: KeyLookups?) throws -> ArrowRecordBatch {
-        guard let rows else {
-            var byteCountMax: Int = .max
-            let columns: ArrowSchema = schema.select(omitted)
-            return try ArrowRecordBatch(
-                schema: columns,
-                columns: columns.fields.map {
-                    try ArrowConversion.nulls(
-                        1, of: $0.type, name: $0.name, byteCountMax: &byteCountMax)
-                })
-        }
-        try rows.check(columns: omitted, oncePerRound: true)
-        if rows.stored != nil { lookups?.note(values: omitted, of: rows) }
-        return rows.batch.select(omitted)
+    /// One row in which the omitted columns are null.
+    private func nulls() throws -> ArrowRecordBatch {
+        var byteCountMax: Int = .max
+        let columns: ArrowSchema = schema.select(omitted)
+        return try ArrowRecordBatch(
+            schema: columns,
+            columns: columns.fields.map {
+                try ArrowConversion.nulls(
+                    1, of: $0.type, name: $0.name, byteCountMax: &byteCountMax)
+            })
     }
 
     private func whole(_ rows: ArrowRecordBatch, _ added: ArrowRecordBatch) throws(ArrowError)

@@ -104,22 +104,12 @@ extension ChunkRows {
             if prefixes.lowerBound > prefix { return 0 }
             if prefixes.upperBound < prefix { return rowCount }
         }
-        try check(columns: keyColumns)
-        let batch = batch
-        var low = 0
-        var high = rowCount
-        var found: [UInt8] = []
-        while low < high {
-            let middle = (low + high) / 2
-            found.removeAll(keepingCapacity: true)
-            for column in keyColumns { batch.columns[column].appendKeyBytes(middle, to: &found) }
-            if found.withUnsafeBytes({ $0.precedes(key) }) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
+        let checked: CheckedRows = try checked(columns: keyColumns)
+        return try key.withUnsafeBufferPointer { (key) throws(StoreError) in
+            try checked.firstRow(
+                from: UnsafeRawBufferPointer(key), columns: keyColumns, in: 0..<rowCount
+            ).row
         }
-        return low
     }
 }
 

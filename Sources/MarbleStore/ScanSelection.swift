@@ -98,23 +98,13 @@ struct ScanSelection {
     private mutating func look(
         at row: Int, of chunk: RowChunk, _ condition: RowCondition, _ columns: [Int]?
     ) throws(StoreError) -> RowChunk? {
-        try chunk.rows.check(columns: columns.map { $0 + condition.columns }, oncePerRound: true)
-        let batch = chunk.rows.batch.slice(offset: row, length: 1)
+        let read: [Int]? = columns.map { $0 + condition.columns }
+        let batch = try chunk.rows.checked(columns: read, oncePerRound: true)
+            .read(read, rows: row..<row + 1)
         extent.rowCount += 1
         extent.batchCount += 1
         extent.byteCount += batch.byteCount
         guard condition.select(in: batch).count > 0 else { return nil }
         return RowChunk(ChunkRows(batch: batch, keys: nil), level: .small)
-    }
-}
-
-extension RowChunk {
-    /// The chunk with only those live rows that match.
-    func selecting(_ condition: RowCondition?) throws(StoreError) -> RowChunk {
-        guard let condition, liveCount > 0 else { return self }
-        try rows.check(columns: condition.columns)
-        var kept = self
-        kept.keep(condition.select(in: rows.batch).words)
-        return kept
     }
 }

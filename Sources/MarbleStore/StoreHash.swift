@@ -35,8 +35,7 @@ extension TableCapture {
         var sum: UInt64 = 0
         for chunk in chunks {
             // Without damaged rows the hash is another one, as it should be.
-            guard let chunk, (try? chunk.rows.check(columns: nil)) != nil else { continue }
-            let batch = chunk.rows.batch
+            guard let chunk, let batch = try? chunk.rows.read(columns: nil) else { continue }
             chunk.forEachLiveRun { rows in
                 for row in rows {
                     let hash = Self.rowHash(batch, row)

@@ -8,13 +8,22 @@ package struct StoredPlace: Sendable, Equatable {
     /// The number of the batch in the file, and of its first row in that.
     package var batch: Int
     package var row: Int
+    package var rowCount: Int
     /// The positions of the scan's columns in the file, where they may have other names.
     package var columns: [Int]
 }
 
+/// The next rows of a scan, for a reader that can map table files itself.
+package enum ScannedRows: Sendable {
+    case batch(ArrowRecordBatch)
+    /// The checksums have been compared, but nothing has been decoded.
+    case stored(StoredPlace)
+}
+
 /// Hands a capture's rows out in batches, in the order asked for, skipping and limiting as asked for.
 ///
-/// Whole stretches of rows that lie as they are wanted go out without a copy; others are gathered.
+/// Whole stretches of rows that lie as they are wanted go out without a copy, unless they are encoded; others are
+/// gathered.
 package struct StoreScan {
     let limit: ScanBatchLimit
     let columns: [Int]?
@@ -22,7 +31,7 @@ package struct StoreScan {
     private var skipCount: Int
     private var leftCount: Int
     private var gather: ArrowGather
-    /// The number of each chunk among the gatherer's sources; negative for those that it hasn't had rows of since the last
+    /// The number of each plain chunk among the gatherer's sources; negative for those that it hasn't had rows of since the last
     /// batch was made.
     private var sources: [Int32]
     private var steps: StoreScanSteps
@@ -30,9 +39,14 @@ package struct StoreScan {
     private var dueSteps: [ScanStep] = []
     private var dueStep = 0
     /// The chunks whose wanted columns are known to be as they were written.
-    private var isChecked: [Bool]
+    private var checked: [CheckedRows?]
+    /// The size of a row if all wanted columns have a fixed width.
+    private let fixedRowByteCount: Int?
+    /// Short steps of encoded chunks that were decoded together, and aren't gathered yet: those from `decodedStep` on.
+    private var decoded: ScatteredRows?
+    private var decodedStep = 0
     /// Batches that are ready to go.
-    private var ready: [(rows: ArrowRecordBatch, place: StoredPlace?)] = []
+    private var ready: [ScannedRows] = []
     private var readyPosition = 0
     /// What has to be looked at to find all rows that match, and what is skipped.
     package let extent: ScanExtent
@@ -69,8 +83,12 @@ package struct StoreScan {
         leftCount = rowCountMax ?? .max
         // Full a little earlier: else the last rows would mostly take a batch past the limit, and it be cut in two.
         gather = ArrowGather(
-            schema: schema, columns: columns, rowCountMax: limit.rowCount - limit.rowCount / 16,
+            schema: columns.map { schema.select($0) } ?? schema,
+            rowCountMax: limit.rowCount - limit.rowCount / 16,
             byteCountMax: limit.byteCount - limit.byteCount / 16)
+        fixedRowByteCount = gather.schema.fields.reduce(0) { (sum: Int?, field) in
+            sum.flatMap { sum in field.type.byteWidth.map { sum + $0 } }
+        }
         let capture =
             condition.flatMap { capture.shards?.capture(matching: $0, keyColumns: keyColumns) }
             ?? capture
@@ -94,26 +112,36 @@ package struct StoreScan {
                     condition: selection.condition))
         }
         sources = [Int32](repeating: -1, count: steps.chunkCount)
-        isChecked = [Bool](repeating: false, count: steps.chunkCount)
+        checked = [CheckedRows?](repeating: nil, count: steps.chunkCount)
     }
 
     /// The next rows, at least one; nil at the end.
     package mutating func next() throws(StoreError) -> ArrowRecordBatch? {
-        try nextStored()?.rows
+        guard case .batch(let batch) = try next(placing: false) else { return nil }
+        return batch
     }
 
-    /// The same, with the place where they lie in a file; nil for rows that were gathered, or lie in memory.
-    package mutating func nextStored() throws(StoreError) -> (
-        rows: ArrowRecordBatch, place: StoredPlace?
-    )? {
+    /// The same, but long stretches of a file are returned as their place. A scan uses only one of the two methods.
+    package mutating func nextStored() throws(StoreError) -> ScannedRows? {
+        try next(placing: true)
+    }
+
+    private mutating func next(placing: Bool) throws(StoreError) -> ScannedRows? {
         while true {
             if readyPosition < ready.count {
                 readyPosition += 1
-                rowsReturned += ready[readyPosition - 1].rows.rowCount
+                switch ready[readyPosition - 1] {
+                case .batch(let batch): rowsReturned += batch.rowCount
+                case .stored(let place): rowsReturned += place.rowCount
+                }
                 return ready[readyPosition - 1]
             }
             ready.removeAll(keepingCapacity: true)
             readyPosition = 0
+            if decoded != nil {
+                try gatherDecoded()
+                continue
+            }
             if leftCount > 0, dueStep == dueSteps.count {
                 dueSteps.removeAll(keepingCapacity: true)
                 dueStep = 0
@@ -124,20 +152,23 @@ package struct StoreScan {
                 if ready.isEmpty { return nil }
                 continue
             }
-            while dueStep < dueSteps.count, ready.isEmpty, leftCount > 0 {
+            while dueStep < dueSteps.count, ready.isEmpty, decoded == nil, leftCount > 0 {
                 if skipCount == 0, try appendShortSteps() { continue }
                 let step = dueSteps[dueStep]
                 dueStep += 1
-                if !isChecked[step.chunk], skipCount < step.count {
-                    try steps.chunk(step.chunk).rows.check(columns: columns)
-                    isChecked[step.chunk] = true
-                }
-                try take(step)
+                try take(step, placing: placing)
             }
         }
     }
 
-    private mutating func take(_ step: ScanStep) throws(StoreError) {
+    private mutating func check(_ chunk: Int) throws(StoreError) -> CheckedRows {
+        if let known = checked[chunk] { return known }
+        let rows: CheckedRows = try steps.chunk(chunk).rows.checked(columns: columns)
+        checked[chunk] = rows
+        return rows
+    }
+
+    private mutating func take(_ step: ScanStep, placing: Bool) throws(StoreError) {
         var rows = step.rows
         if skipCount > 0 {
             let skipped = min(skipCount, rows.count)
@@ -147,35 +178,98 @@ package struct StoreScan {
         if rows.count > leftCount { rows = rows.lowerBound..<rows.lowerBound + leftCount }
         guard !rows.isEmpty else { return }
         leftCount -= rows.count
+        let chunk: ChunkRows = steps.chunk(step.chunk).rows
+        let checked: CheckedRows = try check(step.chunk)
         if rows.count >= Self.stretchCandidateRowCount {
-            let chunk = steps.chunk(step.chunk)
-            var stretch = chunk.rows.batch.slice(offset: rows.lowerBound, length: rows.count)
-            if let columns { stretch = stretch.select(columns) }
-            let byteCount = stretch.byteCount
-            if rows.count >= Self.stretchRowCount || byteCount >= Self.stretchByteCount {
+            let byteCount: Int =
+                if case .plain = checked {
+                    try checked.select(columns, rows: rows).byteCount
+                } else { rows.count * rowByteCount(of: chunk) }
+            if Self.isStretch(rowCount: rows.count, byteCount: byteCount) {
                 try finishGather()
-                emit(
-                    stretch, byteCount: byteCount,
-                    at: place(of: rows.lowerBound, in: chunk.rows))
-                return
+                if placing, let place = place(of: rows, in: chunk) {
+                    return ready.append(.stored(place))
+                }
+                return emit(try checked.select(columns, rows: rows))
             }
         }
         // As of a row that was found by its key.
-        if steps.chunkCount == 1, rows.count == steps.chunk(0).rows.rowCount {
-            let batch = steps.chunk(0).rows.batch
-            let wanted = columns.map { batch.select($0) } ?? batch
-            emit(wanted, byteCount: wanted.byteCount, at: nil)
-            return
+        if steps.chunkCount == 1, rows.count == chunk.rowCount {
+            return emit(try checked.select(columns, rows: rows))
         }
-        try append(rows, of: step.chunk)
+        guard case .plain(let batch) = checked else {
+            return try decodeShortSteps(from: ScanStep(chunk: step.chunk, rows: rows))
+        }
+        try append(rows, of: step.chunk, batch)
     }
 
-    private func place(of row: Int, in rows: ChunkRows) -> StoredPlace? {
+    private static func isStretch(rowCount: Int, byteCount: Int) -> Bool {
+        rowCount >= stretchCandidateRowCount
+            && (rowCount >= stretchRowCount || byteCount >= stretchByteCount)
+    }
+
+    /// Estimates the size of a row without decoding it.
+    private func rowByteCount(of rows: ChunkRows) -> Int {
+        fixedRowByteCount ?? rows.byteCount / rows.rowCount
+    }
+
+    private func place(of range: Range<Int>, in rows: ChunkRows) -> StoredPlace? {
         guard let stored = rows.stored,
             let positions = rows.storedPositions(of: columns ?? Array(gather.schema.fields.indices))
         else { return nil }
         return StoredPlace(
-            file: stored.file.name, batch: stored.number, row: row, columns: positions)
+            file: stored.file.name, batch: stored.number, row: range.lowerBound,
+            rowCount: range.count, columns: positions)
+    }
+
+    /// Decodes a short step together with the short ones that follow it, up to about one batch. Decoding whole chunks instead would
+    /// take memory for each of the files that a scan merges.
+    private mutating func decodeShortSteps(from first: ScanStep) throws(StoreError) {
+        var short: [ScanStep] = [first]
+        var (rowCount, byteCount): (Int, Int) = (Int(first.count), 0)
+        var rowByteCounts: [Int32: Int] = [:]
+        var last: (chunk: Int32, rowByteCount: Int) = (-1, 0)
+        while dueStep < dueSteps.count, rowCount < limit.rowCount, byteCount < limit.byteCount {
+            let step: ScanStep = dueSteps[dueStep]
+            if step.source != last.chunk {
+                let known: Int? = rowByteCounts[step.source]
+                last = (step.source, known ?? rowByteCount(of: steps.chunk(step.chunk).rows))
+                if known == nil { rowByteCounts[step.source] = last.rowByteCount }
+            }
+            let count = Int(step.count)
+            guard count <= leftCount,
+                !Self.isStretch(rowCount: count, byteCount: count * last.rowByteCount)
+            else { break }
+            short.append(step)
+            dueStep += 1
+            leftCount -= count
+            rowCount += count
+            byteCount += count * last.rowByteCount
+        }
+        let rows = try ScatteredRows(short, columns: columns) { (chunk) throws(StoreError) in
+            try check(chunk)
+        }
+        (decoded, decodedStep) = (rows, 0)
+    }
+
+    /// Gathers decoded steps until a batch is full, or none is left.
+    private mutating func gatherDecoded() throws(StoreError) {
+        guard let rows = decoded else { return }
+        var numbers: [Int32] = []
+        do throws(ArrowError) {
+            for source in rows.sources { numbers.append(Int32(try gather.addSource(source))) }
+        } catch {
+            throw Self.failure(error)
+        }
+        while decodedStep < rows.steps.count, !gather.isFull {
+            decodedStep +=
+                gather.append(
+                    rows.steps[decodedStep...], numbers: numbers, runRowCountMax: .max,
+                    rowCountMax: .max
+                ).runCount
+        }
+        if decodedStep == rows.steps.count { decoded = nil }
+        if gather.isFull { try finishGather() }
     }
 
     /// Gathers the next steps as far as they are short, and of chunks that it had rows of already.
@@ -195,11 +289,13 @@ package struct StoreScan {
         return appended.runCount > 0
     }
 
-    private mutating func append(_ rows: Range<Int>, of chunk: Int) throws(StoreError) {
+    private mutating func append(_ rows: Range<Int>, of chunk: Int, _ batch: ArrowRecordBatch)
+        throws(StoreError)
+    {
         var source = Int(sources[chunk])
         if source < 0 {
             do throws(ArrowError) {
-                source = try gather.addSource(steps.chunk(chunk).rows.batch)
+                source = try gather.addSource(columns.map { batch.select($0) } ?? batch)
             } catch {
                 throw Self.failure(error)
             }
@@ -214,20 +310,13 @@ package struct StoreScan {
     }
 
     /// Queues a stretch of rows, cut so that no part is beyond the limits.
-    private mutating func emit(
-        _ stretch: ArrowRecordBatch, byteCount: Int, at place: StoredPlace?
-    ) {
-        let isSmallEnough = byteCount <= limit.byteCount && stretch.rowCount <= limit.rowCount
-        if isSmallEnough || stretch.rowCount == 1 {
-            ready.append((stretch, place))
-            return
-        }
+    private mutating func emit(_ stretch: ArrowRecordBatch) {
+        let isSmallEnough =
+            stretch.rowCount <= limit.rowCount && stretch.byteCount <= limit.byteCount
+        if isSmallEnough || stretch.rowCount == 1 { return ready.append(.batch(stretch)) }
         let half = stretch.rowCount / 2
         for rows in [0..<half, half..<stretch.rowCount] {
-            let part = stretch.slice(offset: rows.lowerBound, length: rows.count)
-            var place = place
-            place?.row += rows.lowerBound
-            emit(part, byteCount: part.byteCount, at: place)
+            emit(stretch.slice(offset: rows.lowerBound, length: rows.count))
         }
     }
 
@@ -239,7 +328,7 @@ package struct StoreScan {
             throw nameDamage(behind: error)
         }
         // The last row may have taken it past the limit.
-        emit(batch, byteCount: batch.byteCount, at: nil)
+        emit(batch)
         gather.removeSources()
         for index in sources.indices { sources[index] = -1 }
     }
@@ -366,11 +455,14 @@ struct StoredScanSteps {
             let chunk = nextChunk
             nextChunk += 1
             rowsScanned += chunks[chunk].liveCount
-            let selected = try chunks[chunk].selecting(condition)
-            let isWhole =
-                isLoose && chunks[chunk].rows.stored != nil
-                && selected.liveCount > chunks[chunk].liveCount / 8
-            if !isWhole { chunks[chunk] = selected }
+            if let condition, isLoose ? try !chunks[chunk].hasFrequentMatches(of: condition) : true
+            {
+                let selected = try chunks[chunk].selecting(condition)
+                let isWhole =
+                    isLoose && chunks[chunk].rows.stored != nil
+                    && selected.liveCount > chunks[chunk].liveCount / 8
+                if !isWhole { chunks[chunk] = selected }
+            }
             chunks[chunk].forEachLiveRun { steps.append(ScanStep(chunk: chunk, rows: $0)) }
         }
     }

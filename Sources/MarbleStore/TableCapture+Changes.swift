@@ -55,23 +55,26 @@ extension TableCapture {
         }
         let places = try places(of: ChunkKeys(of: keys, columns: Array(keys.columns.indices)))
         let found = places.indices.filter { places[$0] != nil }
+        let scattered = try ScatteredRows(places.compactMap { $0?.step }, columns: nil) {
+            (chunk) throws(StoreError) in
+            try rows(at: chunk).checked(columns: nil, oncePerRound: true)
+        }
         var gather = ArrowGather(schema: schema)
-        var sources: [UInt32: Int] = [:]
-        do {
-            for case .some(let place) in places {
-                guard let rows = chunks[Int(place.chunk)]?.rows else { continue }
-                let known = sources[place.chunk]
-                if known == nil { try rows.check(columns: nil, oncePerRound: true) }
-                let source = try known ?? gather.addSource(rows.batch)
-                sources[place.chunk] = source
-                gather.append(source: source, row: Int(place.row))
-            }
+        do throws(ArrowError) {
+            for source in scattered.sources { _ = try gather.addSource(source) }
+            for step in scattered.steps { gather.append(source: step.chunk, rows: step.rows) }
             return (try gather.finish(), found)
-        } catch let error as StoreError {
-            throw error
         } catch {
             throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
         }
+    }
+
+    /// The rows of the chunk in which a key was found.
+    func rows(at chunk: Int) -> ChunkRows {
+        guard let rows = chunks[chunk]?.rows else {
+            preconditionFailure("a key was found in the empty place \(chunk)")
+        }
+        return rows
     }
 
     /// The rows of a batch whose keys no row has; nil if there are none.
@@ -156,6 +159,10 @@ extension TableCapture {
     }
 }
 
+extension KeyedTable.Place {
+    var step: ScanStep { ScanStep(source: Int32(chunk), start: Int32(row), count: 1) }
+}
+
 extension ScanExtent {
     /// Counts a file in which some keys were looked for.
     fileprivate mutating func note(_ file: TableFile, _ found: [FoundKey]) {
@@ -168,11 +175,11 @@ extension RowChunk {
     /// The rows that live, as one batch; nil if none does.
     fileprivate func liveRows() throws(StoreError) -> ArrowRecordBatch? {
         guard liveCount > 0 else { return nil }
-        try rows.check(columns: nil)
-        guard liveCount < rowCount else { return rows.batch }
+        let batch: ArrowRecordBatch = try rows.read(columns: nil)
+        guard liveCount < rowCount else { return batch }
         var live: [Int] = []
         forEachLiveRun { live += $0 }
-        do throws(ArrowError) { return try rows.batch.take(rows: live) } catch {
+        do throws(ArrowError) { return try batch.take(rows: live) } catch {
             throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
         }
     }

@@ -27,6 +27,7 @@ NOT_APPLICABLE = {
         "test_partitions_operations.py",
         "test_partitions_sql.py",
     ],
+    "expects each table to have a single file": ["test_compressed_files.py"],
     "runs servers that have no partitioned tables": ["test_mixed_versions.py", "test_peers.py"],
     "simulates a member of the first release, which a cluster with shards can't have": [
         "test_streams.py::test_members_of_the_first_release_get_nothing_that_they_cannot_read",

@@ -52,8 +52,7 @@ import Testing
     }
 
     private func read(_ file: TableFile) throws -> [UInt8] {
-        try file.chunks[0].check(columns: nil)
-        return try sent(file.chunks[0].batch)
+        try sent(file.chunks[0].read(columns: nil))
     }
 
     @Test func `no flipped bit changes what is read, and a mended file is read again`() throws {

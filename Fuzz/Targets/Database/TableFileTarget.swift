@@ -5,10 +5,12 @@ import MarbleEnvironment
 
 /// A table's file, as it comes from another node or a backup: an Arrow IPC file's byte count in two bytes, that file,
 /// and an index for it. The checksums are made to fit. The first column is the key, where it can be one.
+/// After a byte count of zero, the input goes to `EncodedFileTarget`.
 enum TableFileTarget {
     static func run(_ bytes: UnsafeRawBufferPointer) -> FuzzTarget.Outcome {
         var input = FuzzInput(bytes)
         let rows = ArrowBuffer(copying: input.take(Int(input.number(UInt16.self))))
+        if rows.isEmpty { return EncodedFileTarget.run(input.takeRest()) }
         do {
             let reader = try ArrowFileReader(rows, uncompressedByteCountMax: 1 << 24)
             guard reader.batchCount <= 8 else { return .refused }

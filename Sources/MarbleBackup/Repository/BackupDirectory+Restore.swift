@@ -1,6 +1,7 @@
 import MarbleDB
 package import MarbleEnvironment
 import MarbleReplication
+import MarbleStore
 
 extension BackupDirectory {
     private static let lockName = "LOCK"
@@ -87,7 +88,7 @@ extension BackupDirectory {
         do {
             let input = try store.open(path)
             defer { input.close() }
-            guard try input.byteCount() == file.byteCount else {
+            guard try input.byteCount() == file.byteCount || source == Self.tablesName else {
                 throw damaged(path, "is corrupt", backup)
             }
             found = try Self.checksum(of: input) { part, offset in
@@ -97,7 +98,12 @@ extension BackupDirectory {
         } catch let error as FileSystemError where error.code == .notFound {
             throw damaged(path, "is missing", backup)
         }
-        guard found == (file.byteCount, file.checksum) else {
+        if found == (file.byteCount, file.checksum) { return }
+        // A later backup may have replaced a damaged table file with a copy that another replica encoded differently.
+        guard found.byteCount != file.byteCount,
+            (try? TableDirectory.verify(output.map(), name: file.name, byteCount: file.byteCount))
+                != nil
+        else {
             throw damaged(path, "is corrupt", backup)
         }
     }

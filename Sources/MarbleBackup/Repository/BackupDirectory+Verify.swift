@@ -69,6 +69,8 @@ extension BackupDirectory {
                 for file in table.files {
                     let path = Self.path(ofTableFile: file.name)
                     files[path, default: (file, [], [])].tables.insert(table.name)
+                    // The latest manifest describes the present copy, if the file was ever replaced.
+                    files[path]?.file = file
                     files[path]?.backups.append(backup.name)
                 }
             }
@@ -149,11 +151,18 @@ extension BackupDirectory {
     ) throws -> String? {
         let received = ReceivedTableFile(RaftStateFile(name: file.name, byteCount: file.byteCount))
         do {
+            var copy: FileMapping?
             let reason = try flaw(of: file, at: path) { part, _ in
                 try received.append(part)
                 progress(part.count)
+            } isOtherCopy: { stored in
+                _ = try Self.checksum(of: stored) { part, _ in try received.append(part) }
+                copy = try? received.checkedBytes()
+                return copy != nil
             }
-            if reason == nil { outlines[file.name] = TableFileOutline(try received.checkedBytes()) }
+            if reason == nil {
+                outlines[file.name] = TableFileOutline(try copy ?? received.checkedBytes())
+            }
             return reason
         } catch let error as StoreError where error.code == .damaged {
             return Self.corrupt
@@ -162,17 +171,22 @@ extension BackupDirectory {
 
     /// Why a file is unusable; `nil` if it is intact.
     ///
-    /// - Parameter take: receives each part of the file with its offset.
+    /// - Parameters:
+    ///   - take: receives each part of the file with its offset.
+    ///   - isOtherCopy: whether a file of another size is an intact copy that a replica encoded differently. A later backup may
+    ///     have stored it in place of a damaged one.
     private func flaw(
         of file: BackupManifest.File, at path: String,
-        _ take: (UnsafeRawBufferPointer, UInt64) throws -> Void
+        _ take: (UnsafeRawBufferPointer, UInt64) throws -> Void,
+        isOtherCopy: (any File) throws -> Bool = { _ in false }
     ) throws -> String? {
         do {
             let stored = try store.open(path)
             defer { stored.close() }
             let byteCount = try stored.byteCount()
             guard byteCount == file.byteCount else {
-                return "has \(byteCount) bytes instead of \(file.byteCount)"
+                return try isOtherCopy(stored)
+                    ? nil : "has \(byteCount) bytes instead of \(file.byteCount)"
             }
             let found = try Self.checksum(of: stored, take)
             return found == (byteCount, file.checksum) ? nil : Self.corrupt

@@ -95,12 +95,13 @@ package final class BackupWriter: @unchecked Sendable {
         return missing
     }
 
-    /// Whether a file can be reused. It is read only if no backup has recorded its checksum.
+    /// Whether a file can be reused. It is read only if no backup has recorded its checksum. Its size may differ from
+    /// the node's copy, if it came from a replica that encoded it differently.
     private func isHere(_ file: RaftStateFile) throws -> Bool {
-        guard present[file.name] == file.byteCount,
+        guard let byteCount = present[file.name],
             present[BackupDirectory.damagedName(of: file.name)] == nil
         else { return false }
-        if known[file.name]?.byteCount == file.byteCount { return true }
+        if known[file.name]?.byteCount == byteCount { return true }
         let stored = try store.open(BackupDirectory.path(ofTableFile: file.name))
         defer { stored.close() }
         do {
@@ -117,7 +118,8 @@ package final class BackupWriter: @unchecked Sendable {
 
     private func learn(_ file: RaftStateFile, _ mapping: FileMapping) {
         known[file.name] = BackupManifest.File(
-            name: file.name, byteCount: file.byteCount, checksum: CRC32C.checksum(mapping.bytes))
+            name: file.name, byteCount: UInt64(mapping.bytes.count),
+            checksum: CRC32C.checksum(mapping.bytes))
     }
 
     /// Checks and writes a completely received file. Throws `damaged` if it is corrupt.
@@ -129,7 +131,7 @@ package final class BackupWriter: @unchecked Sendable {
         try writer.append(mapping.bytes)
         try writer.finish()
         learn(file, mapping)
-        newByteCount += file.byteCount
+        newByteCount += UInt64(mapping.bytes.count)
         written += known[file.name].map { [$0] } ?? []
         if written.count.isMultiple(of: Self.notedFileCount) {
             try store.write(

@@ -13,6 +13,8 @@ package final class ReceivedTableFile: @unchecked Sendable {
 
     /// Most files fit into this much (`docs/formats/table-file.md`). Untouched pages use no memory.
     private static let firstByteCount = 68 << 20
+    /// The expected size may be that of another replica's copy, which can be far smaller if only that one is encoded.
+    private static let extraByteCountMax: UInt64 = 4 << 30
 
     package init(_ file: RaftStateFile) {
         self.file = file
@@ -25,14 +27,17 @@ package final class ReceivedTableFile: @unchecked Sendable {
         .allocate(byteCount: byteCount, alignment: 64)
     }
 
-    /// Throws `damaged` if the bytes exceed the file's size.
+    /// Throws `damaged` if the bytes exceed what any copy of the file can have.
     package func append(_ bytes: ByteBuffer) throws {
         try bytes.withUnsafeReadableBytes { try append($0) }
     }
 
     func append(_ bytes: UnsafeRawBufferPointer) throws(StoreError) {
         let newByteCount = byteCount + bytes.count
-        guard newByteCount <= file.byteCount else {
+        guard
+            UInt64(newByteCount) - min(UInt64(newByteCount), file.byteCount)
+                <= Self.extraByteCountMax
+        else {
             throw StoreError(
                 .damaged,
                 "the table file \(file.name) is longer than the expected \(file.byteCount) bytes"

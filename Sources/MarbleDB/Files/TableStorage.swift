@@ -9,6 +9,7 @@ package final class TableStorage: Sendable {
     let distribution = Distribution()
     private let baseConfiguration: StoreConfiguration
     private let catalog: SharedCatalog
+    private let features: MemberFeatures
     /// Tables whose rows are being written to files, by write ID.
     private let tablesWithJobs = Mutex<[UInt64: Table]>([:])
     /// Of all tables together.
@@ -16,8 +17,12 @@ package final class TableStorage: Sendable {
     private let storageFailure = Mutex<StoreError?>(nil)
     private let maintenance = Mutex(Maintenance())
 
-    init(_ catalog: SharedCatalog, files: DatabaseFiles?, storeConfiguration: StoreConfiguration) {
+    init(
+        _ catalog: SharedCatalog, files: DatabaseFiles?, storeConfiguration: StoreConfiguration,
+        features: MemberFeatures
+    ) {
         self.catalog = catalog
+        self.features = features
         self.files = files
         baseConfiguration = storeConfiguration
     }
@@ -128,6 +133,11 @@ package final class TableStorage: Sendable {
         guard let files else { return }
         let jobs = table.store.takeJobs()
         if !jobs.isEmpty {
+            let isWanted: Bool = table.options.compression == .auto
+            for job in jobs {
+                // Any member may have to fetch the files.
+                job.compress(if: { [features] in isWanted && features.contains(.streamTables) })
+            }
             files.jobs.run(jobs, of: table.name, id: table.id)
             tablesWithJobs.withLock { $0[table.writeID] = table }
         }

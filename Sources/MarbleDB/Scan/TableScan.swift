@@ -28,18 +28,19 @@ public final class TableScan: Sendable {
     ///
     /// Each call finds and copies up to `scanBatchByteCountMax` bytes of rows. In a scan ordered by
     /// key, the first call also sorts.
-    public func next() throws(DatabaseError) -> ArrowRecordBatch? { try nextStored()?.rows }
-
-    /// The same, with the place where its rows lie in a file of the table; nil if they don't lie together in one.
-    package func nextStored() throws(DatabaseError) -> (
-        rows: ArrowRecordBatch, place: StoredPlace?
-    )? {
-        let result = scan.withLock { scan in
-            Result { () throws(StoreError) in try scan.nextStored() }
+    public func next() throws(DatabaseError) -> ArrowRecordBatch? {
+        do throws(StoreError) {
+            return try scan.withLock { (scan) throws(StoreError) in try scan.next() }
+        } catch {
+            throw DatabaseError(error, table: table)
         }
-        switch result {
-        case .success(let batch): return batch
-        case .failure(let error):
+    }
+
+    /// The same, but long stretches of a table file are returned as their place. A scan uses only one of the two methods.
+    package func nextStored() throws(DatabaseError) -> ScannedRows? {
+        do throws(StoreError) {
+            return try scan.withLock { (scan) throws(StoreError) in try scan.nextStored() }
+        } catch {
             throw DatabaseError(error, table: table)
         }
     }

@@ -3,6 +3,7 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleFlight
+internal import MarbleStore
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
@@ -182,52 +183,42 @@ final class NodeBatches: SQLBatchSource {
     private func read(_ ticket: FlightTicket) async throws(FlightError) {
         // The node has checked what its tables hold.
         var decoder = FlightBatchDecoder(validation: .structure)
-        var files: [String: ArrowFileReader] = [:]
+        var files: [String: TableFileContent] = [:]
         for try await data in try await client.doGet(ticket) {
-            let decoded =
-                readsFiles && data.dataHeader.readableBytes == 0
-                    && data.appMetadata.readableBytes > 0
-                ? try Self.stored(
-                    data.appMetadata.decoded(SQLStoredRows.self), decoder.schema, &files)
-                : try decoder.decode(data).map { SQLBatch(rows: $0) }
-            guard let batch = decoded, batch.rows.rowCount > 0 else { continue }
+            var batches: [SQLBatch] = []
+            if readsFiles, data.dataHeader.readableBytes == 0, data.appMetadata.readableBytes > 0 {
+                batches = try Self.stored(data.appMetadata.decoded(SQLStoredRows.self), &files)
+            } else if let rows = try decoder.decode(data), rows.rowCount > 0 {
+                batches = [.rows(rows)]
+            }
             let isEnough = state.withLockedValue { state in
-                state.batches.append(batch)
+                state.batches.append(contentsOf: batches)
                 return state.batches.count >= Self.aheadCountMax
             }
-            available.signal()
+            for _ in batches { available.signal() }
             if isEnough { await pause() }
             guard state.withLockedValue({ !$0.isComplete }) else { return }
         }
     }
 
-    /// Rows of a table's file, as views of it.
-    private static func stored(
-        _ rows: SQLStoredRows, _ schema: ArrowSchema?, _ files: inout [String: ArrowFileReader]
-    ) throws(FlightError) -> SQLBatch? {
-        do throws(ArrowError) {
-            let file =
-                if let known = files[rows.path] { known } else {
-                    // The node has checked what is in it.
-                    try ArrowFileReader(path: rows.path, validation: .structure)
-                }
-            files[rows.path] = file
-            guard let schema, rows.batch < file.batchCount else {
-                throw ArrowError(.malformed, "batch \(rows.batch) does not exist")
+    /// Maps a table's file, whose checksums the node has compared.
+    private static func stored(_ rows: SQLStoredRows, _ files: inout [String: TableFileContent])
+        throws(FlightError) -> [SQLBatch]
+    {
+        let file: TableFileContent = try SQLBatch.Place.reading(rows.path) {
+            () throws(ArrowError) in
+            if let known = files[rows.path] { return known }
+            let bytes = try ArrowBuffer(mappingFileAt: rows.path)
+            do throws(StoreError) { return try TableFileContent(bytes, name: rows.path) } catch {
+                throw ArrowError(.malformed, "its footer or index is damaged", cause: error)
             }
-            guard rows.columns.allSatisfy(file.schema.fields.indices.contains) else {
-                throw ArrowError(.malformed, "a column does not exist")
-            }
-            let whole = try file.batch(at: rows.batch).select(rows.columns).with(schema: schema)
-            return SQLBatch(
-                rows: whole.slice(offset: rows.row, length: rows.rowCount),
-                place: .init(
-                    path: rows.path, batch: rows.batch, columns: rows.columns, whole: whole,
-                    row: rows.row))
-        } catch {
-            throw FlightError(
-                .internal, "the table file \(rows.path) can't be read: \(error.message)",
-                cause: error)
+        }
+        files[rows.path] = file
+        return rows.stretches.map {
+            .stored(
+                SQLBatch.Place(
+                    path: rows.path, file: file, batch: $0.batch, columns: rows.columns,
+                    rows: $0.rows))
         }
     }
 

@@ -9,6 +9,7 @@ internal import MarbleFlight
 final class SQLColumnType: @unchecked Sendable {
     // Sendable: DuckDB only reads what is made here.
 
+    let arrowType: ArrowType
     private let schema: ArrowSchema
     private let isText: Bool
     /// To a type of DuckDB's that has all values.
@@ -18,6 +19,7 @@ final class SQLColumnType: @unchecked Sendable {
     private(set) var logicalType: duckdb_logical_type?
 
     init(_ type: ArrowType, on connection: SQLConnection) throws(FlightError) {
+        arrowType = type
         let wider = Self.wider(type)
         widening = wider.flatMap { ArrowConversion(from: type, to: $0) }
         let native = ArrowSchema([ArrowField("", wider ?? type)])
@@ -36,6 +38,20 @@ final class SQLColumnType: @unchecked Sendable {
     deinit {
         duckdb.destroy_logical_type(&logicalType)
         duckdb.destroy_arrow_converted_schema(&converted)
+    }
+
+    /// The size of a value in DuckDB's vectors, if those hold the same numbers as Arrow's arrays; nil for other types.
+    var numberWidth: Int? {
+        guard !isText else { return nil }
+        switch arrowType {
+        case .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64, .float32, .float64,
+            .date32, .timestamp(_, timezone: nil), .timestamp(.microsecond, _):
+            return arrowType.byteWidth
+        case .decimal32(let precision, _), .decimal64(let precision, _),
+            .decimal128(let precision, _):
+            return precision <= 4 ? 2 : precision <= 9 ? 4 : precision <= 18 ? 8 : 16
+        default: return nil
+        }
     }
 
     private static func wider(_ type: ArrowType) -> ArrowType? {

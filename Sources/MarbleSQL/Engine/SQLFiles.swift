@@ -86,9 +86,9 @@ package final class SQLRemoteRows: SQLTableSource {
         let observe: @Sendable (ArrowRecordBatch) -> Void
 
         func next() throws(FlightError) -> SQLBatch? {
-            guard let rows = try batches.next()?.rows else { return nil }
+            guard case .rows(let rows) = try batches.next() else { return nil }
             observe(rows)
-            return SQLBatch(rows: rows.select(columns))
+            return .rows(rows.select(columns))
         }
 
         func cancel() { batches.cancel() }

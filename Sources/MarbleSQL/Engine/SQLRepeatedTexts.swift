@@ -3,7 +3,8 @@ internal import MarbleArrow
 internal import MarbleFlight
 internal import Synchronization
 
-/// Columns of tables' files in which few texts repeat often. DuckDB groups and joins them in half of the time when each
+/// Columns of tables' files in which few texts repeat often, and which have no dictionary.
+/// DuckDB groups and joins them in half of the time when each
 /// text comes once, and a number for each row, so these numbers are kept for the statements that follow.
 final class SQLRepeatedTexts: Sendable {
     /// A column of a batch of a file.
@@ -28,16 +29,14 @@ final class SQLRepeatedTexts: Sendable {
 
     init(byteCountMax: Int) { self.byteCountMax = byteCountMax }
 
-    /// The texts of a column of a batch; nil if it has none, if they don't repeat, or if the rows aren't in a file.
+    /// The texts of a whole column of a file's batch; nil if it has none, or if they don't repeat.
     func texts(
-        of column: Int, in batch: SQLBatch, _ type: SQLColumnType, on connection: SQLConnection
+        of array: ArrowArray, at position: Int, in place: SQLBatch.Place, _ type: SQLColumnType,
+        on connection: SQLConnection
     ) throws(FlightError) -> SQLRepeatedText? {
         // All texts are looked at, so it is worth it only if many are read.
-        guard let place = batch.place, place.whole.columns[column].type.isText,
-            batch.rows.rowCount >= place.whole.rowCount / 2
-        else { return nil }
-        let key = Key(
-            path: place.path, batch: place.batch, column: place.columns[column])
+        guard array.type.isText, place.rows.count >= array.length / 2 else { return nil }
+        let key = Key(path: place.path, batch: place.batch, column: position)
         let known = state.withLock { state -> SQLRepeatedText?? in
             if let known = state.recent[key] { return known }
             guard let known = state.former.removeValue(forKey: key) else { return nil }
@@ -45,7 +44,6 @@ final class SQLRepeatedTexts: Sendable {
             return known
         }
         if let known { return known }
-        let array = place.whole.columns[column]
         let made = try ArrowRepeatedValues(array, valueCountMax: Self.textCountMax).map {
             (values) throws(FlightError) in
             try SQLRepeatedText(values, of: array, type, on: connection)
@@ -65,10 +63,8 @@ final class SQLRepeatedTexts: Sendable {
 }
 
 /// A column's texts, as DuckDB has them, and which of them each row has.
-final class SQLRepeatedText: @unchecked Sendable {
-    // Sendable: DuckDB only reads what is made here.
-
-    private var texts: duckdb_data_chunk?
+final class SQLRepeatedText: Sendable {
+    private let texts: SQLDictionary
     private let codes: [UInt16]
     let byteCount: Int
 
@@ -86,21 +82,15 @@ final class SQLRepeatedText: @unchecked Sendable {
             throw FlightError(.internal, error.message, cause: error)
         }
         byteCount = rows.byteCount + 16 * rows.rowCount + 2 * codes.count
-        texts = try type.chunk(rows.columns[0], on: connection)
+        texts = try SQLDictionary(rows.columns[0], type, on: connection)
     }
-
-    deinit { duckdb.destroy_data_chunk(&texts) }
 
     /// Has a vector use the values of some rows.
     func reference(_ rows: Range<Int>, from vector: duckdb_vector?) {
-        let selection = duckdb.create_selection_vector(idx_t(rows.count))
-        // The vector keeps its memory.
-        defer { duckdb.destroy_selection_vector(selection) }
-        guard let numbers = duckdb.selection_vector_get_data_ptr(selection) else { return }
-        codes.withUnsafeBufferPointer { codes in
-            for (position, row) in rows.enumerated() { numbers[position] = UInt32(codes[row]) }
+        texts.reference(rowCount: rows.count, from: vector) { positions in
+            codes.withUnsafeBufferPointer { codes in
+                for (index, row) in rows.enumerated() { positions[index] = UInt32(codes[row]) }
+            }
         }
-        duckdb.vector_reference_vector(vector, duckdb.data_chunk_get_vector(texts, 0))
-        duckdb.slice_vector(vector, selection, idx_t(rows.count))
     }
 }

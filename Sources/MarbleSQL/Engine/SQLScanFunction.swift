@@ -1,6 +1,7 @@
 internal import CMarbleDuckDB
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleStore
 internal import Synchronization
 
 /// DuckDB's table function `marble_scan(number)`: reads a source of the database.
@@ -172,10 +173,10 @@ private final class SQLScan: Sendable {
 private final class SQLScanReader {
     private let connection: SQLConnection
     private let repeatedTexts: SQLRepeatedTexts
-    private var batch: SQLBatch?
-    private var offset = 0
-    /// For the wanted columns, their texts in this batch if they repeat.
-    private var texts: [SQLRepeatedText?] = []
+    /// For each wanted column of the table: its vector, its position in the batches, and its reader.
+    private var columns: [(vector: idx_t, position: Int, reader: SQLColumnReader)]?
+    /// The rows of the current batch that DuckDB has not received yet.
+    private var rows: Range<Int> = 0..<0
     private let chunkRowCountMax = Int(duckdb.vector_size())
 
     init(_ connection: SQLConnection, _ repeatedTexts: SQLRepeatedTexts) {
@@ -188,31 +189,40 @@ private final class SQLScanReader {
         guard let batches = scan.batches else {
             return duckdb.data_chunk_set_size(output, idx_t(scan.count(atMost: chunkRowCountMax)))
         }
-        while batch.map({ offset >= $0.rows.rowCount }) ?? true {
-            batch = try batches.next()
-            offset = 0
-            guard let batch else { return duckdb.data_chunk_set_size(output, 0) }
-            texts = try zip(scan.columns, scan.positions).map {
-                (type, position) throws(FlightError) in
-                guard let type, let position else { return nil }
-                return try repeatedTexts.texts(of: position, in: batch, type, on: connection)
+        while rows.isEmpty {
+            guard let batch = try batches.next() else {
+                return duckdb.data_chunk_set_size(output, 0)
+            }
+            try begin(batch, of: scan)
+        }
+        let chunk: Range<Int> = rows.prefix(chunkRowCountMax)
+        for (vector, _, reader) in columns ?? [] {
+            try reader.fill(duckdb.data_chunk_get_vector(output, vector), with: chunk)
+        }
+        rows = chunk.upperBound..<rows.upperBound
+        duckdb.data_chunk_set_size(output, idx_t(chunk.count))
+    }
+
+    private func begin(_ batch: SQLBatch, of scan: SQLScan) throws(FlightError) {
+        if columns == nil {
+            columns = scan.columns.indices.compactMap { number in
+                guard let type = scan.columns[number], let position = scan.positions[number] else {
+                    return nil
+                }
+                let reader = SQLColumnReader(type, on: connection, repeatedTexts: repeatedTexts)
+                return (idx_t(number), position, reader)
             }
         }
-        guard let batch else { return }
-        let rowCount = min(chunkRowCountMax, batch.rows.rowCount - offset)
-        for (number, (type, position)) in zip(scan.columns, scan.positions).enumerated() {
-            guard let type, let position else { continue }
-            let vector = duckdb.data_chunk_get_vector(output, idx_t(number))
-            if let place = batch.place, let texts = texts[number] {
-                let first = place.row + offset
-                texts.reference(first..<first + rowCount, from: vector)
-            } else {
-                try type.reference(
-                    batch.rows.columns[position].slice(offset: offset, length: rowCount),
-                    from: vector, on: connection)
+        switch batch {
+        case .rows(let batch):
+            for (_, position, reader) in columns ?? [] { try reader.begin(batch.columns[position]) }
+            rows = 0..<batch.rowCount
+        case .stored(let place):
+            let stored: [EncodedColumn] = try place.read()
+            for (_, position, reader) in columns ?? [] {
+                try reader.begin(stored[position], at: place.columns[position], of: place)
             }
+            rows = 0..<place.rows.count
         }
-        offset += rowCount
-        duckdb.data_chunk_set_size(output, idx_t(rowCount))
     }
 }

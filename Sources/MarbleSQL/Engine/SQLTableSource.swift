@@ -1,5 +1,6 @@
 package import MarbleArrow
 package import MarbleFlight
+internal import MarbleStore
 
 /// A table that statements read, as it was at one moment.
 package protocol SQLTableSource: Sendable {
@@ -18,22 +19,47 @@ extension SQLTableSource {
 }
 
 /// Rows for DuckDB.
-package struct SQLBatch: Sendable {
+package enum SQLBatch: Sendable {
+    case rows(ArrowRecordBatch)
+    /// The thread that takes these rows decodes them.
+    case stored(Place)
+
     /// Where rows of a table's file are.
     package struct Place: Sendable {
         var path: String
+        var file: TableFileContent
         var batch: Int
         /// The positions of the columns in the file.
         var columns: [Int]
-        /// All rows of the file's batch, with the columns of `SQLBatch.rows`.
-        var whole: ArrowRecordBatch
-        /// Which of them is the first.
-        var row: Int
-    }
+        var rows: Range<Int>
 
-    package var rows: ArrowRecordBatch
-    /// Nil for rows that aren't in a file.
-    package var place: Place?
+        /// The columns of the whole batch.
+        func read() throws(FlightError) -> [EncodedColumn] {
+            try reading { () throws(ArrowError) in
+                let (columns, rowCount) = try file.columns(columns, ofBatch: batch)
+                guard rows.upperBound <= rowCount else {
+                    throw ArrowError(.malformed, "batch \(batch) has only \(rowCount) rows")
+                }
+                return columns
+            }
+        }
+
+        func reading<Result>(_ body: () throws(ArrowError) -> Result) throws(FlightError) -> Result
+        {
+            try Self.reading(path, body)
+        }
+
+        /// Names the file in the errors of `body`.
+        static func reading<Result>(_ path: String, _ body: () throws(ArrowError) -> Result)
+            throws(FlightError) -> Result
+        {
+            do throws(ArrowError) { return try body() } catch {
+                throw FlightError(
+                    .internal, "the table file \(path) can't be read: \(error.message)",
+                    cause: error)
+            }
+        }
+    }
 }
 
 /// Record batches for DuckDB's threads, which wait for them.

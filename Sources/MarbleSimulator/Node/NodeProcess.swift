@@ -204,10 +204,10 @@ final class NodeProcess {
             for file in try machine.missingFiles(for: receiver.checkedSource()) {
                 guard let peer else { return false }
                 var offset = try machine.receivedByteCount(of: file)
-                while offset < file.byteCount {
+                while true {
                     let part = try peer.machine.readFile(
                         file.name, at: offset, byteCountMax: Self.filePartByteCount)
-                    guard part.readableBytes > 0 else { return false }
+                    guard part.readableBytes > 0 else { break }
                     try machine.receive(part, of: file, at: offset)
                     offset += UInt64(part.readableBytes)
                     if breaksOff { return false }

@@ -92,6 +92,26 @@ package final class ColumnVersion: Sendable {
         return try ArrowRecordBatch(schema: current, columns: columns)
     }
 
+    /// The same for rows that may be encoded.
+    func viewed(_ rows: CheckedRows) throws(ArrowError) -> CheckedRows {
+        switch rows {
+        case .plain(let batch): return .plain(try viewed(batch))
+        case .encoded(let stored):
+            var columns: [EncodedColumn?] = []
+            for (fill, source) in zip(fills, sources) {
+                if let fill {
+                    columns.append(EncodedColumn(try fill.shared(rowCount: stored.rowCount)))
+                } else {
+                    columns.append(stored.columns[source ?? 0])
+                }
+            }
+            return .encoded(
+                .init(
+                    schema: current, rowCount: stored.rowCount, columns: columns, file: stored.file,
+                    batch: stored.batch))
+        }
+    }
+
     func statistics(_ stored: [ColumnStatistics?], rowCount: Int) -> [ColumnStatistics?] {
         zip(fills, sources).map { fill, source in
             fill?.statistics(rowCount: rowCount) ?? source.flatMap { stored[$0] }

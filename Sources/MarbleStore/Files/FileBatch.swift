@@ -20,19 +20,17 @@ final class FileBatch: Sendable {
         let name: String
         /// The range of the keys' first eight bytes; nil without a key.
         let keyPrefixes: ClosedRange<UInt64>?
-        let bytes: ArrowBuffer
         let schema: ArrowSchema
         let round: CheckRound
         /// Called when the file is found to be damaged.
         let markDamaged: @Sendable () -> Void
 
         init(
-            name: String, keyPrefixes: ClosedRange<UInt64>?, bytes: ArrowBuffer,
+            name: String, keyPrefixes: ClosedRange<UInt64>?,
             schema: ArrowSchema, round: CheckRound, markDamaged: @escaping @Sendable () -> Void
         ) {
             self.name = name
             self.keyPrefixes = keyPrefixes
-            self.bytes = bytes
             self.schema = schema
             self.round = round
             self.markDamaged = markDamaged
@@ -51,8 +49,9 @@ final class FileBatch: Sendable {
     }
 
     private struct Checked {
+        let content: TableFileContent
         /// nil before the first check.
-        var batch: ArrowRecordBatch?
+        var rows: CheckedRows?
         /// The round in which each column was checked last; 0 before the first time.
         var rounds: [UInt32]
     }
@@ -67,7 +66,7 @@ final class FileBatch: Sendable {
     private let checked: Mutex<Checked>
 
     init(
-        file: File, number: Int, rowCount: Int, checksums: [UInt32],
+        file: File, content: TableFileContent, number: Int, rowCount: Int, checksums: [UInt32],
         statistics: [ColumnStatistics?]
     ) {
         self.statistics = statistics
@@ -75,55 +74,111 @@ final class FileBatch: Sendable {
         self.number = number
         self.rowCount = rowCount
         self.checksums = checksums
-        checked = Mutex(Checked(rounds: [UInt32](repeating: 0, count: checksums.count)))
+        checked = Mutex(Checked(content: content, rounds: checksums.map { _ in 0 }))
     }
 
-    /// The rows, for whoever has checked the columns that it reads.
-    var batch: ArrowRecordBatch {
-        guard let batch = checked.withLock({ $0.batch }) else {
-            preconditionFailure("batch \(number) of \(file.name) is read without a check")
-        }
-        return batch
+    var isEncoded: Bool { checked.withLock { $0.content.encoding != nil } }
+
+    /// Reads from another copy of the file from now on.
+    func replace(_ content: TableFileContent) {
+        checked.withLock { $0 = Checked(content: content, rounds: checksums.map { _ in 0 }) }
     }
 
-    /// Throws `damaged` if a column isn't as it was written.
+    /// Returns the rows. Throws `damaged` if a column isn't as it was written.
     ///
     /// - Parameters:
     ///   - columns: positions in the schema; nil for all.
     ///   - oncePerRound: leaves out what was checked in this round: for whoever reads single rows, which take far less
     ///     time than their batch's checksums.
-    func check(columns: [Int]?, oncePerRound: Bool) throws(StoreError) {
+    func check(columns: [Int]?, oncePerRound: Bool) throws(StoreError) -> CheckedRows {
         let round = file.round.current
-        let (known, due) = checked.withLock { checked in
+        let (content, known, due) = checked.withLock { checked in
             let wanted = columns ?? Array(checksums.indices)
-            return (checked.batch, wanted.filter { !oncePerRound || checked.rounds[$0] != round })
+            let due = wanted.filter { !oncePerRound || checked.rounds[$0] != round }
+            return (checked.content, checked.rows, due)
         }
-        if known != nil, due.isEmpty { return }
-        if let known, due.allSatisfy({ isIntact($0, of: known) }) {
-            return checked.withLock { for column in due { $0.rounds[column] = round } }
-        }
-        checked.withLock { for column in due { $0.rounds[column] = 0 } }
-        // Also after a failure: the damage may have been in what says where the buffers lie, and be mended by now.
-        let batch = try decode()
-        // Others go on with columns that they have checked, in the batch that takes the known one's place.
-        let needed = known == nil ? due : due + checksums.indices
-        if let column = needed.first(where: { !isIntact($0, of: batch) }) {
-            throw file.damage(
-                in: "column \"\(file.schema.fields[column].name)\" of batch \(number)")
-        }
-        checked.withLock { checked in
-            checked.batch = batch
-            for column in needed { checked.rounds[column] = round }
+        if let known, due.isEmpty { return known }
+        do throws(StoreError) {
+            guard let encoding = content.encoding else {
+                return try checkPlain(due, of: content, known: known, round: round)
+            }
+            return try check(due, encodedBy: encoding, of: content, known: known, round: round)
+        } catch {
+            update(content) { for column in due { $0.rounds[column] = 0 } }
+            throw error
         }
     }
 
-    private func decode() throws(StoreError) -> ArrowRecordBatch {
-        guard let reader = try? ArrowFileReader(file.bytes, validation: .structure),
-            number < reader.batchCount,
-            let batch = try? reader.batch(at: number).with(schema: file.schema),
+    /// Changes the state, unless the file has been replaced during a check.
+    private func update(_ content: TableFileContent, _ change: (inout Checked) -> Void) {
+        checked.withLock { if $0.content === content { change(&$0) } }
+    }
+
+    private func checkPlain(
+        _ due: [Int], of content: TableFileContent, known: CheckedRows?, round: UInt32
+    ) throws(StoreError) -> CheckedRows {
+        if case .plain(let batch) = known, due.allSatisfy({ isIntact($0, of: batch) }) {
+            update(content) { for column in due { $0.rounds[column] = round } }
+            return .plain(batch)
+        }
+        // Also after a failure: the damage may have been in what says where the buffers lie, and be mended by now.
+        guard let batch = try? content.plainBatch(number).with(schema: file.schema),
             batch.rowCount == rowCount
         else { throw file.damage(in: "batch \(number)") }
-        return batch
+        // Others go on with columns that they have checked, in the batch that takes the known one's place.
+        let needed = known == nil ? due : due + checksums.indices
+        if let column = needed.first(where: { !isIntact($0, of: batch) }) {
+            throw damage(in: column)
+        }
+        update(content) { checked in
+            checked.rows = .plain(batch)
+            for column in needed { checked.rounds[column] = round }
+        }
+        return .plain(batch)
+    }
+
+    private func check(
+        _ due: [Int], encodedBy encoding: EncodingIndex, of content: TableFileContent,
+        known: CheckedRows?, round: UInt32
+    ) throws(StoreError) -> CheckedRows {
+        var columns: [EncodedColumn] = []
+        for position in due {
+            guard let found = try? encoding.column(position, ofBatch: number, .checksums),
+                found.rowCount == rowCount
+            else { throw damage(in: position) }
+            columns.append(found.column)
+        }
+        func adding(to known: CheckedRows?) -> CheckedRows {
+            var rows = CheckedRows.EncodedRows(
+                schema: file.schema, rowCount: rowCount, columns: checksums.map { _ in nil },
+                file: file, batch: number)
+            if case .encoded(let known) = known { rows = known }
+            for (position, column) in zip(due, columns) { rows.columns[position] = column }
+            return .encoded(rows)
+        }
+        var result: CheckedRows?
+        update(content) { checked in
+            checked.rows = adding(to: checked.rows)
+            for column in due { checked.rounds[column] = round }
+            result = checked.rows
+        }
+        return result ?? adding(to: known)
+    }
+
+    /// Throws `damaged` unless every value of an encoded batch is valid, and decodes to the bytes that the file's name stands for.
+    func verify(encodedBy encoding: EncodingIndex) throws(StoreError) {
+        for position in checksums.indices {
+            guard let found = try? encoding.column(position, ofBatch: number, .values),
+                found.rowCount == rowCount, let array = try? found.column.array(0..<rowCount),
+                array.checksum == checksums[position],
+                (try? ArrowRecordBatch(schema: file.schema.select([position]), columns: [array]))
+                    != nil
+            else { throw damage(in: position) }
+        }
+    }
+
+    private func damage(in column: Int) -> StoreError {
+        file.damage(in: "column \"\(file.schema.fields[column].name)\" of batch \(number)")
     }
 
     private func isIntact(_ column: Int, of batch: ArrowRecordBatch) -> Bool {

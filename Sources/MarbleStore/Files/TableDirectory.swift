@@ -221,7 +221,8 @@ package final class TableDirectory: Sendable {
 
     // MARK: Between nodes
 
-    /// Whether a file is here as a whole, can be opened, and isn't known to be damaged.
+    /// Whether a file is here as a whole, can be opened, and isn't known to be damaged. In this section, a byte count is that of
+    /// some node's copy: a copy that is encoded differently has another one, and is as good.
     package func has(_ name: String, byteCount: UInt64) throws(StoreError) -> Bool {
         try check(name)
         do throws(FileSystemError) {
@@ -233,7 +234,6 @@ package final class TableDirectory: Sendable {
             }
             let opened = try fileSystem.open(file, .readOnly)
             defer { opened.close() }
-            guard try opened.byteCount() == byteCount else { return false }
             let mapping = try opened.map()
             guard (try? TableFile.verifyIndex(mapping, name: name, byteCount: byteCount)) != nil
             else { return false }
@@ -273,10 +273,7 @@ package final class TableDirectory: Sendable {
 
     /// Where a file's index begins. Opening the file reads nothing between its schema and this offset.
     package static func indexOffset(in mapping: FileMapping) -> Int? {
-        let reader = try? ArrowFileReader(
-            ArrowBuffer(owner: mapping, bytes: mapping.bytes), validation: .structure)
-        return reader?.metadata[TableFileFormat.indexMetadataKey]?.split(separator: " ").first
-            .flatMap { Int($0) }
+        try? TableFileContent(mapping, name: "").indexOffset
     }
 
     /// A part of a file for another node, empty at its end. A damaged one isn't given.
@@ -353,10 +350,16 @@ package final class TableDirectory: Sendable {
         }
         // Afterwards nothing shows that a write has read damaged keys; the failure stays with them.
         if isMarked(name) { try? lookups.confirm() }
+        let content = try TableFileContent(mapping, name: name)
         try names.withLock { (names) throws(StoreError) in
+            let open: TableFile? = names.open[name]?.file
+            // Only plain copies are sure to have the same bytes.
+            let isSame: Bool =
+                open.map { $0.content.encoding == nil && $0.byteCount == content.bytes.count }
+                == true && content.encoding == nil
+            if !isSame { try open?.replace(with: content) }
             do throws(FileSystemError) {
-                if names.open[name]?.file != nil, try fileSystem.exists(FilePaths.join(path, name))
-                {
+                if isSame, try hasByteCount(name, content.bytes.count) {
                     try overwrite(name, with: mapping)
                     try fileSystem.remove(partPath(name))
                 } else {
@@ -368,6 +371,14 @@ package final class TableDirectory: Sendable {
                 throw StoreError(error)
             }
         }
+    }
+
+    /// False also if the file doesn't exist.
+    private func hasByteCount(_ name: String, _ byteCount: Int) throws(FileSystemError) -> Bool {
+        guard try fileSystem.exists(FilePaths.join(path, name)) else { return false }
+        let file = try fileSystem.open(FilePaths.join(path, name), .readOnly)
+        defer { file.close() }
+        return try file.byteCount() == byteCount
     }
 
     /// A file that was damaged is good again.

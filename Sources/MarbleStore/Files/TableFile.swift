@@ -6,71 +6,98 @@ import Synchronization
 /// Rows of a table in an immutable Arrow IPC file, in memory as far as they are looked at: sorted by their keys,
 /// or in the order of the log where there are none.
 package final class TableFile: Sendable {
+    /// The copy of the file that is read, which a repair may replace.
+    private struct Copy {
+        let content: TableFileContent
+        let keys: FileKeys?
+    }
+
     package let name: String
-    package let byteCount: Int
     /// Of the index, which has a checksum for every column of every batch.
     package let checksum: UInt32
     package let rowCount: Int
     let chunks: [ChunkRows]
-    private let keys: FileKeys?
+    private let keyTypes: [ArrowType]
     private let shared: FileBatch.File
-    private let indexBytes: ArrowBuffer
+    private let copy: Mutex<Copy>
     /// The round in which the index was checked last.
     private let indexRound: Atomic<UInt32>
 
     /// Opens a file that `TableFileWriter` has written. Rows are checked when they are read.
     ///
     /// - Parameter isIndexChecked: whether that was done in this round. Most of an index is needed only to look for keys.
-    init(
+    convenience init(
         name: String, mapping: FileMapping, schema: ArrowSchema, keyColumns: [Int],
         round: CheckRound = CheckRound(), isIndexChecked: Bool = false,
         markDamaged: @escaping @Sendable () -> Void
     ) throws(StoreError) {
-        let bytes = ArrowBuffer(owner: mapping, bytes: mapping.bytes)
-        let reader: ArrowFileReader
-        do throws(ArrowError) {
-            reader = try ArrowFileReader(bytes, validation: .structure)
-        } catch {
-            throw StoreError(.damaged, "the table file \(name) is damaged", cause: error)
-        }
-        guard reader.schema.hasSameTypes(as: schema),
-            let place = reader.metadata[TableFileFormat.indexMetadataKey]?.split(separator: " "),
-            place.count == 3, let offset = Int(place[0]), let indexByteCount = Int(place[1]),
-            let checksum = UInt32(place[2]), offset >= 0, indexByteCount >= 0,
-            offset <= bytes.count, indexByteCount <= bytes.count - offset
-        else { throw TableFileIndex.damaged(name) }
-        let indexBytes = bytes.slice(offset: offset, count: indexByteCount)
-        guard isIndexChecked || indexBytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum
-        else {
-            throw TableFileIndex.damaged(name)
-        }
-        let index = try TableFileIndex(indexBytes, file: name)
-        self.name = name
-        self.checksum = checksum
-        byteCount = bytes.count
-        let prefixes =
-            keyColumns.isEmpty ? nil : try FileKeys.prefixes(index[.keyRange], file: name)
-        self.indexBytes = indexBytes
-        indexRound = Atomic(round.current)
-        shared = FileBatch.File(
-            name: name, keyPrefixes: prefixes, bytes: bytes, schema: schema, round: round,
+        try self.init(
+            name: name, content: TableFileContent(mapping, name: name), schema: schema,
+            keyColumns: keyColumns, round: round, isIndexChecked: isIndexChecked,
             markDamaged: markDamaged)
-        let chunks = try Self.chunks(
-            reader, index[.batches], index[.statistics], keyColumns, file: shared)
-        self.chunks = chunks
-        rowCount = chunks.reduce(0) { $0 + $1.rowCount }
-        if let prefixes {
-            keys = try FileKeys(
-                index, prefixes: prefixes, chunks: chunks,
-                types: keyColumns.map { schema.fields[$0].type }, file: name)
-        } else {
-            keys = nil
-        }
     }
 
-    /// Throws `damaged` unless these are all bytes of the file with a name.
+    private init(
+        name: String, content: TableFileContent, schema: ArrowSchema, keyColumns: [Int],
+        round: CheckRound, isIndexChecked: Bool, markDamaged: @escaping @Sendable () -> Void
+    ) throws(StoreError) {
+        guard content.schema.hasSameTypes(as: schema), isIndexChecked || content.hasIntactIndex
+        else { throw TableFileIndex.damaged(name) }
+        let index = try TableFileIndex(content.index, file: name)
+        let prefixes =
+            keyColumns.isEmpty ? nil : try FileKeys.prefixes(index[.keyRange], file: name)
+        let shared = FileBatch.File(
+            name: name, keyPrefixes: prefixes, schema: schema, round: round,
+            markDamaged: markDamaged)
+        let chunks = try Self.chunks(
+            content, index[.batches], index[.statistics], keyColumns, file: shared)
+        let keyTypes: [ArrowType] = keyColumns.map { schema.fields[$0].type }
+        let keys = try prefixes.map { (prefixes) throws(StoreError) in
+            try FileKeys(index, prefixes: prefixes, chunks: chunks, types: keyTypes, file: name)
+        }
+        self.name = name
+        checksum = content.checksum
+        rowCount = chunks.reduce(0) { $0 + $1.rowCount }
+        self.chunks = chunks
+        self.keyTypes = keyTypes
+        self.shared = shared
+        copy = Mutex(Copy(content: content, keys: keys))
+        indexRound = Atomic(round.current)
+    }
+
+    /// The size of this node's copy. Other replicas may have encoded theirs differently.
+    package var byteCount: Int { content.bytes.count }
+
+    var content: TableFileContent { copy.withLock { $0.content } }
+
+    private var keys: FileKeys? { copy.withLock { $0.keys } }
+
+    /// Reads from another, verified copy of the file from now on.
+    func replace(with content: TableFileContent) throws(StoreError) {
+        guard content.checksum == checksum, content.footer.batchCount == chunks.count,
+            content.schema.hasSameTypes(as: shared.schema)
+        else { throw TableFileIndex.damaged(name) }
+        let keys = try keyPrefixes.map { (prefixes) throws(StoreError) in
+            try FileKeys(
+                TableFileIndex(content.index, file: name), prefixes: prefixes, chunks: chunks,
+                types: keyTypes, file: name)
+        }
+        copy.withLock { $0 = Copy(content: content, keys: keys) }
+        for chunk in chunks { chunk.stored?.replace(content) }
+    }
+
+    /// Throws `damaged` unless these are all bytes of a copy of the file with a name.
+    ///
+    /// - Parameter byteCount: the size of some copy, which only the error refers to.
     static func verify(_ mapping: FileMapping, name: String, byteCount: UInt64) throws(StoreError) {
         let file = try opened(mapping, name: name, byteCount: byteCount)
+        if let encoding = file.content.encoding {
+            for chunk in file.chunks { try chunk.stored?.verify(encodedBy: encoding) }
+            guard encoding.hasIntactMessages else {
+                throw StoreError(.damaged, "the table file \(name) is damaged")
+            }
+            return
+        }
         for chunk in file.chunks { try chunk.check(columns: nil) }
         // Whoever reads the rows later trusts the checksums, and anybody can compute these.
         do throws(ArrowError) {
@@ -90,40 +117,37 @@ package final class TableFile: Sendable {
     private static func opened(
         _ mapping: FileMapping, name: String, byteCount: UInt64
     ) throws(StoreError) -> TableFile {
-        guard UInt64(mapping.bytes.count) == byteCount else {
+        let content: TableFileContent
+        do throws(StoreError) { content = try TableFileContent(mapping, name: name) } catch {
+            guard UInt64(mapping.bytes.count) != byteCount else { throw error }
             throw StoreError(
                 .damaged,
                 "the table file \(name) has \(mapping.bytes.count) bytes instead of \(byteCount)")
         }
-        let schema: ArrowSchema
-        do throws(ArrowError) {
-            // No checksum covers the schema, but the file has it twice.
-            schema = try ArrowFileReader(
-                ArrowBuffer(owner: mapping, bytes: mapping.bytes), validation: .structure
-            ).confirmedSchema()
-        } catch {
+        // No checksum covers the Arrow schema, but the file has it twice.
+        do throws(ArrowError) { _ = try content.footer.confirmedSchema() } catch {
             throw StoreError(.damaged, "the table file \(name) is damaged", cause: error)
         }
-        let file = try TableFile(
-            name: name, mapping: mapping, schema: schema, keyColumns: [], markDamaged: {})
-        guard name.hasSuffix(TableFileFormat.nameEnd(checksum: file.checksum)) else {
+        guard name.hasSuffix(TableFileFormat.nameEnd(checksum: content.checksum)) else {
             throw TableFileIndex.damaged(name)
         }
-        return file
+        return try TableFile(
+            name: name, content: content, schema: content.schema, keyColumns: [],
+            round: CheckRound(), isIndexChecked: false, markDamaged: {})
     }
 
     private static func chunks(
-        _ reader: ArrowFileReader, _ section: ArrowBuffer, _ statisticsSection: ArrowBuffer,
+        _ content: TableFileContent, _ section: ArrowBuffer, _ statisticsSection: ArrowBuffer,
         _ keyColumns: [Int], file: FileBatch.File
     ) throws(StoreError) -> [ChunkRows] {
-        let columnCount = file.schema.fields.count
-        guard section.count == reader.batchCount * (1 + columnCount) * 4 else {
+        let (columnCount, batchCount) = (file.schema.fields.count, content.footer.batchCount)
+        guard section.count == batchCount * (1 + columnCount) * 4 else {
             throw TableFileIndex.damaged(file.name)
         }
         var chunks: [ChunkRows] = []
-        chunks.reserveCapacity(reader.batchCount)
+        chunks.reserveCapacity(batchCount)
         var position = 0
-        for number in 0..<reader.batchCount {
+        for number in 0..<batchCount {
             let start = number * (1 + columnCount)
             let rowCount = Int(section.load(UInt32.self, at: start))
             guard rowCount > 0 else { throw TableFileIndex.damaged(file.name) }
@@ -136,25 +160,26 @@ package final class TableFile: Sendable {
                 statistics.append(column)
             }
             let stored = FileBatch(
-                file: file, number: number, rowCount: rowCount, checksums: checksums,
-                statistics: statistics)
+                file: file, content: content, number: number, rowCount: rowCount,
+                checksums: checksums, statistics: statistics)
             chunks.append(
                 ChunkRows(
                     stored: stored, keyColumns: keyColumns,
-                    byteCount: reader.bodyByteCount(at: number)))
+                    byteCount: content.plainByteCount(ofBatch: number)))
         }
         return chunks
     }
 
     /// The range of the keys' first eight bytes; nil for a file without keys.
-    var keyPrefixes: ClosedRange<UInt64>? { keys?.prefixes }
+    var keyPrefixes: ClosedRange<UInt64>? { shared.keyPrefixes }
 
     /// The first eight bytes of every `TableFileFormat.sampleDistance`th key.
     var keySamples: [UInt64] { keys?.samplePrefixes ?? [] }
 
     /// Which of the open keys the file may have, by their positions: most that it doesn't have aren't among them.
     func mayHave(_ sought: SoughtKeys) throws(StoreError) -> [Int] {
-        guard let keys, sought.open.contains(where: { keys.prefixes.contains(sought.prefixes[$0]) })
+        guard let prefixes = keyPrefixes,
+            sought.open.contains(where: { prefixes.contains(sought.prefixes[$0]) }), let keys
         else { return [] }
         if indexRound.load(ordering: .relaxed) != shared.round.current { try checkIndex() }
         return [Int](unsafeUninitializedCapacity: sought.open.count) { passed, count in
@@ -173,7 +198,7 @@ package final class TableFile: Sendable {
     /// Filter and samples are read where they lie, so the disk can damage them like rows.
     private func checkIndex() throws(StoreError) {
         let round = shared.round.current
-        guard indexBytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum else {
+        guard content.hasIntactIndex else {
             indexRound.store(0, ordering: .relaxed)
             throw shared.damage(in: "the index")
         }
@@ -190,7 +215,7 @@ package final class TableFile: Sendable {
     ) throws(StoreError) -> [FoundKey] {
         var read: [Int] = []
         defer { lookups?.note(self, batches: read) }
-        guard let keys, !positions.isEmpty else { return [] }
+        guard !positions.isEmpty, let keys else { return [] }
         return try keys.find(positions, of: sought, in: chunks, read: &read)
     }
 
@@ -201,7 +226,7 @@ package final class TableFile: Sendable {
     }
 
     /// All of the file, as it is mapped.
-    var bytes: ArrowBuffer { shared.bytes }
+    var bytes: ArrowBuffer { content.bytes }
 }
 
 /// Keys that are looked for in files.
@@ -255,6 +280,8 @@ private final class FileKeys: Sendable {
     private let sampleStarts: [Int]
     /// Whether the first eight bytes of a key are a whole number, and all of the key.
     private let areIntegers: Bool
+    /// Of the key's first column.
+    private let firstType: ArrowType
 
     static func prefixes(
         _ section: ArrowBuffer, file name: String
@@ -270,6 +297,7 @@ private final class FileKeys: Sendable {
         types: [ArrowType], file name: String
     ) throws(StoreError) {
         areIntegers = types == [.int64] || types == [.uint64]
+        firstType = types[0]
         self.prefixes = prefixes
         var starts = [0]
         for chunk in chunks {
@@ -313,22 +341,26 @@ private final class FileKeys: Sendable {
         }
         if stretches.isEmpty { return found }
         let isInOrder = found.isEmpty
-        var isChecked = [Bool](repeating: false, count: chunks.count)
-        for stretch in stretches where !isChecked[stretch.chunk] {
-            let rows = chunks[stretch.chunk]
-            try rows.check(columns: rows.keyColumns, oncePerRound: true)
-            isChecked[stretch.chunk] = true
+        var checked = [CheckedRows?](repeating: nil, count: chunks.count)
+        let columns: [Int] = chunks[0].keyColumns
+        for stretch in stretches where checked[stretch.chunk] == nil {
+            checked[stretch.chunk] = try chunks[stretch.chunk].checked(
+                columns: columns, oncePerRound: true)
             read.append(stretch.chunk)
         }
-        let last = lastRows(of: stretches, sought, in: chunks)
+        let last = lastRows(of: stretches, sought, in: checked, column: columns[0])
         for (index, stretch) in stretches.enumerated() {
-            let rows = chunks[stretch.chunk]
-            let row = sought.keys.withKey(Int(sought.rows[stretch.position])) { key -> Int? in
-                guard let last else { return rows.findKey(key, in: stretch.rows) }
+            let row = try sought.keys.withKey(Int(sought.rows[stretch.position])) {
+                (key) throws(StoreError) -> Int? in
+                func find(in rows: Range<Int>) throws(StoreError) -> Int? {
+                    try checked[stretch.chunk]?.findKey(key, columns: columns, in: rows)
+                }
+                guard let last else { return try find(in: stretch.rows) }
                 guard let row = last[index] else { return nil }
+                if areIntegers { return row }
                 // Rows before it may begin alike.
-                return rows.findKey(key, in: row..<row + 1)
-                    ?? rows.findKey(key, in: stretch.rows.lowerBound..<row)
+                if let row = try find(in: row..<row + 1) { return row }
+                return try find(in: stretch.rows.lowerBound..<row)
             }
             if let row {
                 found.append(FoundKey(position: stretch.position, chunk: stretch.chunk, row: row))
@@ -362,19 +394,19 @@ private final class FileKeys: Sendable {
     /// For each stretch the last row that begins with the key's first eight bytes, or nil; nil for keys of types that
     /// can't be looked for together.
     private func lastRows(
-        of stretches: [Stretch], _ sought: SoughtKeys, in chunks: [ChunkRows]
+        of stretches: [Stretch], _ sought: SoughtKeys, in checked: [CheckedRows?], column: Int
     ) -> [Int?]? {
-        func column(_ chunk: Int) -> ArrowArray {
-            chunks[chunk].batch.columns[chunks[chunk].keyColumns[0]]
-        }
-        guard let first = stretches.first, var search = ArrowKeySearch(column(first.chunk).type)
+        let arrays: [ArrowArray?] = checked.map { $0?.searchable(column) }
+        guard let storedType = stretches.first.flatMap({ arrays[$0.chunk]?.type }),
+            // The types differ if the file was replaced between the checks of two batches.
+            zip(checked, arrays).allSatisfy({ $0 == nil || $1?.type == storedType }),
+            var search = ArrowKeySearch(firstType, storedAs: storedType)
         else { return nil }
         for stretch in stretches {
-            search.append(
-                column(stretch.chunk), rows: stretch.rows, prefix: sought.prefixes[stretch.position]
-            )
+            guard let array = arrays[stretch.chunk] else { return nil }
+            search.append(array, rows: stretch.rows, prefix: sought.prefixes[stretch.position])
         }
-        return withExtendedLifetime(chunks) { search.run() }
+        return withExtendedLifetime(arrays) { search.run() }
     }
 
     /// Samples ascend through the whole file. The row is behind the last one below the key, at most as far as the first

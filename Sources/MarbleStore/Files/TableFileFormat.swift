@@ -4,8 +4,11 @@ import MarbleEnvironment
 /// The constants and the grammar that reader and writer of a table's file share; `docs/formats/table-file.md`
 /// describes it. Numbers are little-endian, every section begins at a multiple of 8.
 enum TableFileFormat {
-    /// The key in the file's metadata that says where the index lies: "OFFSET BYTECOUNT CHECKSUM".
+    /// The key in the file's metadata that says where the index lies: "OFFSET BYTECOUNT CHECKSUM". In an encoded file, the
+    /// byte count and the checksum of the encoding index follow.
     static let indexMetadataKey = "marble.index"
+    /// The key in the metadata of an encoded field that names the column's type in the table.
+    static let typeMetadataKey = "marble.type"
 
     enum Section: UInt32 {
         /// The first and the last key, each behind its byte count (UInt32).

@@ -15,7 +15,11 @@ struct TableFileWriter {
     private let keyColumns: [Int]
     private let file: any File
     private let part: String
+    private let compresses: Bool
+    /// Writes a plain file, or measures what it would be.
     private var writer: ArrowFileWriter
+    /// Nil for a plain file, which the first batch decides.
+    private var encoder: TableFileEncoder?
     /// Checksums are of what a reader finds: writing may lay a column out anew.
     private var reader = ArrowStreamReader(bodyByteCountMax: .max, validation: .structure)
     private var offset: UInt64 = 0
@@ -30,8 +34,10 @@ struct TableFileWriter {
     private var lastPrefix: UInt64 = 0
 
     init(
-        _ directory: TableDirectory, name: String, schema: ArrowSchema, keyColumns: [Int]
+        _ directory: TableDirectory, name: String, schema: ArrowSchema, keyColumns: [Int],
+        compresses: Bool = true
     ) throws(StoreError) {
+        self.compresses = compresses
         self.directory = directory
         self.name = name
         self.schema = schema
@@ -40,25 +46,52 @@ struct TableFileWriter {
         (file, part) = try directory.create(name)
     }
 
-    /// How many bytes the file has so far.
-    var byteCount: Int { Int(offset) }
+    /// How many bytes the file would have so far if it were plain, which is the same on all replicas.
+    private(set) var plainByteCount = 0
 
     /// Adds rows, which come behind those before: by their keys, if the table has one.
     mutating func append(_ batch: ArrowRecordBatch) throws(StoreError) {
-        let (bytes, written): (ArrowBuffer, ArrowRecordBatch)
+        var bytes = ArrowBuffer.empty
+        let checksums: [UInt32]
         do throws(ArrowError) {
             try writer.write(batch)
-            bytes = writer.takeBytes()
-            written = try readBack(bytes)
+            if let encoded = try encode(batch) {
+                plainByteCount += writer.discardBytes()
+                checksums = encoded
+            } else {
+                bytes = writer.takeBytes()
+                plainByteCount += bytes.count
+                checksums = try readBack(bytes).columns.map(\.checksum)
+            }
         } catch {
             throw StoreError(.gather, "rows can't be written to \(name)", cause: error)
         }
         batches.append(littleEndian: UInt32(batch.rowCount))
-        for column in written.columns { batches.append(littleEndian: column.checksum) }
+        for checksum in checksums { batches.append(littleEndian: checksum) }
         for column in batch.columns { ColumnStatistics(of: column).append(to: &statistics) }
         rowCount += batch.rowCount
         if !keyColumns.isEmpty { note(ChunkKeys(of: batch, columns: keyColumns)) }
-        try write(bytes)
+        // Encoding doesn't use the disk, but counts towards the share of the CPU.
+        if encoder == nil { try write(bytes) } else { directory.pause(.zero) }
+    }
+
+    /// Encodes a batch, and returns the checksums that its columns would have in a plain file; nil if the file is plain.
+    private mutating func encode(_ batch: ArrowRecordBatch) throws(ArrowError) -> [UInt32]? {
+        guard encoder != nil || (compresses && rowCount == 0) else { return nil }
+        let columns: [[ArrowBuffer]] = batch.columns.map { ArrowFlattenedArray($0).buffers }
+        let byteCount: Int = columns.joined().reduce(0) { $0 + ($1.count + 7) / 8 * 8 }
+        if rowCount == 0 {
+            encoder = try TableFileEncoder(
+                first: batch, plainByteCount: byteCount, schema: schema, keyColumns: keyColumns)
+            if encoder == nil { return nil }
+        } else {
+            try encoder?.append(batch, plainByteCount: byteCount)
+        }
+        return columns.map { buffers in
+            buffers.reduce(0) { sum, buffer in
+                buffer.withUnsafeBytes { CRC32C.checksum($0, continuing: sum) }
+            }
+        }
     }
 
     /// The batch in the file's next bytes.
@@ -98,10 +131,16 @@ struct TableFileWriter {
             index.append(.keyFilter, filter.bytes)
         }
         let checksum = index.bytes.withUnsafeBytes { CRC32C.checksum($0) }
-        writer.finish(
-            behind: ArrowBuffer(index.bytes), metadataKey: TableFileFormat.indexMetadataKey
-        ) { offset in "\(offset) \(index.bytes.count) \(checksum)" }
-        try write(writer.takeBytes())
+        if let encoder = encoder.take() {
+            try encoder.finish(index: index.bytes, checksum: checksum) {
+                (bytes) throws(StoreError) in try write(bytes)
+            }
+        } else {
+            writer.finish(
+                behind: ArrowBuffer(index.bytes), metadataKey: TableFileFormat.indexMetadataKey
+            ) { offset in "\(offset) \(index.bytes.count) \(checksum)" }
+            try write(writer.takeBytes())
+        }
         directory.counters.add { $0.fileCount += 1 }
         return try directory.finish(
             file, part, as: name + TableFileFormat.nameEnd(checksum: checksum), schema: schema,

@@ -56,10 +56,10 @@ struct ShardDivision {
             for (number, chunk) in try part.chunks(part.liveness).enumerated() {
                 // The file may be from before a change of columns.
                 let keyColumns: [Int] = chunk.rows.keyColumns
-                try chunk.rows.check(columns: keyColumns)
+                let keys: ArrowRecordBatch = try chunk.rows.read(columns: keyColumns)
                 let wordCount = (chunk.rowCount + 63) / 64
                 var words = [UInt64](repeating: 0, count: partitioning.shardCount * wordCount)
-                let owners = partitioning.shards(of: chunk.rows.batch, keyColumns: keyColumns)
+                let owners = partitioning.shards(of: keys, keyColumns: keyColumns)
                 for (row, shard) in owners.enumerated() {
                     words[Int(shard) * wordCount + row / 64] |= 1 << UInt64(row % 64)
                 }

@@ -31,6 +31,10 @@ package final class RunJob: Sendable {
         var current: @Sendable () -> TableCapture?
     }
 
+    private struct Compression {
+        var isEnabled: @Sendable () -> Bool = { true }
+    }
+
     /// What is left to do for the one who puts the files in place.
     private static let followedRowCountMax = 4096
     private static let followCountMax = 8
@@ -51,6 +55,7 @@ package final class RunJob: Sendable {
     /// How many bytes of rows it is to write, dead ones included.
     package let byteCount: Int
     private let state = Mutex(State.waiting)
+    private let compression = Mutex(Compression())
     private let ended = DispatchSemaphore(value: 0)
     /// What keeps its files from being written now.
     private let failure = Mutex<StoreError?>(nil)
@@ -67,6 +72,11 @@ package final class RunJob: Sendable {
 
     /// Notes what keeps its files from being written, until it is tried again; nil when nothing does.
     package func noteFailure(_ error: StoreError?) { failure.withLock { $0 = error } }
+
+    /// Sets what decides, when the job runs, whether its files may be encoded. Replicas need not agree.
+    package func compress(if isEnabled: @escaping @Sendable () -> Bool) {
+        compression.withLock { $0.isEnabled = isEnabled }
+    }
 
     /// Whether it merges other runs. Those jobs may take long, and must not hold up the others.
     package var isMerge: Bool { !inputs.isEmpty }
@@ -98,7 +108,8 @@ package final class RunJob: Sendable {
         }
         var writer = RunWriter(
             directory: target.directory, schema: target.schema, keyColumns: target.keyColumns,
-            name: "\(target.namePrefix)-r\(runID)")
+            name: "\(target.namePrefix)-r\(runID)",
+            compresses: compression.withLock { $0 }.isEnabled())
         let files: [TableFile]
         do throws(StoreError) {
             files = try writer.write(rows)

@@ -17,20 +17,26 @@ struct RunWriter {
     private let schema: ArrowSchema
     private let keyColumns: [Int]
     private let name: String
+    private let compresses: Bool
     /// Nil if rows differ in length.
     private let rowsPerBatch: Int?
 
     private var gather: ArrowGather
     private var sources: [Int?] = []
-    /// The chunks that are known to be as they were written: others would get a checksum that says so.
-    private var isChecked: [Bool] = []
+    /// The checked and decoded rows of the chunks that are being read, and how many rows were taken from each chunk.
+    private var open: [ArrowRecordBatch?] = []
+    private var takenCounts: [Int] = []
     private var blockRowCount: Int
     private var blocks: [ArrowRecordBatch] = []
     private var blocksByteCount = 0
     private var file: TableFileWriter?
     private var files: [TableFile] = []
 
-    init(directory: TableDirectory, schema: ArrowSchema, keyColumns: [Int], name: String) {
+    init(
+        directory: TableDirectory, schema: ArrowSchema, keyColumns: [Int], name: String,
+        compresses: Bool
+    ) {
+        self.compresses = compresses
         self.directory = directory
         self.schema = schema
         self.keyColumns = keyColumns
@@ -56,13 +62,14 @@ struct RunWriter {
             ? .stored(StoredScanSteps(chunks))
             : .merged(try MergeScanSteps(chunks, schema: schema, descending: false))
         sources = [Int?](repeating: nil, count: steps.chunkCount)
-        isChecked = [Bool](repeating: false, count: steps.chunkCount)
+        open = Array(repeating: nil, count: steps.chunkCount)
+        takenCounts = Array(repeating: 0, count: steps.chunkCount)
         var due: [ScanStep] = []
         repeat {
             due.removeAll(keepingCapacity: true)
             try steps.next(&due)
             for step in due {
-                try append(step.rows, of: step.chunk, steps.chunk(step.chunk).rows)
+                try append(step.rows, of: step.chunk, steps.chunk(step.chunk))
             }
         } while !due.isEmpty
         try finishBlock()
@@ -75,25 +82,27 @@ struct RunWriter {
     func abandon() { file?.abandon() }
 
     private mutating func append(
-        _ rows: Range<Int>, of chunk: Int, _ source: ChunkRows
+        _ rows: Range<Int>, of chunk: Int, _ source: RowChunk
     ) throws(StoreError) {
-        if !isChecked[chunk] {
-            try source.check(columns: nil)
-            isChecked[chunk] = true
-        }
+        // Whole batches, so that the new files don't depend on how this node has encoded the old ones.
+        if open[chunk] == nil { open[chunk] = try source.rows.read(columns: nil) }
+        takenCounts[chunk] += rows.count
+        defer { if takenCounts[chunk] >= source.liveCount { open[chunk] = nil } }
         var rows = rows
         while !rows.isEmpty {
             let count = min(rows.count, blockRowCount - gather.rowCount)
             let part = rows.lowerBound..<rows.lowerBound + count
             rows = part.upperBound..<rows.upperBound
-            if count == rowsPerBatch, count == source.rowCount, source.stored != nil {
+            if count == rowsPerBatch, count == source.rowCount, source.rows.stored != nil,
+                let batch = open[chunk]
+            {
                 // A batch of a file, as it lies: a copy would be the same.
-                try add(source.batch)
+                try add(batch)
                 continue
             }
-            if sources[chunk] == nil {
+            if sources[chunk] == nil, let batch = open[chunk] {
                 do throws(ArrowError) {
-                    sources[chunk] = try gather.addSource(source.batch)
+                    sources[chunk] = try gather.addSource(batch)
                 } catch {
                     throw Self.failure(error)
                 }
@@ -147,7 +156,7 @@ struct RunWriter {
             throw error
         }
         self.file = file
-        if file.rowCount >= Self.fileRowCountMax || file.byteCount >= Self.fileByteCountMax {
+        if file.rowCount >= Self.fileRowCountMax || file.plainByteCount >= Self.fileByteCountMax {
             try finishFile()
         }
     }
@@ -158,7 +167,8 @@ struct RunWriter {
             return file
         }
         return try TableFileWriter(
-            directory, name: "\(name)-\(files.count)", schema: schema, keyColumns: keyColumns)
+            directory, name: "\(name)-\(files.count)", schema: schema, keyColumns: keyColumns,
+            compresses: compresses)
     }
 
     private mutating func finishFile() throws(StoreError) {

@@ -1,0 +1,240 @@
+import MarbleArrow
+
+/// A chunk's rows, of which some columns have been checked against their checksums. Only those columns may be read.
+///
+/// Reading decodes just the requested rows and columns, and retains nothing. Plain rows are returned as views.
+enum CheckedRows: Sendable {
+    case plain(ArrowRecordBatch)
+    case encoded(EncodedRows)
+
+    /// A batch of an encoded file.
+    struct EncodedRows: Sendable {
+        let schema: ArrowSchema
+        let rowCount: Int
+        /// Nil for columns that have not been checked.
+        var columns: [EncodedColumn?]
+        let file: FileBatch.File
+        let batch: Int
+
+        subscript(position: Int) -> EncodedColumn {
+            guard let column = columns[position] else {
+                preconditionFailure("column \(position) of \(file.name) is read without a check")
+            }
+            return column
+        }
+
+        /// Runs a decoding step, and reports its failure as damage to the file.
+        @inline(__always)
+        func decoding<Result>(_ body: () throws(ArrowError) -> Result) throws(StoreError) -> Result
+        {
+            do throws(ArrowError) { return try body() } catch {
+                throw file.damage(in: "batch \(batch)")
+            }
+        }
+
+        /// A batch of only some columns.
+        fileprivate func batch(
+            _ positions: [Int]?, rowCount: Int,
+            _ array: (EncodedColumn) throws(ArrowError) -> ArrowArray
+        ) throws(StoreError) -> ArrowRecordBatch {
+            try decoding { () throws(ArrowError) in
+                var arrays: [ArrowArray] = []
+                for position in positions ?? Array(columns.indices) {
+                    arrays.append(try array(self[position]))
+                }
+                guard !arrays.isEmpty else {
+                    return try ArrowRecordBatch(placing: [:], among: 1, rowCount: rowCount)
+                        .select([])
+                }
+                return try ArrowRecordBatch(
+                    schema: positions.map { schema.select($0) } ?? schema, columns: arrays)
+            }
+        }
+    }
+
+    /// A batch with only the given columns, in their order; nil stands for all.
+    func select(_ columns: [Int]?, rows: Range<Int>) throws(StoreError) -> ArrowRecordBatch {
+        switch self {
+        case .plain(let batch):
+            return (columns.map { batch.select($0) } ?? batch)
+                .slice(offset: rows.lowerBound, length: rows.count)
+        case .encoded(let encoded):
+            return try encoded.batch(columns, rowCount: rows.count) {
+                (column) throws(ArrowError) in try column.array(rows)
+            }
+        }
+    }
+
+    /// A batch in which the given columns have their positions in the table. The others may be placeholders of the type `null`.
+    func read(_ columns: [Int]?, rows: Range<Int>) throws(StoreError) -> ArrowRecordBatch {
+        guard case .encoded(let encoded) = self, let columns else {
+            return try select(nil, rows: rows)
+        }
+        return try encoded.decoding { () throws(ArrowError) in
+            var arrays: [Int: ArrowArray] = [:]
+            for position in columns where arrays[position] == nil {
+                arrays[position] = try encoded[position].array(rows)
+            }
+            return try ArrowRecordBatch(
+                placing: arrays, among: encoded.columns.count, rowCount: rows.count)
+        }
+    }
+
+    // MARK: Keys
+
+    /// Appends the key bytes of a row.
+    func appendKey(of row: Int, columns: [Int], to key: inout [UInt8]) throws(StoreError) {
+        switch self {
+        case .plain(let batch):
+            for column in columns { batch.columns[column].appendKeyBytes(row, to: &key) }
+        case .encoded(let encoded):
+            try encoded.decoding { () throws(ArrowError) in
+                for column in columns { try encoded[column].appendKeyBytes(row, to: &key) }
+            }
+        }
+    }
+
+    /// The values of a column if they can be searched in place, possibly as narrower integers.
+    func searchable(_ position: Int) -> ArrowArray? {
+        switch self {
+        case .plain(let batch): batch.columns[position]
+        case .encoded(let encoded):
+            encoded[position].dictionary == nil ? encoded[position].mapped : nil
+        }
+    }
+
+    /// The first row whose key is not less than some bytes, among rows in key order, and whether the two are equal.
+    func firstRow(from key: UnsafeRawBufferPointer, columns: [Int], in rows: Range<Int>)
+        throws(StoreError) -> (row: Int, isEqual: Bool)
+    {
+        var (low, high): (Int, Int) = (rows.lowerBound, rows.upperBound)
+        var found: [UInt8] = []
+        found.reserveCapacity(key.count + 16)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            found.removeAll(keepingCapacity: true)
+            try appendKey(of: middle, columns: columns, to: &found)
+            let order: Int = found.withUnsafeBytes { ChunkKeys.compare($0, key) }
+            if order == 0 { return (middle, true) }
+            if order < 0 { low = middle + 1 } else { high = middle }
+        }
+        return (low, false)
+    }
+
+    /// The row with a key, among rows in key order.
+    func findKey(_ key: UnsafeRawBufferPointer, columns: [Int], in rows: Range<Int>)
+        throws(StoreError) -> Int?
+    {
+        if columns.count == 1 {
+            switch self {
+            case .plain(let batch): return batch.columns[columns[0]].findKey(key, in: rows)
+            case .encoded(let encoded):
+                if let array = searchable(columns[0]), array.type == encoded[columns[0]].type {
+                    return array.findKey(key, in: rows)
+                }
+            }
+        }
+        let (row, isEqual) = try firstRow(from: key, columns: columns, in: rows)
+        return isEqual ? row : nil
+    }
+}
+
+/// Sources from which scattered rows of several chunks can be gathered. Together they take at most twice the memory of those rows,
+/// however many encoded batches the rows are in.
+struct ScatteredRows {
+    private(set) var sources: [ArrowRecordBatch] = []
+    /// The given steps, in terms of the sources.
+    private(set) var steps: [ScanStep]
+
+    /// - Parameters:
+    ///   - columns: The columns of the sources; nil for all.
+    ///   - checked: Returns a chunk's rows with those columns checked. It is called once per chunk.
+    init(
+        _ steps: [ScanStep], columns: [Int]?, _ checked: (Int) throws(StoreError) -> CheckedRows
+    ) throws(StoreError) {
+        self.steps = steps
+        var numbers: [Int32: Int] = [:]
+        var groups: [[Int]] = []
+        var last: (chunk: Int32, number: Int) = (-1, 0)
+        for (position, step) in steps.enumerated() {
+            if step.source != last.chunk {
+                last = (step.source, numbers[step.source] ?? groups.count)
+                if last.number == groups.count {
+                    numbers[step.source] = groups.count
+                    groups.append([])
+                }
+            }
+            groups[last.number].append(position)
+        }
+        for group in groups { try add(group, of: checked(steps[group[0]].chunk), columns) }
+    }
+
+    /// - Parameter group: The positions of the steps of one chunk.
+    private mutating func add(_ group: [Int], of rows: CheckedRows, _ columns: [Int]?)
+        throws(StoreError)
+    {
+        var (first, end, rowCount): (Int, Int, Int) = (.max, 0, 0)
+        for position in group {
+            first = min(first, steps[position].rows.lowerBound)
+            end = max(end, steps[position].rows.upperBound)
+            rowCount += Int(steps[position].count)
+            steps[position].source = Int32(sources.count)
+        }
+        guard case .encoded(let encoded) = rows, rowCount < (end - first) / 2 else {
+            for position in group { steps[position].start -= Int32(first) }
+            return sources.append(try rows.select(columns, rows: first..<end))
+        }
+        var taken: [Int] = []
+        taken.reserveCapacity(rowCount)
+        for position in group {
+            let start = Int32(taken.count)
+            taken.append(contentsOf: steps[position].rows)
+            steps[position].start = start
+        }
+        sources.append(
+            try encoded.batch(columns, rowCount: rowCount) { (column) throws(ArrowError) in
+                try column.array(taking: taken, within: first..<end)
+            })
+    }
+}
+
+extension ArrowRecordBatch {
+    /// A batch with arrays at some positions, and placeholders of the type `null` at the others.
+    init(placing arrays: [Int: ArrowArray], among columnCount: Int, rowCount: Int)
+        throws(ArrowError)
+    {
+        let nulls = try ArrowArray(type: .null, length: rowCount, validity: nil, buffers: [])
+        let columns: [ArrowArray] = (0..<columnCount).map { arrays[$0] ?? nulls }
+        try self.init(
+            schema: ArrowSchema(columns.map { ArrowField("", $0.type) }), columns: columns)
+    }
+}
+
+extension ArrowGather {
+    /// Removes the first of some rows that a write has found by their keys, and adds their values to the sources. Decoding only about
+    /// `byteCountMax` bytes at a time lets the caller's limits bound the memory.
+    ///
+    /// - Parameters:
+    ///   - columns: The table's positions of this gatherer's columns.
+    ///   - lookups: Is told which values were read from files.
+    /// - Returns: The removed rows, in terms of the sources.
+    mutating func addSources(
+        for found: inout ArraySlice<ScanStep>, columns: [Int], byteCountMax: Int,
+        noting lookups: KeyLookups?, _ chunk: (Int) -> ChunkRows
+    ) throws -> ArraySlice<ScanStep> {
+        var (next, byteCount): ([ScanStep], Int) = ([], 0)
+        while byteCount < byteCountMax, let step = found.popFirst() {
+            let rows: ChunkRows = chunk(step.chunk)
+            byteCount += rows.byteCount / rows.rowCount
+            next.append(step)
+        }
+        let scattered = try ScatteredRows(next, columns: columns) { (place) throws(StoreError) in
+            let rows: ChunkRows = chunk(place)
+            let checked: CheckedRows = try rows.checked(columns: columns, oncePerRound: true)
+            if rows.stored != nil { lookups?.note(values: columns, of: rows) }
+            return checked
+        }
+        let numbers: [Int] = try scattered.sources.map { try addSource($0) }
+        return scattered.steps.map { ScanStep(chunk: numbers[$0.chunk], rows: $0.rows) }[...]
+    }
+}

@@ -1,0 +1,90 @@
+package import MarbleArrow
+import MarbleEnvironment
+
+/// The bytes of one copy of a table file, and the location of its indexes. Copies of a file have the same rows and the same first
+/// index, but each node chooses its own encoding.
+package final class TableFileContent: Sendable {
+    let bytes: ArrowBuffer
+    /// Has not read the dictionaries.
+    let footer: ArrowFileReader
+    let indexOffset: Int
+    let index: ArrowBuffer
+    /// The checksum that the footer gives for the index, which the caller verifies.
+    let checksum: UInt32
+    /// Nil for a plain file.
+    let encoding: EncodingIndex?
+
+    /// Reads the footer and the encoding index. Throws `damaged` if one of them is corrupt.
+    package init(_ bytes: ArrowBuffer, name: String) throws(StoreError) {
+        self.bytes = bytes
+        do throws(ArrowError) { footer = try ArrowFileReader(footerOf: bytes) } catch {
+            throw StoreError(.damaged, "the table file \(name) is damaged", cause: error)
+        }
+        let words = footer.metadata[TableFileFormat.indexMetadataKey]?.split(separator: " ") ?? []
+        let place: [Int] = words.compactMap { Int($0) }.filter { $0 >= 0 }
+        guard place.count == words.count, place.count == 3 || place.count == 5,
+            let checksum = UInt32(exactly: place[2]), place[0] <= bytes.count,
+            place[1] <= bytes.count - place[0]
+        else { throw TableFileIndex.damaged(name) }
+        indexOffset = place[0]
+        index = bytes.slice(offset: place[0], count: place[1])
+        self.checksum = checksum
+        guard place.count == 5 else {
+            encoding = nil
+            return
+        }
+        let start: Int = place[0] + place[1]
+        guard place[3] <= bytes.count - start else { throw TableFileIndex.damaged(name) }
+        let second: ArrowBuffer = bytes.slice(offset: start, count: place[3])
+        guard second.withUnsafeBytes({ CRC32C.checksum($0) }) == place[4],
+            let encoding = try? EncodingIndex(second, of: bytes, batchCount: footer.batchCount)
+        else { throw TableFileIndex.damaged(name) }
+        self.encoding = encoding
+    }
+
+    convenience init(_ mapping: FileMapping, name: String) throws(StoreError) {
+        try self.init(ArrowBuffer(owner: mapping, bytes: mapping.bytes), name: name)
+    }
+
+    /// The schema of the decoded rows.
+    var schema: ArrowSchema { encoding?.schema ?? footer.schema }
+
+    var hasIntactIndex: Bool { index.withUnsafeBytes { CRC32C.checksum($0) } == checksum }
+
+    /// The size of a batch's body in a plain file, which is the same on all replicas.
+    func plainByteCount(ofBatch number: Int) -> Int {
+        encoding?.plainByteCounts[number] ?? footer.bodyByteCount(at: number)
+    }
+
+    /// Reads a batch of a plain file, without comparing checksums.
+    func plainBatch(_ number: Int) throws(ArrowError) -> ArrowRecordBatch {
+        guard number < footer.batchCount else { throw .corruptEncoding }
+        let reader: ArrowFileReader =
+            footer.schema.hasDictionaries
+            ? try ArrowFileReader(bytes, validation: .structure) : footer
+        return try reader.batch(at: number)
+    }
+
+    /// Returns columns of a batch, for a reader on whose behalf the node has compared the checksums. Throws `malformed` if they
+    /// do not exist or are corrupt.
+    package func columns(_ positions: [Int], ofBatch number: Int) throws(ArrowError) -> (
+        columns: [EncodedColumn], rowCount: Int
+    ) {
+        guard number >= 0, number < footer.batchCount, !positions.isEmpty,
+            positions.allSatisfy(schema.fields.indices.contains)
+        else {
+            throw ArrowError(.malformed, "batch \(number) or one of its columns does not exist")
+        }
+        guard let encoding else {
+            let batch: ArrowRecordBatch = try plainBatch(number)
+            return (positions.map { EncodedColumn(batch.columns[$0]) }, batch.rowCount)
+        }
+        var (columns, rowCount): ([EncodedColumn], Int) = ([], .max)
+        for position in positions {
+            let found = try encoding.column(position, ofBatch: number, .none)
+            columns.append(found.column)
+            rowCount = min(rowCount, found.rowCount)
+        }
+        return (columns, rowCount)
+    }
+}
