@@ -238,7 +238,7 @@ def test_a_replay_onto_a_full_disk_fails(make_cluster, tmp_path):
     node, directory = make_cluster(size=1).nodes[0], tmp_path / "backups"
     back_up(node, directory)
     # Enough rows for a table file.
-    write(node, "large", [pa.record_batch({"value": [bytes(1 << 20)]})] * 70)
+    write(node, "large", [pa.record_batch({"value": [os.urandom(1 << 20)]})] * 70)
     index = archive(node, directory)
     disk = tmp_path / "disk"
     disk.mkdir()

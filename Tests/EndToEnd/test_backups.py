@@ -3,6 +3,7 @@
 import filecmp
 import json
 import os
+import random
 import re
 import shutil
 import signal
@@ -54,7 +55,8 @@ def marble(*arguments, check=True):
 
 def rows(first, version):
     ids = range(first, first + ROWS)
-    filler = bytes([version]) * (SEALED_BYTES // ROWS // BATCHES)
+    # Incompressible, because tests depend on the size of the files.
+    filler = random.Random(version).randbytes(SEALED_BYTES // ROWS // BATCHES)
     return pa.table(
         [list(ids), [f"row {id} of {version}" for id in ids], [filler] * ROWS], schema=SCHEMA
     )

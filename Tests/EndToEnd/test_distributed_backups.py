@@ -256,7 +256,8 @@ def test_a_backup_continues_when_nodes_that_supply_it_fail(make_cluster, tmp_pat
     cluster = make_cluster(flags=placement.FLAGS)
     placement.distribute(cluster, 5)
     first, directory, model = cluster.nodes[0], tmp_path / "backups", {}
-    create_table(first, "rows", KEYED, ["id"])
+    # Uncompressed, so that the backup takes several seconds.
+    create_table(first, "rows", KEYED.with_metadata({**KEYED.metadata, b"marble.compression": b"none"}), ["id"])
     put(first, "rows", model, range(6000), "x" * 1000)
     compact(cluster, "rows")
     command = [binary("marble"), "backup", directory, "--endpoint", first.endpoint, "--rate", "1"]

@@ -99,7 +99,9 @@ def test_files_are_arrow_files_that_all_replicas_have_alike(filled):
         assert len({path.read_bytes() for path in paths}) == 1
         with pa.memory_map(str(paths[0])) as source:
             table = ipc.open_file(source).read_all()
-        assert table.schema.equals(SCHEMA)
+        # A file may store a column in a narrower type, and then names the table's.
+        types = [(field.metadata or {}).get(b"marble.type", str(field.type).encode()).decode() for field in table.schema]
+        assert (table.schema.names, types) == (SCHEMA.names, [str(each) for each in SCHEMA.types])
         assert table.num_rows > 0
         ids = table["id"]
         assert pc.all(pc.less(ids[:-1], ids[1:])).as_py()
