@@ -19,7 +19,8 @@ extension Database {
             stagedBatch: rows.staged, scanLimit: configuration.scanLimit(columnCount: 0),
             files: namesFiles ? files : nil, layout: shardLayout,
             author: storage.distribution.current.nodeID,
-            journals: catalog.withLock { $0.journals })
+            journals: catalog.withLock { $0.journals },
+            effective: configuration.effectiveEntriesPath.map { (changeFeed.effectiveEntries, $0) })
     }
 
     /// Replaces the whole state with a snapshot. Scans in progress continue to read the state that
@@ -50,7 +51,11 @@ extension Database {
         sequencer.restore(sessions: reader.sessions, refusedStreams: reader.refusedStreams)
         rows.staged = reader.stagedBatch
         setLastApplied(index)
-        changeFeed.restart(at: index)
+        changeFeed.restart(
+            at: index,
+            effective: configuration.effectiveEntriesPath.flatMap {
+                EffectiveEntries(loading: $0, through: reader.capturedIndex)
+            })
         rows.journal.forgetSegments()
         storage.restart()
         for table in inherited { storage.changeCopies(of: table) { _ in } }

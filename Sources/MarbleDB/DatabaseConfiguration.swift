@@ -31,6 +31,9 @@ public struct DatabaseConfiguration: Sendable {
     /// nodes.
     public var outcomeCountMax = 1_000_000
 
+    /// The file in which a node keeps `EffectiveEntries` across restarts; nil for none.
+    package var effectiveEntriesPath: String?
+
     /// Creates a configuration with the default limits.
     public init() {}
 

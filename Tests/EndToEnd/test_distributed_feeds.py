@@ -8,7 +8,7 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig import placement
-from rig.client import act, connected, create_table, drop_table, write
+from rig.client import act, connected, create_table, drop_table, read_system, write
 from rig.processes import wait_until
 from rig.shards import partitioned
 
@@ -155,9 +155,15 @@ def test_a_subscriber_keeps_up_with_batches_that_exceed_the_limits(make_cluster)
     placement.distribute(cluster, 4)
     nodes = cluster.nodes
     create_table(nodes[0], "large", KEYED, ["id"])
+    # The log doesn't have the resulting rows of a merge, so only memory can provide this change.
+    (merged,) = write(nodes[0], "large", rows([0], "merged").select(["id"]), "merge")
+    expected = []
     with Subscriber(nodes[3], "large") as subscriber:
+        subscriber.expect([(merged["index"], "upsert", 0, None)])
         for number in range(4):
-            subscriber.expect(put(nodes[number], "large", range(6000), str(number) * 1000))
+            expected += put(nodes[number], "large", range(6000), str(number) * 1000)
+            subscriber.expect(expected[-6000:])
+    assert_feed(tuples(read_changes(nodes[3], "large", merged["index"])), expected)
     error = error_of(nodes[3], "large")
     assert "OUT_OF_RANGE" in str(error) and "read the table" in str(error)
 
@@ -224,5 +230,11 @@ def test_a_feed_fails_instead_of_omitting_a_shard(make_cluster):
     holder.terminate()
     holder.start()
     placement.wait_settled(cluster)
+
+    def has_trimmed_log():
+        write(first, "other", rows([0], "other"))
+        return read_system(first, "log")["index"][0].as_py() > expected[0][0]
+
+    wait_until(has_trimmed_log, 60, "the log no longer has the changes either")
     error = error_of(first, "rows")
     assert "OUT_OF_RANGE" in str(error) and "the nodes no longer retain" in str(error)

@@ -79,6 +79,29 @@ private final class BreakingService: FlightService {
         await #expect(throws: MarbleDatabaseError.self) { try await changes.next() }
     }
 
+    @Test func `a subscription can include a snapshot, previous rows and times`() async throws {
+        let directory = FileManager.default.temporaryDirectory
+            .appendingPathComponent("marble-test-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        let db = try await MarbleDatabase.open(directory)
+        let trades = [Trade(id: 1, name: "one", price: 1), Trade(id: 2, name: "two", price: 20)]
+        let columns: ArrowRecordBatch = try ArrowRowEncoder().encode(trades)
+        let schema = ArrowSchema(columns.schema.fields, metadata: ["marble.keep_changes": "1 hour"])
+        try await db.create("trades", schema: schema, key: "id")
+        try await db.write(trades, to: "trades")
+        var changes = db.subscribe(
+            to: "trades", where: "price > ?", [10], including: [.snapshot, .previous, .commitTime]
+        ).makeAsyncIterator()
+        let first = try #require(try await changes.next())
+        #expect(first.operation == .snapshot && first.previous == nil && first.commitTime == nil)
+        #expect(try first.rows(as: Trade.self) == [trades[1]])
+        try await db.write([Trade(id: 2, name: "two", price: 5)], to: "trades")
+        let second = try #require(try await changes.next())
+        #expect(second.operation == .delete && second.commitTime != nil)
+        #expect(try second.previous?["price", as: Double.self].map(\.self) == [20])
+        await db.close()
+    }
+
     @Test func `a subscription goes on when the table gets other columns`() async throws {
         let directory = FileManager.default.temporaryDirectory
             .appendingPathComponent("marble-test-\(UUID().uuidString)").path

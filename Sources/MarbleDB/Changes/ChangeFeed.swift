@@ -39,6 +39,7 @@ final class ChangeFeed: Sendable {
         var holds: [RaftNodeID: Hold] = [:]
         /// Tables with changes that their subscribers haven't heard of.
         var unannounced: Set<UInt64> = []
+        var effective = EffectiveEntries(after: 0)
     }
 
     /// Changes with so many former columns of a table are kept.
@@ -65,15 +66,17 @@ final class ChangeFeed: Sendable {
     // MARK: Applying
 
     func add(_ change: TableChange, to tableID: UInt64) {
-        add(record: ChangeHistory.Record(change), to: tableID)
+        add(record: ChangeHistory.Record(change), from: change.index, to: tableID)
     }
 
     func add(_ changes: JoinedChanges, to tableID: UInt64) {
-        add(record: ChangeHistory.Record(changes), to: tableID)
+        add(record: ChangeHistory.Record(changes), from: changes.entries[0].index, to: tableID)
     }
 
-    private func add(record change: ChangeHistory.Record, to tableID: UInt64) {
+    private func add(record change: ChangeHistory.Record, from first: RaftIndex, to tableID: UInt64)
+    {
         state.withLock { state in
+            state.effective.add(first...change.index)
             state.histories[tableID, default: ChangeHistory(after: state.begin)].append(change)
             state.byteCount += change.byteCount
             if !state.subscribers.isEmpty { state.unannounced.insert(tableID) }
@@ -130,13 +133,17 @@ final class ChangeFeed: Sendable {
     ///
     /// - Parameter isNew: whether it has no rows yet.
     func begin(_ tableID: UInt64, at index: RaftIndex, isNew: Bool) {
-        state.withLock { $0.histories[tableID] = ChangeHistory(after: index, isWhole: isNew) }
+        state.withLock { state in
+            state.histories[tableID] = ChangeHistory(after: index, isWhole: isNew)
+            if !isNew { state.effective.breaks[tableID] = index }
+        }
     }
 
     /// A table is emptied, and writes name it by another ID from now on.
     func truncate(_ tableID: UInt64, to newID: UInt64, at index: RaftIndex) {
         state.withLock { state in
             let history = state.histories.removeValue(forKey: tableID)
+            state.effective.breaks[newID] = index
             state.histories[newID] = history ?? ChangeHistory(after: state.begin)
             for id in state.subscribers.keys where state.subscribers[id]?.tableID == tableID {
                 state.subscribers[id]?.tableID = newID
@@ -163,6 +170,7 @@ final class ChangeFeed: Sendable {
             new.predecessors = old.predecessors + [tableID]
             old.former = ChangeHistory.Former(columns: columns, end: index)
             old.predecessors = []
+            state.effective.breaks[tableID] = nil
             state.histories[tableID] = old
             if new.predecessors.count > Self.formerCountMax {
                 let forgotten = new.predecessors.removeFirst()
@@ -200,13 +208,17 @@ final class ChangeFeed: Sendable {
     ) {
         for id in tableIDs {
             state.byteCount -= state.histories.removeValue(forKey: id)?.byteCount ?? 0
+            state.effective.breaks[id] = nil
         }
         end(&state, error) { tableIDs.contains($0.tableID) }
     }
 
     /// The state is another one from now on: nothing is known of how it came about.
-    func restart(at index: RaftIndex) {
+    ///
+    /// - Parameter effective: what is known of the entries up to `index`.
+    func restart(at index: RaftIndex, effective: EffectiveEntries?) {
         state.withLock { state in
+            state.effective = effective ?? EffectiveEntries(after: index)
             state.histories = [:]
             state.byteCount = 0
             state.unannounced = []
@@ -288,6 +300,13 @@ final class ChangeFeed: Sendable {
     }
 
     var subscriberCount: Int { state.withLock { $0.subscribers.count } }
+
+    var effectiveEntries: EffectiveEntries { state.withLock { $0.effective } }
+
+    /// The ID that writes name a subscriber's table by; nil if its subscription has ended.
+    func tableID(of id: UInt64) -> UInt64? {
+        state.withLock { $0.subscribers[id].flatMap { $0.end == nil ? $0.tableID : nil } }
+    }
 
     /// The last entry whose changes have all been recorded.
     var publishedIndex: RaftIndex { state.withLock { $0.end } }

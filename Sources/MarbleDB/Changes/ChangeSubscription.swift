@@ -124,6 +124,14 @@ package final class ChangeSubscription: Sendable {
         return ChangeWindow(changes, after: index, through: through)
     }
 
+    /// What derives the changes in a range from the log; nil if the log can't provide them.
+    package func loggedChanges(after index: RaftIndex, through end: RaftIndex) -> LoggedChanges? {
+        let effective: EffectiveEntries = feed.effectiveEntries
+        return feed.tableID(of: id).flatMap {
+            LoggedChanges(ofTable: $0, after: index, through: end, effective, catalog: catalog)
+        }
+    }
+
     /// The entry after which changes continue a read that began after the subscription. Throws unless the read is of the same
     /// table and columns.
     ///

@@ -103,6 +103,25 @@ package struct ChangeWindow: Sendable {
 }
 
 extension TableChange {
+    /// The change that a write makes.
+    init(
+        _ batches: [ArrowRecordBatch], _ operation: CommandOperation, of table: Table,
+        at index: RaftIndex
+    ) {
+        // A delete may carry whole rows, but their other values are not the table's.
+        let rows =
+            operation != .delete
+            ? batches
+            : batches.map { $0.select(table.primaryKey.compactMap($0.schema.index(of:))) }
+        self.init(
+            index: index,
+            operation: operation == .delete ? .delete : operation == .insert ? .insert : .upsert,
+            batches: rows,
+            byteCount: batches.reduce(TableChange.overhead(batchCount: batches.count, of: table)) {
+                $0 + $1.byteCount
+            })
+    }
+
     /// The batches in an order that doesn't depend on which node supplied them. Those of one shard keep their order.
     var batchesInShardOrder: [ArrowRecordBatch] {
         guard !batchShards.isEmpty else { return batches }

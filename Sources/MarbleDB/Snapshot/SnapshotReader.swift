@@ -13,6 +13,8 @@ struct SnapshotReader {
     let files: DatabaseFiles?
     /// The node that reads; it ignores the shards in the snapshot of another one.
     let nodeID: RaftNodeID
+    /// The last command in the snapshot.
+    private(set) var capturedIndex: RaftIndex = 0
     private(set) var layout: ShardLayout?
     private(set) var catalog = Catalog()
     private(set) var sessions: SessionTable
@@ -55,7 +57,7 @@ struct SnapshotReader {
         }
         hasRuns = version.isMultiple(of: SnapshotFormat.filesVersion)
         let tableCount = try header.integer(UInt32.self)
-        let capturedIndex = try header.integer(UInt64.self)
+        capturedIndex = try header.integer(UInt64.self)
         let sessionCount = try header.integer(UInt64.self)
         try header.finish()
         guard capturedIndex <= index else {

@@ -36,6 +36,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
     /// The node whose shards the snapshot has; 0 if it has all, for any node.
     var author: RaftNodeID = 0
     var journals: [String: ChangeJournal] = [:]
+    /// What is saved beside the snapshot, and where.
+    var effective: (entries: EffectiveEntries, path: String)?
 
     /// The shards that some table lacks.
     var missingShards: ShardSet { tables.reduce([]) { $0.union($1.rows.missingShards) } }
@@ -92,6 +94,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         try files?.directory.lookups.confirm()
         // Before the snapshot counts: from then on its files are needed.
         if keepsFiles { files?.name(named, snapshot: index) }
+        if let effective { effective.entries.save(to: effective.path, through: index) }
         try writeSessions(to: sink)
         for record in ChangeJournal.records(of: journals) {
             try Self.write(.journal, record, to: sink)

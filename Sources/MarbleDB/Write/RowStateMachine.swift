@@ -122,7 +122,8 @@ final class RowStateMachine: Sendable {
             write.missingShards += write.pieces.map(\.shard).filter { !store.holds($0) }
             write.pieces.removeAll { !store.holds($0.shard) }
         }
-        var change = change(write.pieces.map(\.rows), command.operation, table, at: version)
+        var change = TableChange(
+            write.pieces.map(\.rows), command.operation, of: table, at: version)
         if table.isDistributed {
             change.batchShards = write.pieces.map(\.shard)
             (change.missingShards, change.shardCount) = (
@@ -346,25 +347,7 @@ final class RowStateMachine: Sendable {
         _ batches: [ArrowRecordBatch], _ operation: CommandOperation, _ table: Table,
         at index: RaftIndex
     ) {
-        changeFeed.add(change(batches, operation, table, at: index), to: table.writeID)
-    }
-
-    private func change(
-        _ batches: [ArrowRecordBatch], _ operation: CommandOperation, _ table: Table,
-        at index: RaftIndex
-    ) -> TableChange {
-        // A delete may carry whole rows, but their other values are not the table's.
-        let rows =
-            operation != .delete
-            ? batches
-            : batches.map { $0.select(table.primaryKey.compactMap($0.schema.index(of:))) }
-        return TableChange(
-            index: index,
-            operation: operation == .delete ? .delete : operation == .insert ? .insert : .upsert,
-            batches: rows,
-            byteCount: batches.reduce(TableChange.overhead(batchCount: batches.count, of: table)) {
-                $0 + $1.byteCount
-            })
+        changeFeed.add(TableChange(batches, operation, of: table, at: index), to: table.writeID)
     }
 
     private static let promptByteCountMax: Int = 128 << 10

@@ -57,6 +57,8 @@ public final class MarbleNode: Service {
         limits.batchByteCountMax = configuration.messageByteCountMax
         limits.memoryByteCountMax = configuration.memoryByteCountMax
         limits.changesByteCountMax = configuration.changesByteCountMax
+        limits.effectiveEntriesPath = FilePaths.join(
+            configuration.dataDirectory, "effective-entries")
         limits.entryByteCountMax =
             min(configuration.messageByteCountMax, Self.entryByteCountMax) - Self.entryOverhead
         let database = Database(

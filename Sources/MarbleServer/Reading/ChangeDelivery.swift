@@ -5,7 +5,7 @@ internal import MarbleFlight
 internal import MarbleJSON
 internal import NIOCore
 
-/// Sends one subscriber its rows, from a snapshot, the table's journal or memory, and tracks its position.
+/// Sends one subscriber its rows, from a snapshot, the table's journal, memory or the log, and tracks its position.
 struct ChangeDelivery {
     /// All changes up to this entry have been sent.
     private(set) var index: RaftIndex
@@ -17,6 +17,8 @@ struct ChangeDelivery {
     /// The index in the last message.
     private var reportedIndex: RaftIndex?
     private var reportTime: ContinuousClock.Instant?
+    /// Whether the current call of `sendChanges` has found any.
+    private var hasChanges: Bool = false
 
     /// A subscriber whose condition matches nothing learns its position this often.
     private static let filteredInterval: Duration = .seconds(1)
@@ -60,7 +62,7 @@ struct ChangeDelivery {
             message.appMetadata = report(batch.index)
             try await writer.write(message)
         }
-        index = end
+        (index, hasChanges) = (end, true)
         guard batches.isEmpty else { return }
         try Task.checkCancellation()
         await Task.yield()
@@ -108,30 +110,64 @@ struct ChangeDelivery {
 
     /// Sends all changes that this node has applied, and returns whether there were any, even if none met the condition.
     mutating func sendChanges() async throws -> Bool {
-        var hasChanges: Bool = false
+        hasChanges = false
         while true {
             let start: RaftIndex = index
-            switch try subscription.source(after: start) {
-            case .memory(var window):
-                try await fill(&window)
-                hold.advance(to: window.end)
-                if window.isEmpty {
-                    index = window.end
-                } else {
-                    try await send(subscription.batches(of: window), through: window.end)
-                    hasChanges = true
+            do {
+                switch try subscription.source(after: start) {
+                case .memory(let window): try await sendFromMemory(window)
+                case .journal(let merge): try await sendFromJournal(merge)
                 }
-                if index == start { return hasChanges }
-            case .journal(let merge):
-                // The other nodes needn't keep in memory what their journals have.
-                hold.advance(to: merge.range.end)
-                if try await send(merge) { hasChanges = true }
+            } catch ChangeFeedError.forgotten(let after, let begin) {
+                try await sendFromLog(through: begin)
+                if index == start { throw ChangeFeedError.forgotten(after: after, begin: begin) }
             }
+            if index == start { return hasChanges }
         }
     }
 
-    /// Returns whether the range had changes. Ends early if the journal is dropped between two entries.
-    private mutating func send(_ merge: consuming JournalMerge) async throws -> Bool {
+    private mutating func send(_ window: ChangeWindow) async throws {
+        hold.advance(to: window.end)
+        guard !window.isEmpty else { return index = window.end }
+        try await send(subscription.batches(of: window), through: window.end)
+    }
+
+    /// Adds the rows of the shards that this node lacks first.
+    private mutating func sendFromMemory(_ incomplete: ChangeWindow) async throws {
+        guard incomplete.gap != nil else { return try await send(incomplete) }
+        var window: ChangeWindow = incomplete
+        var search = ShardSearch(reads.router)
+        try await RemoteChanges(table: table, columns: subscription.columnNames)
+            .fill(&window, schema: subscription.columns, &search)
+        guard let gap = window.gap else { return try await send(window) }
+        // The other nodes discard the changes of a table that is dropped or renamed, and may be ahead of this node.
+        try await reads.barrier.linearize()
+        _ = try subscription.window(after: index)
+        if let outage = search.outage(of: gap.shards) { throw resumable(outage) }
+        try await sendFromLog(through: window.end)
+        guard index == window.start else { return }
+        throw FlightError(
+            .outOfRange,
+            "the nodes no longer retain all changes of table \(JSONValue.quoted(table)) in \(gap.shards) after index \(index); read the table, then resume after the index of that read",
+            reason: .changesUnavailable)
+    }
+
+    /// Sends the changes up to an entry, as far as this node's log determines them.
+    private mutating func sendFromLog(through end: RaftIndex) async throws {
+        guard var changes = subscription.loggedChanges(after: index, through: end) else { return }
+        var log = InlinedLog(from: changes.nextIndex, through: end, router: reads.router)
+        while !changes.isStopped, let entries = try await log.next(countMax: .max),
+            let window = changes.window(of: entries)
+        {
+            try await send(window)
+        }
+    }
+
+    /// Continues from memory if the journal is dropped between two entries.
+    private mutating func sendFromJournal(_ range: JournalMerge) async throws {
+        var merge: JournalMerge = range
+        // The other nodes needn't keep in memory what their journals have.
+        hold.advance(to: merge.range.end)
         var reader = JournalReader(database: reads.database, router: reads.router)
         var lastRowIndex: RaftIndex = 0
         while true {
@@ -139,9 +175,9 @@ struct ChangeDelivery {
             guard missing.isEmpty else {
                 // Other nodes may be ahead in expiring or dropping the journal.
                 try await reads.barrier.linearize()
-                guard case .journal = try subscription.source(after: index) else {
+                if case .memory(let window) = try subscription.source(after: index) {
                     if lastRowIndex > index { throw ChangeFeedError.journalRemoved }
-                    return lastRowIndex > 0
+                    return try await sendFromMemory(window)
                 }
                 throw resumable(
                     reader.search.outage(of: missing) ?? reads.router.directory.unavailable(missing)
@@ -154,24 +190,6 @@ struct ChangeDelivery {
                 subscription.batches(ofJournal: rows, from: index, through: end), through: end)
         }
         index = merge.range.end
-        return lastRowIndex > 0
-    }
-
-    /// Adds the rows of the shards that this node lacks.
-    private func fill(_ window: inout ChangeWindow) async throws {
-        guard window.gap != nil else { return }
-        var search = ShardSearch(reads.router)
-        try await RemoteChanges(table: table, columns: subscription.columnNames)
-            .fill(&window, schema: subscription.columns, &search)
-        guard let gap = window.gap else { return }
-        // The other nodes discard the changes of a table that is dropped or renamed, and may be ahead of this node.
-        try await reads.barrier.linearize()
-        _ = try subscription.window(after: index)
-        if let outage = search.outage(of: gap.shards) { throw resumable(outage) }
-        throw FlightError(
-            .outOfRange,
-            "the nodes no longer retain all changes of table \(JSONValue.quoted(table)) in \(gap.shards) after index \(index); read the table, then resume after the index of that read",
-            reason: .changesUnavailable)
     }
 
     private func resumable(_ outage: FlightError) -> FlightError {

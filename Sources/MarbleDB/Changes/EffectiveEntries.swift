@@ -1,0 +1,93 @@
+import MarbleEnvironment
+import MarbleRaft
+import NIOCore
+
+/// Which entries of the log have changed rows. The log doesn't tell: it also has writes that were refused or repeated.
+///
+/// A node keeps this in a file beside its snapshots, so that it can serve changes from the log after a restart. The file isn't
+/// replicated state, and losing it only shortens the history (`docs/formats/change-journal.md`).
+struct EffectiveEntries: Sendable, Equatable {
+    /// It describes the entries after this one.
+    private(set) var begin: RaftIndex
+    /// Ascending. Every command in these ranges has changed rows.
+    private var ranges: [ClosedRange<RaftIndex>] = []
+    /// By write ID: the last entry that renamed or emptied a table. The log can't continue a subscription from before it.
+    var breaks: [UInt64: RaftIndex] = [:]
+
+    private static let rangeCountMax: Int = 8192
+    private static let fileByteCountMax: Int = 1 << 20
+
+    init(after begin: RaftIndex) { self.begin = begin }
+
+    /// - Parameter entries: none precedes an earlier call's.
+    mutating func add(_ entries: ClosedRange<RaftIndex>) {
+        if let last = ranges.last, entries.lowerBound <= last.upperBound + 1 {
+            ranges[ranges.count - 1] = last.lowerBound...max(last.upperBound, entries.upperBound)
+            return
+        }
+        ranges.append(entries)
+        guard ranges.count > Self.rangeCountMax else { return }
+        begin = ranges[Self.rangeCountMax / 4 - 1].upperBound
+        ranges.removeFirst(Self.rangeCountMax / 4)
+    }
+
+    func contains(_ index: RaftIndex) -> Bool {
+        var (low, high): (Int, Int) = (0, ranges.count)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if ranges[middle].upperBound < index { low = middle + 1 } else { high = middle }
+        }
+        return low < ranges.count && ranges[low].contains(index)
+    }
+
+    // MARK: The file
+
+    /// Replaces the file. It isn't synced, and a failure is ignored: the checksum reveals an incomplete file.
+    ///
+    /// - Parameter end: the last entry that has been applied.
+    func save(to path: String, through end: RaftIndex) {
+        var bytes = ByteBuffer()
+        bytes.writeMultipleIntegers(begin, end, UInt64(ranges.count), endianness: .little)
+        let pairs: [(UInt64, UInt64)] =
+            ranges.map { ($0.lowerBound, $0.upperBound) } + breaks.map { ($0.key, $0.value) }
+        for (first, second) in pairs {
+            bytes.writeMultipleIntegers(first, second, endianness: .little)
+        }
+        let checksum: UInt32 = bytes.withUnsafeReadableBytes { CRC32C.checksum($0) }
+        bytes.writeInteger(checksum, endianness: .little)
+        guard let file = try? PosixFileSystem().open(path, .create) else { return }
+        defer { file.close() }
+        try? bytes.withUnsafeReadableBytes { try file.write($0, at: 0) }
+        try? file.truncate(byteCount: UInt64(bytes.readableBytes))
+    }
+
+    /// Reads the file for a snapshot; nil if it is missing, damaged or older than the snapshot.
+    ///
+    /// - Parameter end: the last command in the snapshot. Later ones are about to be applied again.
+    init?(loading path: String, through end: RaftIndex) {
+        guard let file = try? PosixFileSystem().open(path, .readOnly) else { return nil }
+        defer { file.close() }
+        guard let stored = try? file.readAll(byteCountMax: Self.fileByteCountMax) else {
+            return nil
+        }
+        var rest = ByteBuffer(bytes: stored)
+        guard var bytes = rest.readSlice(length: max(stored.count - 4, 0)),
+            let checksum = rest.readInteger(endianness: .little, as: UInt32.self),
+            checksum == bytes.withUnsafeReadableBytes({ CRC32C.checksum($0) }),
+            let (first, last, count) = bytes.readMultipleIntegers(
+                endianness: .little, as: (UInt64, UInt64, UInt64).self), first <= end, last >= end
+        else { return nil }
+        begin = first
+        var position: UInt64 = 0
+        while let (low, high) = bytes.readMultipleIntegers(
+            endianness: .little, as: (UInt64, UInt64).self)
+        {
+            if position >= count {
+                breaks[low] = high
+            } else if low <= min(high, end) {
+                ranges.append(low...min(high, end))
+            }
+            position += 1
+        }
+    }
+}

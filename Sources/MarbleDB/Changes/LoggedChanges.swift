@@ -1,0 +1,112 @@
+import MarbleArrow
+package import MarbleRaft
+package import MarbleReplication
+import MarbleStore
+
+/// Derives a table's changes from the entries of the log, for a subscriber whose changes are no longer in memory.
+///
+/// It stops at the first entry whose changes the log alone doesn't determine: a merge, an expiry, or a multi-part batch whose
+/// first parts precede the range.
+package struct LoggedChanges: Sendable {
+    /// The entry that it needs next.
+    package private(set) var nextIndex: RaftIndex
+    /// The last entry that it can take.
+    package let end: RaftIndex
+    /// Whether it has met an entry that it can't continue with.
+    package private(set) var isStopped: Bool = false
+
+    private let catalog: SharedCatalog
+    private let writeID: UInt64
+    private let effective: EffectiveEntries
+    /// The entry up to which changes have been returned.
+    private var index: RaftIndex
+    /// The earlier parts of a multi-part batch.
+    private var staged: (streamID: UInt64?, parts: [WriteCommand]) = (nil, [])
+
+    /// Nil if the table has been renamed, emptied or given other columns since `index`, or if the entries' effects aren't known.
+    ///
+    /// - Parameter index: 0 stands for the table's beginning.
+    init?(
+        ofTable writeID: UInt64, after index: RaftIndex, through end: RaftIndex,
+        _ effective: EffectiveEntries, catalog: SharedCatalog
+    ) {
+        let start: RaftIndex = index == 0 ? writeID : index
+        guard start >= max(writeID, effective.begin, effective.breaks[writeID] ?? 0), start <= end
+        else { return nil }
+        // From the beginning, the first entry must be the one that created the table.
+        nextIndex = index == 0 ? writeID : index + 1
+        self.index = index
+        self.end = end
+        self.writeID = writeID
+        self.effective = effective
+        self.catalog = catalog
+    }
+
+    /// The changes of as many of the next entries as it can take; nil if that is none.
+    ///
+    /// - Parameter entries: in their inlined form.
+    package mutating func window(of entries: [RaftEntry]) -> ChangeWindow? {
+        let table: Table? = catalog.withLock { $0.byID[writeID] }
+        var found: [TableChange] = []
+        let start: RaftIndex = index
+        for entry in entries where !isStopped && entry.index <= end {
+            guard let table, table.writeID == writeID, entry.index == nextIndex,
+                let changes = try? changes(of: entry, in: table)
+            else {
+                isStopped = true
+                break
+            }
+            found += changes
+            (index, nextIndex) = (entry.index, entry.index + 1)
+        }
+        return index == start ? nil : ChangeWindow(found, after: start, through: index)
+    }
+
+    /// Nil if they can't be determined.
+    private mutating func changes(of entry: RaftEntry, in table: Table) throws -> [TableChange]? {
+        guard entry.kind == .command else { return index == 0 ? nil : [] }
+        let command: Command? = try? CommandDecoder.decode(entry.payload)
+        if index == 0 { return command?.operation == .createTable ? [] : nil }
+        let writes: [WriteCommand] = (command?.writes ?? []).filter {
+            table.writeIDs.contains($0.tableID)
+        }
+        if let write = writes.first, let part = write.part {
+            if part.number == 0 { staged = (write.streamID, []) }
+            let isNext: Bool =
+                staged.streamID == write.streamID && staged.parts.count == part.number
+            if isNext { staged.parts.append(write) }
+            guard part.role == .last else { return [] }
+            let parts: [WriteCommand] = exchange(&staged, with: (nil, [])).parts
+            guard effective.contains(entry.index) else { return [] }
+            return isNext ? try change(of: parts, in: table, at: entry.index).map { [$0] } : nil
+        }
+        guard effective.contains(entry.index) else { return [] }
+        if case .expireRows(let id, _)? = command, table.writeIDs.contains(id) { return nil }
+        var changes: [TableChange] = []
+        // A transaction's inserts are applied first.
+        for write in writes.filter({ $0.operation == .insert })
+            + writes.filter({ $0.operation != .insert }) where write.rowCount > 0
+        {
+            guard let change = try change(of: [write], in: table, at: entry.index) else {
+                return nil
+            }
+            changes.append(change)
+        }
+        return changes
+    }
+
+    /// - Parameter parts: a whole batch, or all parts of one.
+    private func change(of parts: [WriteCommand], in table: Table, at index: RaftIndex) throws
+        -> TableChange?
+    {
+        guard let operation = parts.first?.operation, operation != .merge else { return nil }
+        var batches: [ArrowRecordBatch] = []
+        for part in parts {
+            batches +=
+                part.pieces == nil
+                ? [try table.batch(part)]
+                : try BatchPieces.decode(part, for: table).pieces.map(\.rows)
+        }
+        return TableChange(batches, operation, of: table, at: index)
+    }
+}
