@@ -28,7 +28,7 @@ def create(node, table, columns, partitioned, **options):
 
 
 def files(node, table):
-    return {row["file"]: row["rows"] for row in read_system(node, "files").to_pylist() if row["table"] == table}
+    return {row["file"]: row["rows"] for row in read_system(node, "sstables").to_pylist() if row["table"] == table}
 
 
 def create_in_files(node, table, row_count):

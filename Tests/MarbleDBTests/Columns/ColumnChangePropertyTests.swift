@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleEnvironment
+import MarbleRaft
 import MarbleReplication
 import MarbleStore
 import NIOCore

@@ -1,6 +1,7 @@
 import MarbleArrow
 import MarbleArrowNIO
 import MarbleEnvironment
+import MarbleRaft
 import MarbleReplication
 import MarbleStore
 import NIOCore

@@ -1,4 +1,5 @@
 import MarbleArrow
+import MarbleRaft
 import MarbleReplication
 import NIOCore
 import Testing
