@@ -80,7 +80,9 @@ package struct WriteChecker: Sendable {
         func add(_ table: Table, needing shards: ShardSet?) {
             scope.tables.tables[table.name] = ReadSet.TableReads(id: table.writeID, isWhole: true)
             scope.shards.formUnion(shards ?? [])
-            if shards != nil { scope.needsVerdict = true }
+            guard shards != nil else { return }
+            scope.needsVerdict = true
+            scope.tables.tablesWithVerdicts.insert(table.name)
         }
         func add(_ command: WriteCommand) {
             guard let table = table(command.tableID) else { return }

@@ -57,6 +57,11 @@ package struct ReadSet: Sendable {
     /// By table name.
     var tables: [String: TableReads] = [:]
 
+    /// The names of the tables in which an expiry counts as a write. A verdict needs that to stay exact.
+    ///
+    /// A transaction instead counts as earlier than an expiry. If it writes an expired row, the next expiry removes that.
+    var tablesWithVerdicts: Set<String> = []
+
     /// An empty read set.
     package init(index: RaftIndex) { self.index = index }
 
@@ -102,6 +107,7 @@ package struct ReadSet: Sendable {
 
     /// Adds the reads of another set of the same snapshot.
     package mutating func formUnion(_ other: ReadSet) {
+        tablesWithVerdicts.formUnion(other.tablesWithVerdicts)
         for (name, added) in other.tables {
             var reads = tables.removeValue(forKey: name) ?? TableReads(id: added.id)
             if added.isWhole { reads.widen() }

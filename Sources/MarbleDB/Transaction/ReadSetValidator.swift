@@ -91,6 +91,8 @@ struct ReadSetValidator: Sendable {
                 case .name(let name): name == test.table.name
                 case .definition(let id): id == test.table.id
                 case .unknownRows(let id): id == test.table.id && test.hasRows
+                case .expiry(let id):
+                    id == test.table.id && reads.tablesWithVerdicts.contains(test.table.name)
                 case .rows(let rows):
                     rows.table.id == test.table.id && test.hasRows
                         && (rows.table.writeID != test.table.writeID
@@ -124,8 +126,8 @@ struct ReadSetValidator: Sendable {
                     "the change history lacks some of those writes (they exceed changes_memory_bytes, a node has restarted, or a shard has moved), so row conflicts can't be ruled out"
                 )
             }
-            // A transaction counts as earlier than an expiry. If it writes an expired row, the next expiry removes that.
-            for change in changes where change.operation != .expire {
+            let countsExpiry: Bool = reads.tablesWithVerdicts.contains(name)
+            for change in changes where change.operation != .expire || countsExpiry {
                 let isDelete = change.operation == .delete
                 let unseen =
                     test.isWhole || change.missingShards.isEmpty

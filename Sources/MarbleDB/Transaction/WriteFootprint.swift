@@ -32,6 +32,7 @@ struct WriteFootprint: Sendable {
         case rows(Rows)
         /// The last part of a large batch, which also publishes the rows of earlier entries, or a batch whose rows are in shards.
         case unknownRows(tableID: UInt64)
+        case expiry(tableID: UInt64)
         /// The table is altered, renamed or truncated.
         case definition(tableID: UInt64)
         /// The table with this name is dropped or replaced.
@@ -62,9 +63,11 @@ struct WriteFootprint: Sendable {
             case .redefineTable(let command), .changeColumns(let command):
                 add(definitionOf: command.tableID, catalog)
             case .truncateTable(let id): add(definitionOf: id, catalog)
+            case .expireRows(let id, _):
+                if let table = catalog.byID[id] { effects.append(.expiry(tableID: table.id)) }
             case .partitionTable(let command): add(definitionOf: command.tableID, catalog)
             case .createTable, .pin, .unpin, .compactTable, .compactUnkeyedTable, .setLayout,
-                .adoptShards, .setOptions, .expireRows, .rewriteRuns, .expireChanges, nil:
+                .adoptShards, .setOptions, .rewriteRuns, .expireChanges, nil:
                 break
             }
         }

@@ -78,6 +78,8 @@ package final class RunJob: Sendable {
         compression.withLock { $0.isEnabled = isEnabled }
     }
 
+    var isKeyed: Bool { !target.keyColumns.isEmpty }
+
     /// Whether it merges other runs. Those jobs may take long, and must not hold up the others.
     package var isMerge: Bool { !inputs.isEmpty }
 

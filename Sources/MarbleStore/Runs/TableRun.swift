@@ -74,6 +74,7 @@ extension TableCapture {
         }
         guard let job = run.job else { return StoredRows(files: [], chunks: []) }
         var output = try job.wait(patience)
+        guard job.isKeyed else { return output.followedInOrder(try inputs(of: job)) }
         try output.follow(try inputs(of: job))
         return output.rows
     }
