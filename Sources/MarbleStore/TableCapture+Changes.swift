@@ -173,7 +173,7 @@ extension ScanExtent {
 
 extension RowChunk {
     /// The rows that live, as one batch; nil if none does.
-    fileprivate func liveRows() throws(StoreError) -> ArrowRecordBatch? {
+    func liveRows() throws(StoreError) -> ArrowRecordBatch? {
         guard liveCount > 0 else { return nil }
         let batch: ArrowRecordBatch = try rows.read(columns: nil)
         guard liveCount < rowCount else { return batch }

@@ -16,6 +16,13 @@ package struct TableCapture: Sendable {
         self.version = version
     }
 
+    /// Whether rows are read from a file that releases without encodings cannot open.
+    package var hasEncodedFiles: Bool {
+        runs.lazy.flatMap(\.parts).contains {
+            $0.files?.contains { $0.content.encoding != nil } == true
+        }
+    }
+
     /// How many bytes the chunks hold, dead rows included. A batch that shards share counts once.
     package var byteCount: Int {
         var counted: Set<ObjectIdentifier> = []

@@ -190,7 +190,10 @@ def test_replicas_repair_each_other_and_share_backups_although_their_bytes_diffe
     assert sql(encoded, "select count(note) as n from rows")["n"].to_pylist() == [ROWS - ORDERS["note"].null_count]
 
     # The third node's snapshot has the size of the encoded copy.
+    # It has also received the start of an encoded copy, which does not continue as the plain one does.
+    start = paths[2].read_bytes()[:5000]
     paths[2].unlink()
+    paths[2].with_suffix(".arrow.part").write_bytes(start)
     third.start()
     wait_for_rows(third)
     assert "files are intact" in marble("store", "verify", third.data_directory)

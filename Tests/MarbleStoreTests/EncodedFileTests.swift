@@ -222,13 +222,14 @@ private func fingerprint(_ batch: ArrowRecordBatch) throws -> [UInt32] {
         }
     }
 
-    @Test func `a merge writes the same file from plain and from encoded inputs`() throws {
+    @Test(arguments: [1, 2, 7])
+    func `a merge writes the same file from plain and from encoded inputs`(step: Int) throws {
         let copies = try Self.tradeCopies(keyColumns: [1])
         let names: [[String]] = try [copies.plain, copies.encoded].map { copy in
             var writer = RunWriter(
                 directory: copy.directory, schema: copy.file.content.schema, keyColumns: [1],
                 name: "merged", compresses: copy.file.content.encoding == nil)
-            return try writer.write(copy.capture(step: 2).chunks.compactMap { $0 }).map(\.name)
+            return try writer.write(copy.capture(step: step).chunks.compactMap { $0 }).map(\.name)
         }
         #expect(names[0].count == 1 && names[0] == names[1])
     }
@@ -259,7 +260,7 @@ private func fingerprint(_ batch: ArrowRecordBatch) throws -> [UInt32] {
         let batch: ArrowRecordBatch = try ArrowRowEncoder().encode(Self.trades(0..<150))
         let copy: Copies.Written = try Copies([batch], keyColumns: [1]).encoded
         let file: TableFile = copy.file
-        let mapping: FileMapping = try copy.disk.open("/tables/\(file.name)", .readOnly).map()
+        let mapping: FileMapping = file.bytes.withUnsafeBytes { FileMapping($0) { _ in } }
         let expected: [UInt32] = try fingerprint(batch)
         let unchecked: [EncodedColumn] = try file.content.columns([0, 1, 2, 3, 4], ofBatch: 0)
             .columns

@@ -16,17 +16,19 @@ enum EncodedFileTarget {
 
     private static let rowCount: Int = 300
 
+    private static func row(_ id: Int) -> Row {
+        let sides: [String?] = [nil, "buy", "sell"]
+        let price: Double? = id % 7 == 0 ? nil : Double(id % 5)
+        let tags: [String?]? = id % 4 == 0 ? nil : ["one of the tags", nil]
+        return Row(
+            id: Int64(id), side: sides[id % 3], price: price,
+            note: "a note that is long enough for two blocks, number \(id)", tags: tags)
+    }
+
     /// It has narrow integers, both kinds of dictionary, and compressed flat, nested and view columns.
     private static let original: TableFile = {
         do {
-            let rows = try ArrowRowEncoder().encode(
-                (0..<rowCount).map { id in
-                    Row(
-                        id: Int64(id), side: [nil, "buy", "sell"][id % 3],
-                        price: id % 7 == 0 ? nil : Double(id % 5),
-                        note: "a note that is long enough for two blocks, number \(id)",
-                        tags: id % 4 == 0 ? nil : ["one of the tags", nil])
-                })
+            let rows = try ArrowRowEncoder().encode((0..<rowCount).map(row))
             let views = ArrowColumnBuilder(.utf8View)
             for row in 0..<rowCount { views.append(rows.columns[3].value(at: row)) }
             let schema = ArrowSchema(rows.schema.fields + [ArrowField("view", .utf8View)])

@@ -200,8 +200,12 @@ struct PeerDownload: Sendable {
         do {
             try await thread.run { try stateMachine.finishReceiving(file) }
         } catch {
-            // Parts of an earlier try may have come from another node. They are gone now.
-            guard start == 0 else { throw error }
+            // Parts of an earlier try may have come from a node whose copy has other bytes. They are gone now.
+            guard start == 0 else {
+                let left = try await thread.run { try stateMachine.receivedByteCount(of: file) }
+                guard left == 0 else { throw error }
+                return try await fetch(file, of: stateMachine, from: endpoint, received: received)
+            }
             throw FlightError(
                 .notFound, "the received copy of the file \(file.name) can't be used: \(error)",
                 cause: error)

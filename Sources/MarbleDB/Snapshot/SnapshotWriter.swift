@@ -54,7 +54,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
             : tables.contains { $0.table.partitioned != nil }
                 ? SnapshotFormat.partitionsIncrement : 0
         let streamIncrement: UInt32 =
-            tables.contains { $0.table.usesStreamFeatures } || stagedBatch?.operation == .merge
+            tables.contains { $0.table.usesStreamFeatures || $0.rows.hasEncodedFiles }
+                || stagedBatch?.operation == .merge
             ? SnapshotFormat.streamIncrement : 0
         var header = ByteBuffer()
         header.writeMultipleIntegers(

@@ -56,12 +56,10 @@ package final class TableFileContent: Sendable {
         encoding?.plainByteCounts[number] ?? footer.bodyByteCount(at: number)
     }
 
-    /// Reads a batch of a plain file, without comparing checksums.
+    /// Reads a batch of a plain file, without comparing checksums. The footer is read again, because it may have been repaired.
     func plainBatch(_ number: Int) throws(ArrowError) -> ArrowRecordBatch {
-        guard number < footer.batchCount else { throw .corruptEncoding }
-        let reader: ArrowFileReader =
-            footer.schema.hasDictionaries
-            ? try ArrowFileReader(bytes, validation: .structure) : footer
+        let reader = try ArrowFileReader(bytes, validation: .structure)
+        guard number < reader.batchCount else { throw .corruptEncoding }
         return try reader.batch(at: number)
     }
 
@@ -76,7 +74,8 @@ package final class TableFileContent: Sendable {
             throw ArrowError(.malformed, "batch \(number) or one of its columns does not exist")
         }
         guard let encoding else {
-            let batch: ArrowRecordBatch = try plainBatch(number)
+            let batch: ArrowRecordBatch =
+                try footer.schema.hasDictionaries ? plainBatch(number) : footer.batch(at: number)
             return (positions.map { EncodedColumn(batch.columns[$0]) }, batch.rowCount)
         }
         var (columns, rowCount): ([EncodedColumn], Int) = ([], .max)

@@ -26,6 +26,8 @@ struct RunWriter {
     /// The checked and decoded rows of the chunks that are being read, and how many rows were taken from each chunk.
     private var open: [ArrowRecordBatch?] = []
     private var takenCounts: [Int] = []
+    /// Whether a chunk's open batch has only its live rows.
+    private var isCompacted: [Bool] = []
     private var blockRowCount: Int
     private var blocks: [ArrowRecordBatch] = []
     private var blocksByteCount = 0
@@ -64,6 +66,7 @@ struct RunWriter {
         sources = [Int?](repeating: nil, count: steps.chunkCount)
         open = Array(repeating: nil, count: steps.chunkCount)
         takenCounts = Array(repeating: 0, count: steps.chunkCount)
+        isCompacted = Array(repeating: false, count: steps.chunkCount)
         var due: [ScanStep] = []
         repeat {
             due.removeAll(keepingCapacity: true)
@@ -84,11 +87,17 @@ struct RunWriter {
     private mutating func append(
         _ rows: Range<Int>, of chunk: Int, _ source: RowChunk
     ) throws(StoreError) {
-        // Whole batches, so that the new files don't depend on how this node has encoded the old ones.
-        if open[chunk] == nil { open[chunk] = try source.rows.read(columns: nil) }
+        // The gatherer retains its sources until a block is full, so decoded batches must not consist of mostly dead rows.
+        if open[chunk] == nil {
+            isCompacted[chunk] =
+                source.liveCount < source.rowCount / 2 && source.rows.stored?.isEncoded == true
+            open[chunk] =
+                isCompacted[chunk] ? try source.liveRows() : try source.rows.read(columns: nil)
+        }
+        // The live rows of a file's batch come in their stored order.
+        var rows = isCompacted[chunk] ? takenCounts[chunk]..<takenCounts[chunk] + rows.count : rows
         takenCounts[chunk] += rows.count
         defer { if takenCounts[chunk] >= source.liveCount { open[chunk] = nil } }
-        var rows = rows
         while !rows.isEmpty {
             let count = min(rows.count, blockRowCount - gather.rowCount)
             let part = rows.lowerBound..<rows.lowerBound + count
