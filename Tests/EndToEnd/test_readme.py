@@ -1,5 +1,6 @@
 """The Python and curl of the README and the manual, as they stand, against `marble demo`."""
 
+import os
 import re
 import signal
 import subprocess
@@ -21,6 +22,7 @@ def run_python(program, directory):
         text=True,
         timeout=120,
         cwd=directory,
+        env={**os.environ, "PYTHONPATH": str(ROOT / "clients/python/src")},
     )
 
 
@@ -41,10 +43,15 @@ def demo(tmp_path):
     [
         "README.md",
         "docs/usage/changes.md",
+        "docs/usage/columns.md",
         "docs/usage/first-steps.md",
         "docs/usage/partitions.md",
+        "docs/usage/python.md",
+        "docs/usage/python-tools.md",
         "docs/usage/reading.md",
+        "docs/usage/retention.md",
         "docs/usage/sql.md",
+        "docs/usage/table-options.md",
         "docs/usage/transactions.md",
         "docs/usage/writing.md",
     ],
