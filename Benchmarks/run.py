@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [space] [import] [transactions] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [space] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import cost, failover, files, memory, nodes, partitions, scale, space, sql, store, tables, transactions, wan  # noqa: E402
+from bench import cost, failover, files, memory, nodes, partitions, python_client, scale, space, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -32,7 +32,7 @@ WAN = "wan"
 COST = "cost"
 # Installs ClickHouse's library and generates data, and runs only when it is named.
 SPACE = "space"
-NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "failover", *(name for name in BENCHMARKS if name != "flight"))
+NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "python", "failover", *(name for name in BENCHMARKS if name != "flight"))
 
 
 def measure(benchmark, rounds):
@@ -119,6 +119,11 @@ def run_transactions(rounds):
     write("transactions", {"benchmark": "transactions", "machine": machine(), "rows": transactions.run(rounds)})
 
 
+def run_python(rounds):
+    print("\n## Python client\n")
+    write("python", {"benchmark": "python", "machine": machine(), "rows": python_client.run(rounds)})
+
+
 def run_store(rounds):
     print("\n## Storage engine\n")
     write("store", {"benchmark": "store", "machine": machine(), "runs": store.run(rounds)})
@@ -193,6 +198,8 @@ def main():
             run_import(min(arguments.rounds, 3))
         elif name == "transactions":
             run_transactions(min(arguments.rounds, 3))
+        elif name == "python":
+            run_python(arguments.rounds)
         elif name == SCALE:
             run_scale()
         elif name == NODES:

@@ -6,6 +6,7 @@
 #   Scripts/setup.sh check    the build tools, rsync, and a check of Python's version; downloads no Python package
 #   Scripts/setup.sh demo     the build tools, the Python packages of the manual's examples, and DuckDB's library
 #   Scripts/setup.sh test     all that, and the tools that tests call: curl, nghttp2, Prometheus, Chromium
+#   Scripts/setup.sh engines  python, and what the Python client's slow tests run: Dask, Ray, Spark, Java
 #   Scripts/setup.sh eslint   ESLint
 #   Scripts/setup.sh package  as for the demo, and what makes and checks Debian packages
 #   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2
@@ -110,7 +111,7 @@ from importlib.metadata import PackageNotFoundError, version
 for line in fileinput.input():
     name, _, wanted = line.strip().partition("==")
     try:
-        found = version(name)
+        found = version(name.partition("[")[0])
     except PackageNotFoundError:
         sys.exit(1)
     if found != wanted:
@@ -207,6 +208,11 @@ check)
     build_tools
     python_interpreter
     ;;
+engines)
+    python_environment demo test engines
+    [ "$(uname)" != Linux ] || need default-jre-headless command -v java
+    install_missing
+    ;;
 eslint)
     need eslint command -v eslint
     install_missing
@@ -245,7 +251,7 @@ bench)
     peers
     ;;
 *)
-    sed -n '2,13s/^# \{0,1\}//p' "$0"
+    sed -n '2,14s/^# \{0,1\}//p' "$0"
     exit 2
     ;;
 esac

@@ -166,11 +166,11 @@ class Connection:
     @contextmanager
     def snapshot(self, seconds: int = 3600) -> Iterator[int]:
         """Pins the state of all tables, and provides its log index for `as_of` and `after`."""
-        pin = Pin(self._cluster, seconds)
+        pin = Pin.create(self._cluster, seconds)
         try:
             yield pin.index
         finally:
-            pin.release()
+            pin.release(self._cluster)
 
     def subscribe(
         self,

@@ -1,7 +1,7 @@
 """Converts data frames to Arrow record batches of a bounded size."""
 
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import pyarrow as pa
@@ -56,7 +56,7 @@ def _reader_of(data: Any) -> pa.RecordBatchReader | None:
 
 
 def _read(reader: pa.RecordBatchReader, batch_bytes: int) -> Iterator[pa.RecordBatch]:
-    schema = pa.schema([_without_views(each) for each in reader.schema], reader.schema.metadata)
+    schema = pa.schema([retyped(each, _without_view) for each in reader.schema], reader.schema.metadata)
     has_views = schema != reader.schema
     is_empty = True
     for batch in reader:
@@ -67,23 +67,26 @@ def _read(reader: pa.RecordBatchReader, batch_bytes: int) -> Iterator[pa.RecordB
         yield pa.RecordBatch.from_arrays([pa.nulls(0, each.type) for each in schema], schema=schema)
 
 
-def _without_views(field: pa.Field) -> pa.Field:
+def _without_view(type_: pa.DataType) -> pa.DataType:
     """Each slice of a view array would be sent with the strings of the whole array."""
-    type_ = field.type
     if pa.types.is_string_view(type_):
-        type_ = pa.large_string()
-    elif pa.types.is_binary_view(type_):
-        type_ = pa.large_binary()
-    elif pa.types.is_struct(type_):
-        type_ = pa.struct([_without_views(each) for each in type_])
+        return pa.large_string()
+    return pa.large_binary() if pa.types.is_binary_view(type_) else type_
+
+
+def retyped(field: pa.Field, convert: Callable[[pa.DataType], pa.DataType]) -> pa.Field:
+    """The field with its type converted, at every level of nesting."""
+    type_ = convert(field.type)
+    if pa.types.is_struct(type_):
+        type_ = pa.struct([retyped(each, convert) for each in type_])
     elif pa.types.is_map(type_):
-        type_ = pa.map_(_without_views(type_.key_field), _without_views(type_.item_field), type_.keys_sorted)
+        type_ = pa.map_(retyped(type_.key_field, convert), retyped(type_.item_field, convert), type_.keys_sorted)
     elif pa.types.is_list(type_):
-        type_ = pa.list_(_without_views(type_.value_field))
+        type_ = pa.list_(retyped(type_.value_field, convert))
     elif pa.types.is_large_list(type_):
-        type_ = pa.large_list(_without_views(type_.value_field))
+        type_ = pa.large_list(retyped(type_.value_field, convert))
     elif pa.types.is_fixed_size_list(type_):
-        type_ = pa.list_(_without_views(type_.value_field), type_.list_size)
+        type_ = pa.list_(retyped(type_.value_field, convert), type_.list_size)
     return field.with_type(type_)
 
 

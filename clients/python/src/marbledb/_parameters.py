@@ -62,6 +62,8 @@ def _column(values: Sequence[Any], number: int) -> pa.Array:
         values = [
             datetime.datetime.combine(each, datetime.time()) if type(each) is datetime.date else each for each in values
         ]
+    elif decimal.Decimal in types and float in types:
+        values = [decimal.Decimal(repr(each)) if type(each) is float else each for each in values]
     elif datetime.time in types and any(getattr(each, "tzinfo", None) for each in values):
         raise DataError(f"parameter {number} is a time with a time zone, which MarbleDB doesn't support")
     try:

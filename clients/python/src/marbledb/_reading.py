@@ -8,6 +8,7 @@ import time
 import uuid
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any
 
 import pyarrow as pa
@@ -59,27 +60,31 @@ def encode(ticket: dict[str, Any]) -> bytes:
     return json.dumps(ticket).encode()
 
 
+@dataclass
 class Pin:
-    """A pinned snapshot that lasts for `seconds` after its last use."""
+    """A pinned snapshot that readers keep alive. Can be pickled, so it has wall-clock time."""
 
-    def __init__(self, cluster: Cluster, seconds: int, index: int | None = None) -> None:
-        self._cluster = cluster
-        self._seconds = seconds
-        self._renewed = time.monotonic() if index is None else float("-inf")
-        self.index: int = cluster.action("pin", {"seconds": seconds})["index"] if index is None else index
+    index: int
+    seconds: int
+    renewed: float
 
-    def renew(self) -> None:
-        if time.monotonic() - self._renewed > self._seconds / 4:
-            self._renewed = time.monotonic()
-            self._try("pin", {"index": self.index, "seconds": self._seconds})
+    @classmethod
+    def create(cls, cluster: Cluster, seconds: int) -> "Pin":
+        return cls(cluster.action("pin", {"seconds": seconds})["index"], seconds, time.time())
 
-    def release(self) -> None:
-        self._try("unpin", {"index": self.index})
+    def renew(self, cluster: Cluster) -> None:
+        if time.time() - self.renewed > self.seconds / 4:
+            self.renewed = time.time()
+            self._try(cluster, "pin", {"index": self.index, "seconds": self.seconds})
 
-    def _try(self, action: str, body: dict[str, int]) -> None:
+    def release(self, cluster: Cluster) -> None:
+        self._try(cluster, "unpin", {"index": self.index})
+
+    @staticmethod
+    def _try(cluster: Cluster, action: str, body: dict[str, int]) -> None:
         # A read that needs a lost pin reports that itself, and a pin that isn't released expires.
         with suppress(Error):
-            self._cluster.node().action(action, encode(body), timeout=5)
+            cluster.node().action(action, encode(body), timeout=5)
 
 
 class Scan:
@@ -87,6 +92,7 @@ class Scan:
 
     def __init__(self, cluster: Cluster, ticket: dict[str, Any], pin: Pin | None) -> None:
         self._ticket = ticket
+        self._cluster = cluster
         self._pin = pin
         self._failover = Failover(cluster)
         self._row_count = 0
@@ -110,7 +116,7 @@ class Scan:
                         self._row_count += batch.num_rows
                         self._failover.progressed()
                         if self._pin is not None:
-                            self._pin.renew()
+                            self._pin.renew(self._cluster)
                         yield batch
                 return
             except Error as error:
@@ -127,7 +133,7 @@ def scan(cluster: Cluster, ticket: dict[str, Any]) -> pa.RecordBatchReader:
     pin = None
     if ticket.keys().isdisjoint({"as_of", "consistency"}) and ticket.get("order") != "none":
         try:
-            pin = Pin(cluster, _SCAN_PIN_SECONDS)
+            pin = Pin.create(cluster, _SCAN_PIN_SECONDS)
             ticket = {**ticket, "as_of": pin.index}
         except Error as error:
             # Without a pin the scan is still consistent, but can't resume.
@@ -141,7 +147,7 @@ def scan(cluster: Cluster, ticket: dict[str, Any]) -> pa.RecordBatchReader:
             yield from rows
         finally:
             if pin is not None:
-                pin.release()
+                pin.release(cluster)
 
     # A generator that has started also runs its `finally` when the reader is abandoned.
     items = schema_and_batches()

@@ -3,9 +3,10 @@
 import base64
 import os
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 from .errors import InterfaceError
 
@@ -90,6 +91,25 @@ class Settings:
         if not (token.isascii() and token.isprintable()):
             raise InterfaceError("the token contains characters other than printable ASCII")
         return [(b"authorization", f"Bearer {token}".encode())]
+
+
+def parse_options(options: Mapping[str, str]) -> dict[str, Any]:
+    """The arguments of `Settings.of`, from the strings of a URL or of Spark's options."""
+    parsers: dict[str, Callable[[str], Any]] = {
+        **dict.fromkeys(("token", "user", "password", "tls_root_certs", "tls_cert", "tls_key"), str),
+        "tls": lambda text: {"true": True, "false": False}[text.lower()],
+        "timeout": float,
+        "retry_seconds": float,
+    }
+    parsed = {}
+    for name, text in options.items():
+        if name not in parsers:
+            raise InterfaceError(f"unknown option {name!r}; the connection options are {', '.join(parsers)}")
+        try:
+            parsed[name] = parsers[name](text)
+        except (KeyError, ValueError):
+            raise InterfaceError(f"{text!r} is not a valid value for the option {name}") from None
+    return parsed
 
 
 def _read(option: str, pem: PEM | None) -> bytes | None:

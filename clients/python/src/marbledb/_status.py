@@ -61,7 +61,7 @@ _BROKEN = (flight.FlightInternalError, flight.FlightCancelledError, flight.Fligh
 
 # What pyarrow puts around the server's message.
 _DECORATION = re.compile(
-    r"^(?:Unknown error: )?(?:gRPC|Flight) [\w -]+, with message: |\. (?:gRPC client debug|Client) context: .*",
+    r"^(?:Unknown(?: error)?: )?(?:gRPC|Flight) [\w -]+, with message: |\. (?:gRPC client debug|Client) context: .*",
     re.DOTALL,
 )
 

@@ -4,7 +4,7 @@ import builtins
 
 
 class Warning(builtins.Warning):
-    """Required by PEP 249; never raised."""
+    """A request was adapted to what MarbleDB supports."""
 
 
 class Error(Exception):

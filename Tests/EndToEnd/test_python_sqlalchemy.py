@@ -1,0 +1,146 @@
+"""The SQLAlchemy dialect of the package marbledb, alone and under pandas."""
+
+import datetime
+import decimal
+import subprocess
+import sys
+
+import marbledb
+import numpy as np
+import pandas
+import pyarrow as pa
+import pytest
+import sqlalchemy as sa
+from rig.cluster import Cluster
+from rig.processes import ROOT
+from sqlalchemy import orm
+from sqlalchemy.dialects import postgresql, registry
+
+registry.register("marbledb", "marbledb.sqlalchemy", "MarbleDialect")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("sqlalchemy"), size=1) as running:
+        yield running
+
+
+@pytest.fixture
+def engine(cluster):
+    created = sa.create_engine(f"marbledb://{cluster.endpoints}", pool_pre_ping=True)
+    yield created
+    created.dispose()
+
+
+def test_the_url_has_the_arguments_of_connect():
+    def arguments(url):
+        return sa.make_url(url).get_dialect()().create_connect_args(sa.make_url(url))
+
+    assert arguments("marbledb://ann:secret@[::1]?nodes=b:2,c:3&nodes=d:4&tls=true&timeout=2") == (
+        [["[::1]:5001", "b:2", "c:3", "d:4"]],
+        {"user": "ann", "password": "secret", "tls": True, "timeout": 2.0},
+    )
+    for url in "marbledb://a:1?tsl=true", "marbledb://a:1?tls=maybe", "marbledb://a:1/sales":
+        with pytest.raises(sa.exc.ArgumentError):
+            arguments(url)
+
+
+def test_reflection_reports_types_keys_nullability_and_defaults(cluster, engine, table):
+    fields = [
+        pa.field("Order", pa.string()),
+        pa.field("id", pa.int64()),
+        pa.field("price", pa.decimal128(9, 2), nullable=False),
+        pa.field("at", pa.timestamp("us", "UTC")),
+        pa.field("tags", pa.list_(pa.string())),
+        pa.field("point", pa.struct([("x", pa.float64())])),
+    ]
+    row = ("a", 1, decimal.Decimal("1.50"), datetime.datetime(2026, 1, 2, tzinfo=datetime.UTC), ["t"], {"x": 0.5})
+    with marbledb.connect(cluster.endpoints) as db:
+        db.write(table, pa.table([[each] for each in row], pa.schema(fields)), primary_key=["id", "Order"])
+        db.sql(f"alter table {table} add column rating int default 3")
+    inspector = sa.inspect(engine)
+    assert table in inspector.get_table_names("main")
+    assert inspector.has_table(table.upper()) and not inspector.has_table(table, "other")
+    assert inspector.get_pk_constraint(table)["constrained_columns"] == ["id", "Order"]
+    assert [(repr(each["type"]), each["nullable"], each["default"]) for each in inspector.get_columns(table)] == [
+        ("VARCHAR()", False, None),
+        ("BIGINT()", False, None),
+        ("NUMERIC(precision=9, scale=2)", False, None),
+        ("TIMESTAMP(timezone=True)", True, None),
+        ("ARRAY(VARCHAR())", True, None),
+        ("NullType()", True, None),
+        ("INTEGER()", True, "3"),
+    ]
+    reflected = sa.Table(table, sa.MetaData(), schema="main", autoload_with=engine)
+    with engine.begin() as connection:
+        connection.execute(reflected.update().where(reflected.c.id == 1).values(rating=4))
+        assert connection.execute(reflected.select()).all() == [(*row, 4)]
+    with pytest.raises(sa.exc.NoSuchTableError):
+        inspector.get_columns("missing")
+
+
+def test_the_orm_commits_rolls_back_and_upserts(engine, table):
+    class Base(orm.DeclarativeBase):
+        pass
+
+    class Item(Base):
+        __tablename__ = table
+        id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+        weight: orm.Mapped[float]
+
+    Base.metadata.create_all(engine)
+    with orm.Session(engine) as session:
+        session.add_all([Item(id=1, weight=0.1), Item(id=2, weight=0.2)])
+        session.commit()
+        session.get(Item, 1).weight = 0.7
+        session.commit()
+        session.add(Item(id=3, weight=0))
+        session.flush()
+        with pytest.raises(sa.exc.IntegrityError):
+            session.execute(sa.insert(Item).values(id=2, weight=0))
+        session.rollback()
+        upsert = postgresql.insert(Item).values(id=2, weight=0.3)
+        session.execute(upsert.on_conflict_do_update(index_elements=["id"], set_={"weight": upsert.excluded.weight}))
+        session.commit()
+        assert session.execute(sa.select(Item.id, Item.weight).order_by(Item.id)).all() == [(1, 0.7), (2, 0.3)]
+
+
+def test_pandas_writes_and_reads_a_frame_with_its_defaults(engine, table):
+    frame = pandas.DataFrame(
+        {
+            "n": [1, 2],
+            "x": [0.1, None],
+            "Text Column": ["ü", None],
+            "flag": [True, False],
+            "at": pandas.to_datetime(["2026-01-31 12:00:00.000001", None]),
+            "utc": pandas.to_datetime(["2026-01-31 12:00:00.000001", None], utc=True),
+        }
+    )
+    for _ in range(2):
+        with pytest.warns(marbledb.Warning, match="skipped the index"):
+            assert frame.to_sql(table, engine, if_exists="replace") == 2
+    pandas.testing.assert_frame_equal(pandas.read_sql(table, engine).drop(columns="index"), frame)
+    frame.to_sql(table, engine, if_exists="append", method="multi")
+    assert pandas.read_sql(f"select sum(n)::int as n from {table} where n > ?", engine, params=(1,))["n"][0] == 4
+    with pytest.raises(sa.exc.NotSupportedError):
+        sa.Index("one", sa.Table(table, sa.MetaData(), autoload_with=engine).c.n, unique=True).create(engine)
+
+
+@pytest.mark.parametrize("chunksize", [None, pytest.param(5000, marks=pytest.mark.slow)])
+def test_pandas_writes_a_frame_above_the_limit_of_a_transaction(engine, table, chunksize):
+    frame = pandas.DataFrame({"id": np.arange(24_000), "text": [f"{each:01000}" for each in range(24_000)]})
+    assert frame.to_sql(table, engine, index=False, chunksize=chunksize) == len(frame)
+    pandas.testing.assert_frame_equal(pandas.read_sql(f"select * from {table} order by id", engine), frame)
+
+
+@pytest.mark.slow
+def test_the_dialect_passes_the_test_suite_of_sqlalchemy(make_cluster):
+    url = f"marbledb://{make_cluster(size=1).endpoints}"
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "--dburi", url, "--quiet", "--tb=line", "--maxfail=20"],
+        cwd=ROOT / "clients/python/tests",
+        capture_output=True,
+        text=True,
+        timeout=1200,
+    )
+    assert done.returncode == 0, done.stdout[-8000:] + done.stderr
