@@ -65,9 +65,10 @@ extension Database {
     private func inheritCopies(for restored: Catalog) -> [Table] {
         let earlier = catalog.current
         return restored.sortedByID.filter { table in
-            guard table.isDistributed, let former = earlier.byID[table.writeID],
+            guard table.isDistributed, let former = earlier.byID[table.id],
                 former.isDistributed,
-                former.writeID == table.writeID, let copies = former.partitioned?.copies
+                (table.evolution?.writeIDs ?? [table.writeID]).contains(former.writeID),
+                let copies = former.partitioned?.copies
             else { return false }
             table.partitioned?.changeCopies { $0.inherit(from: copies, lacking: lastApplied + 1) }
             return true

@@ -38,7 +38,7 @@ package final class AppendTable: ShardStore {
             defer { (content.openJobs, content.newJobs) = ([], []) }
             return content
         }
-        moved.capture = columns.adapt(moved.capture)
+        moved.capture = columns.adapt(moved.capture, from: self.configuration.columns)
         moved.changes.lastRunID = max(moved.changes.lastRunID, columns.runIDFloor)
         let next = AppendTable(schema: columns.schema, configuration: configuration)
         next.content.withLock { [moved] in $0 = moved }

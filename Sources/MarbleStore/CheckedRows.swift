@@ -7,18 +7,20 @@ enum CheckedRows: Sendable {
     case plain(ArrowRecordBatch)
     case encoded(EncodedRows)
 
-    /// A batch of an encoded file.
+    /// A batch of an encoded file, or a chunk whose added columns are produced on request.
     struct EncodedRows: Sendable {
         let schema: ArrowSchema
         let rowCount: Int
         /// Nil for columns that have not been checked.
         var columns: [EncodedColumn?]
-        let file: FileBatch.File
+        /// Nil for a chunk in memory.
+        let file: FileBatch.File?
         let batch: Int
 
         subscript(position: Int) -> EncodedColumn {
             guard let column = columns[position] else {
-                preconditionFailure("column \(position) of \(file.name) is read without a check")
+                preconditionFailure(
+                    "column \(position) of \(file?.name ?? "a chunk") is read without a check")
             }
             return column
         }
@@ -28,7 +30,9 @@ enum CheckedRows: Sendable {
         func decoding<Result>(_ body: () throws(ArrowError) -> Result) throws(StoreError) -> Result
         {
             do throws(ArrowError) { return try body() } catch {
-                throw file.damage(in: "batch \(batch)")
+                throw file?.damage(in: "batch \(batch)")
+                    ?? StoreError(
+                        .gather, "rows can't be mapped to the table's columns", cause: error)
             }
         }
 
@@ -225,7 +229,7 @@ extension ArrowGather {
         var (next, byteCount): ([ScanStep], Int) = ([], 0)
         while byteCount < byteCountMax, let step = found.popFirst() {
             let rows: ChunkRows = chunk(step.chunk)
-            byteCount += rows.byteCount / rows.rowCount
+            byteCount += rows.rowByteCount
             next.append(step)
         }
         let scattered = try ScatteredRows(next, columns: columns) { (place) throws(StoreError) in

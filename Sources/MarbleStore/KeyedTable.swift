@@ -67,7 +67,7 @@ package final class KeyedTable: ShardStore, @unchecked Sendable {
         configuration.columns = columns
         let next = KeyedTable(
             schema: columns.schema, keyColumns: columns.keyColumns, configuration: configuration)
-        let adapted: TableCapture = columns.adapt(capture())
+        let adapted: TableCapture = columns.adapt(capture(), from: self.configuration.columns)
         next.content.withLock { $0 = adapted }
         swap(&next.index, &index)
         swap(&next.keys, &keys)

@@ -172,6 +172,9 @@ final class ChunkRows: Sendable {
         }
     }
 
+    /// The average size of a row, including added columns.
+    var rowByteCount: Int { byteCount / rowCount + (columnMap?.columns.addedByteCount ?? 0) }
+
     /// What is known of the columns' values; nil for rows in memory.
     var statistics: [ColumnStatistics?]? {
         stored.map {

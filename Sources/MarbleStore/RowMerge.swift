@@ -10,6 +10,9 @@ package struct RowMerge: Sendable {
     /// The batch's positions of the key's columns, in key order.
     package let keyColumns: [Int]
 
+    /// Whole rows, and their size as all replicas measure it.
+    package typealias Merged = (rows: ArrowRecordBatch, byteCount: Int)
+
     /// The result is divided into batches of about this size.
     private static let batchByteCountMax: Int = 64 << 20
 
@@ -30,17 +33,17 @@ package struct RowMerge: Sendable {
 
     /// About how many bytes the omitted columns add to a row, judging by their types alone.
     package var estimatedByteCount: Int {
-        omitted.reduce(0) { $0 + (schema.fields[$1].type.byteWidth ?? 32) }
+        omitted.reduce(0) { $0 + (schema.fields[$1].type.fixedValueByteCount ?? 256) }
     }
 
     /// The whole rows, in the order of the batch. For the store's writer.
     ///
-    /// - Parameter byteCountMax: is reduced by the size of the values that are added.
+    /// - Parameter byteCountMax: is reduced by the size of the rows.
     /// - Throws: `keyMissing`, `rowsTooLarge`; a damaged file also fails the store.
     package func rows(
         for batch: ArrowRecordBatch, in store: any ShardStore, byteCountMax: inout Int
     )
-        throws(StoreError) -> [ArrowRecordBatch]
+        throws(StoreError) -> [Merged]
     {
         guard let table = store as? KeyedTable else {
             throw StoreError(.noKey, "rows can be merged only into a table with a primary key")
@@ -63,7 +66,7 @@ package struct RowMerge: Sendable {
     package func rows(
         for batch: ArrowRecordBatch, in capture: TableCapture, byteCountMax: inout Int
     )
-        throws(StoreError) -> [ArrowRecordBatch]
+        throws(StoreError) -> [Merged]
     {
         try rows(for: batch, noting: nil, byteCountMax: &byteCountMax) {
             (keys) throws(StoreError) in
@@ -75,10 +78,12 @@ package struct RowMerge: Sendable {
     private func rows(
         for batch: ArrowRecordBatch, noting lookups: KeyLookups?, byteCountMax: inout Int,
         find: (ChunkKeys) throws(StoreError) -> ([KeyedTable.Place?], TableCapture)
-    ) throws(StoreError) -> [ArrowRecordBatch] {
+    ) throws(StoreError) -> [Merged] {
         guard batch.rowCount > 0 else { return [] }
         do {
-            guard !omitted.isEmpty else { return [try batch.with(schema: schema)] }
+            guard !omitted.isEmpty else {
+                return [(try batch.with(schema: schema), batch.valueByteCount)]
+            }
             let (places, capture) = try find(ChunkKeys(of: batch, columns: keyColumns))
             if let column = requiredColumn, let row = places.firstIndex(where: { $0 == nil }) {
                 throw StoreError(
@@ -92,7 +97,7 @@ package struct RowMerge: Sendable {
             if places.contains(where: { $0 == nil }) { _ = try gather.addSource(nulls()) }
             var found: ArraySlice<ScanStep> = places.compactMap { $0?.step }[...]
             var steps: ArraySlice<ScanStep> = []
-            var result: [ArrowRecordBatch] = []
+            var result: [Merged] = []
             for (row, place) in places.enumerated() {
                 if place != nil, steps.isEmpty {
                     steps = try gather.addSources(
@@ -103,10 +108,13 @@ package struct RowMerge: Sendable {
                 gather.append(source: step?.chunk ?? 0, rows: step?.rows ?? 0..<1)
                 guard gather.isFull || row + 1 == places.count else { continue }
                 let added: ArrowRecordBatch = try gather.finish()
-                byteCountMax -= added.byteCount
-                guard byteCountMax >= 0 else { throw Self.tooLarge }
+
                 let rows = batch.slice(offset: row + 1 - added.rowCount, length: added.rowCount)
-                result.append(try whole(rows, added))
+                let merged: ArrowRecordBatch = try whole(rows, added)
+                let byteCount: Int = merged.valueByteCount
+                byteCountMax -= byteCount
+                guard byteCountMax >= 0 else { throw Self.tooLarge }
+                result.append((merged, byteCount))
             }
             return result
         } catch let error as StoreError {

@@ -210,7 +210,7 @@ package struct StoreScan {
 
     /// Estimates the size of a row without decoding it.
     private func rowByteCount(of rows: ChunkRows) -> Int {
-        fixedRowByteCount ?? rows.byteCount / rows.rowCount
+        fixedRowByteCount ?? rows.rowByteCount
     }
 
     private func place(of range: Range<Int>, in rows: ChunkRows) -> StoredPlace? {

@@ -351,6 +351,22 @@ import Testing
         }
     }
 
+    @Test func `a snapshot from after a change of columns leaves this node's copies stale`() throws
+    {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        try cluster.write(Self.rows(0..<200))
+        let (source, lagging) = (cluster.nodes[0], cluster.nodes[3])
+        cluster.absent = [lagging.id]
+        try cluster.replaceLastColumn(isNullable: true)
+        try lagging.database.restore(from: source.snapshot(), index: source.database.lastApplied)
+        cluster.absent = []
+        #expect(lagging.held.isEmpty)
+        try cluster.apply(
+            cluster.any.commands.adoptShardsCommand(ShardSet(shard: 2), nodeID: lagging.id))
+        try cluster.check()
+    }
+
     @Test func `a shard that was captured before a change of columns is fetched again`() throws {
         let cluster = try Cluster()
         try cluster.distribute()

@@ -95,6 +95,8 @@ struct WriteCommand {
     var pieces: [ByteBuffer]?
     /// Set when it is applied, if its entry has one.
     var verdict: Verdict?
+    /// Set when a merge has become an upsert: the size of its rows, as all replicas measure it.
+    var countedByteCount: Int?
 
     /// Whether its outcome depends on the rows that its table has.
     func needsVerdict(in table: Table) -> Bool {

@@ -57,7 +57,9 @@ final class JournalWriter: Sendable {
             // The table refuses the write for the same reason.
             return nil
         }
-        return prepare(ShardedWrite(pieces, of: batches), change, of: table)
+        var write = ShardedWrite(pieces, of: batches)
+        write.byteCount = command.countedByteCount ?? write.byteCount
+        return prepare(write, change, of: table)
     }
 
     /// The same for a write that is already divided among the shards.

@@ -26,13 +26,15 @@ struct MergeResolver {
 
     /// The rows for an ordinary table.
     func rows(for batch: ArrowRecordBatch, in store: any ShardStore) throws(StoreError)
-        -> ArrowRecordBatch
+        -> RowMerge.Merged
     {
         var byteCountMax: Int = Table.batchByteCountMax
-        let parts: [ArrowRecordBatch] = try merge.rows(
+        let parts: [RowMerge.Merged] = try merge.rows(
             for: batch, in: store, byteCountMax: &byteCountMax)
-        guard parts.count > 1 else { return parts.first ?? .empty(table.schema) }
-        do throws(ArrowError) { return try .concatenate(parts) } catch {
+        guard parts.count > 1 else { return parts.first ?? (.empty(table.schema), 0) }
+        do throws(ArrowError) {
+            return (try .concatenate(parts.map(\.rows)), parts.reduce(0) { $0 + $1.byteCount })
+        } catch {
             throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
         }
     }
@@ -58,8 +60,11 @@ struct MergeResolver {
                 write.pieces.append(piece)
                 continue
             }
-            write.pieces += try merge.rows(for: piece.rows, in: shard, byteCountMax: &byteCountMax)
-                .map { ShardRows(shard: piece.shard, rows: $0) }
+            for merged in try merge.rows(for: piece.rows, in: shard, byteCountMax: &byteCountMax) {
+                var whole: ShardRows = piece
+                (whole.rows, whole.countedByteCount) = merged
+                write.pieces.append(whole)
+            }
         }
         return write
     }

@@ -184,6 +184,9 @@ final class RowStateMachine: Sendable {
             default:
                 if let store = table.partitioned {
                     _ = try store.write(batch, as: .upsert, version: version)
+                } else if let byteCount = command.countedByteCount {
+                    table.ordinary?.upsert(
+                        JoinedRows(shard: 0, rows: batch, byteCount: byteCount, version: version))
                 } else {
                     table.store.upsert(batch, version: version)
                 }
@@ -240,12 +243,13 @@ final class RowStateMachine: Sendable {
             return try write(divided, of: command, to: table, store, version: version)
         }
         guard let store = table.ordinary else { return 0 }
-        let rows: ArrowRecordBatch = try resolving(in: table) { () throws(StoreError) in
+        let merged: RowMerge.Merged = try resolving(in: table) { () throws(StoreError) in
             try merge.rows(for: partial, in: store)
         }
         var upsert: WriteCommand = command
         (upsert.operation, upsert.layout, upsert.part) = (.upsert, .allColumns, nil)
-        return try write(rows, of: upsert, to: table, term, version: version)
+        upsert.countedByteCount = merged.byteCount
+        return try write(merged.rows, of: upsert, to: table, term, version: version)
     }
 
     /// Reads the rows that a merge updates. An error that other nodes may not get fails this node instead of the write.

@@ -145,12 +145,13 @@ package final class ColumnHistory: Sendable {
         return chunks.map { $0.mapped(by: map) }
     }
 
-    /// A store's chunks from before the last change, with the current columns.
-    func adapt(_ capture: TableCapture) -> TableCapture {
+    /// The chunks of a store with an earlier history, with the current columns.
+    func adapt(_ capture: TableCapture, from earlier: ColumnHistory?) -> TableCapture {
         var adapted: TableCapture = capture
         adapted.chunks = capture.chunks.map { chunk in
             chunk?.mapped(
-                by: ColumnMap(self, from: chunk?.rows.columnMap?.version ?? currentVersion - 1))
+                by: ColumnMap(
+                    self, from: chunk?.rows.columnMap?.version ?? earlier?.currentVersion ?? 0))
         }
         return adapted
     }

@@ -9,7 +9,11 @@ package final class ColumnVersion: Sendable {
     package let sources: [Int?]
     /// For each current column, the value that replaces a missing source, or a source of the type `null`.
     let fills: [ColumnFill?]
+    /// How many bytes the added columns add to a row.
+    package let addedByteCount: Int
     private let current: ArrowSchema
+
+    private static let eagerByteCountMax: Int = 4 << 20
 
     convenience init(current: ArrowSchema, keyColumns: [Int]) {
         self.init(
@@ -26,6 +30,7 @@ package final class ColumnVersion: Sendable {
         self.sources = sources
         self.fills = fills
         self.current = current
+        addedByteCount = fills.reduce(0) { $0 + ($1?.byteCount ?? 0) }
     }
 
     /// The version from which a change led to this one.
@@ -40,8 +45,14 @@ package final class ColumnVersion: Sendable {
             }, current: current)
     }
 
-    /// How many bytes the added columns add to a row.
-    package var addedByteCount: Int { fills.reduce(0) { $0 + ($1?.byteCount ?? 0) } }
+    /// Whether stored rows of this version can be read with the current columns. A rewrite may have changed a type since.
+    var isViewable: Bool {
+        current.fields.indices.allSatisfy { column in
+            let type: ArrowType? =
+                fills[column]?.value.type ?? sources[column].map { schema.fields[$0].type }
+            return type?.matches(current.fields[column].type) == true
+        }
+    }
 
     /// Where the rows have the values of a current column; nil if they are all the same.
     func storedPosition(of column: Int) -> Int? { fills[column] == nil ? sources[column] : nil }
@@ -92,24 +103,26 @@ package final class ColumnVersion: Sendable {
         return try ArrowRecordBatch(schema: current, columns: columns)
     }
 
-    /// The same for rows that may be encoded.
+    /// The same for rows that may be encoded. Unless they are small, added columns are produced only for the rows that are read.
     func viewed(_ rows: CheckedRows) throws(ArrowError) -> CheckedRows {
+        let stored: CheckedRows.EncodedRows
         switch rows {
-        case .plain(let batch): return .plain(try viewed(batch))
-        case .encoded(let stored):
-            var columns: [EncodedColumn?] = []
-            for (fill, source) in zip(fills, sources) {
-                if let fill {
-                    columns.append(EncodedColumn(try fill.shared(rowCount: stored.rowCount)))
-                } else {
-                    columns.append(stored.columns[source ?? 0])
-                }
+        case .encoded(let encoded): stored = encoded
+        case .plain(let batch):
+            guard addedByteCount * batch.rowCount > Self.eagerByteCountMax else {
+                return .plain(try viewed(batch))
             }
-            return .encoded(
-                .init(
-                    schema: current, rowCount: stored.rowCount, columns: columns, file: stored.file,
-                    batch: stored.batch))
+            stored = .init(
+                schema: batch.schema, rowCount: batch.rowCount,
+                columns: batch.columns.map { EncodedColumn($0) }, file: nil, batch: 0)
         }
+        let columns: [EncodedColumn?] = zip(fills, sources).map { fill, source in
+            fill.map { EncodedColumn($0) } ?? source.flatMap { stored.columns[$0] }
+        }
+        return .encoded(
+            .init(
+                schema: current, rowCount: stored.rowCount, columns: columns, file: stored.file,
+                batch: stored.batch))
     }
 
     func statistics(_ stored: [ColumnStatistics?], rowCount: Int) -> [ColumnStatistics?] {

@@ -8,6 +8,8 @@ package struct EncodedColumn: Sendable {
         /// Read in place.
         case mapped(ArrowArray)
         case compressed(StoredArray)
+        /// A column that was added after the rows were written.
+        case constant(ColumnFill)
     }
 
     /// The type of the decoded values.
@@ -26,6 +28,12 @@ package struct EncodedColumn: Sendable {
         values = .mapped(array)
     }
 
+    init(_ fill: ColumnFill) {
+        type = fill.value.type
+        dictionary = nil
+        values = .constant(fill)
+    }
+
     init(_ stored: StoredArray, of type: ArrowType, dictionary: ArrowArray?) throws(ArrowError) {
         self.type = type
         self.dictionary = dictionary
@@ -34,7 +42,7 @@ package struct EncodedColumn: Sendable {
             ? .compressed(stored) : .mapped(try stored.array(0..<stored.length))
     }
 
-    /// The codes, narrow numbers or plain values; nil if they are compressed.
+    /// The codes, narrow numbers or plain values; nil if they are compressed or constant.
     package var mapped: ArrowArray? {
         if case .mapped(let array) = values { array } else { nil }
     }
@@ -44,6 +52,7 @@ package struct EncodedColumn: Sendable {
         switch values {
         case .mapped(let array): array.slice(offset: rows.lowerBound, length: rows.count)
         case .compressed(let stored): try stored.array(rows)
+        case .constant(let fill): try fill.shared(rowCount: rows.count)
         }
     }
 
@@ -57,6 +66,7 @@ package struct EncodedColumn: Sendable {
     /// - Parameter hull: A range that contains all rows.
     func array(taking rows: [Int], within hull: Range<Int>) throws(ArrowError) -> ArrowArray {
         if let mapped { return try decode(mapped.take(rows: rows)) }
+        if case .constant = values { return try stored(0..<rows.count) }
         guard hull.count / Self.scatteredDistance >= rows.count, !rows.isEmpty else {
             return try decode(stored(hull).take(rows: rows.lazy.map { $0 - hull.lowerBound }))
         }

@@ -91,6 +91,14 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
             for shard in write.missingShards { copies.copies[shard].missWrite(at: version) }
             var rowCount = 0
             for piece in pieces {
+                if let byteCount = piece.countedByteCount, let store = copies[piece.shard] {
+                    store.upsert(
+                        JoinedRows(
+                            shard: piece.shard, rows: piece.rows, byteCount: byteCount,
+                            version: version))
+                    rowCount += piece.rows.rowCount
+                    continue
+                }
                 var step: ShardCopy.Step = .write(piece.rows, change, version: version)
                 if let merge = write.deferredMerge, !holds(piece.shard) {
                     step = .merge(piece.rows, merge, version: version)

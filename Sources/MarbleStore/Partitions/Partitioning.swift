@@ -137,6 +137,8 @@ package struct Partitioning: Sendable, Equatable {
 package struct ShardRows: Sendable {
     package var shard: Int
     package var rows: ArrowRecordBatch
+    /// What the rows of an upsert count toward the next seal, if their own size may differ between replicas.
+    package var countedByteCount: Int?
 
     package init(shard: Int, rows: ArrowRecordBatch) {
         self.shard = shard

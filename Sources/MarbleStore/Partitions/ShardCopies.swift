@@ -64,10 +64,17 @@ package struct ShardCopies {
     /// - Parameter index: the first entry that the earlier state lacks.
     package mutating func inherit(from earlier: ShardCopies, lacking index: UInt64) {
         guard earlier.partitioning == partitioning else { return }
+        var earlier: ShardCopies = earlier
+        var isCurrent: Bool = earlier.ledger == ledger
+        let version: Int = earlier.configuration.columns?.currentVersion ?? 0
+        if let columns = configuration.columns, version < columns.currentVersion {
+            guard columns[version].isViewable else { return }
+            (earlier, isCurrent) = (earlier.successor(with: columns), false)
+        }
         for shard in copies.indices where copies[shard].store == nil {
             copies[shard] = earlier.copies[shard]
             copies[shard].setRecording(from: nil)
-            if earlier.ledger != ledger { copies[shard].missWrite(at: index) }
+            if !isCurrent { copies[shard].missWrite(at: index) }
         }
     }
 

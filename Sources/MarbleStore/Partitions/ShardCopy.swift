@@ -22,8 +22,11 @@ struct ShardCopy {
                 return rows.rowCount
             case .merge(let batch, let merge, let version):
                 var byteCountMax: Int = .max
-                for rows in try merge.rows(for: batch, in: store, byteCountMax: &byteCountMax) {
-                    store.upsert(rows, version: version)
+                for (rows, byteCount) in try merge.rows(
+                    for: batch, in: store, byteCountMax: &byteCountMax)
+                {
+                    store.upsert(
+                        JoinedRows(shard: 0, rows: rows, byteCount: byteCount, version: version))
                 }
                 return batch.rowCount
             case .expire(let expiry, let version): return try store.expire(expiry, version: version)

@@ -158,10 +158,22 @@ import Testing
             columns = next
         }
 
-        func catchUp() { _ = replica.apply(log.entries.filter { $0.index > replica.lastApplied }) }
+        /// Without threads, a snapshot would wait forever for a merge whose input is another unfinished merge.
+        func catchUp() {
+            for entry in log.entries where entry.index > replica.lastApplied {
+                if CommandFormat.operation(of: entry.payload) != .changeColumns {
+                    replica.runFileJobs()
+                }
+                _ = replica.apply([entry])
+            }
+        }
 
         /// Merges are left unfinished, so that the restored replica has to repeat them with their former columns.
         func restartReplica() throws {
+            if number(below: 2) == 0 {
+                try log.commit(log.database.commands.compactTableCommand(name: "t"))
+                try changeColumns()
+            }
             catchUp()
             replica.runFileJobs(merges: false)
             let (snapshot, index) = (try SnapshotChunks(of: replica), replica.lastApplied)

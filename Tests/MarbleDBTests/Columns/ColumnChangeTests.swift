@@ -83,6 +83,29 @@ import Testing
         #expect(try log.database.scan(request).extent.skippedFileCount == 1)
     }
 
+    /// The default of all rows together would exceed the 2 GiB of a column.
+    @Test func `a wide default is produced only for the rows that are read`() throws {
+        let ids = try ArrowRecordBatch(["id": Array(0..<110_000)])
+        try log.commit(
+            log.database.createTableCommand(
+                name: "t", schemaMessage: DatabaseFixtures.schemaMessage(ids.schema),
+                primaryKey: ["id"]))
+        try log.commit(log.payload(ids))
+        let text = String(repeating: "x", count: 20_000)
+        let schema = ArrowSchema(
+            ids.schema.fields + [ArrowField("wide", .utf8), ArrowField("n", .int64)])
+        try log.commit(
+            log.database.commands.redefineTableCommand(
+                name: "t", schemaMessage: DatabaseFixtures.schemaMessage(schema), renamed: [:],
+                defaults: ArrowRecordBatch(["wide": [text]])))
+        try log.commit(
+            log.payload(
+                ArrowRecordBatch(["id": [5], "n": [1]]), appMetadata: #"{"operation": "merge"}"#))
+        var request = ScanRequest(table: "t")
+        request.condition = "id IN (5, 6)"
+        #expect(try log.database.scan(request).next()?.columns[1] == ArrowArray([text, text]))
+    }
+
     @Test func `a new type, NOT NULL and an older member require the rewrite`() throws {
         try log.create(primaryKey: ["id"])
         for price in [

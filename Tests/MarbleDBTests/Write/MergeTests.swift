@@ -1,6 +1,8 @@
 import MarbleArrow
+import MarbleEnvironment
 import MarbleRaft
 import MarbleReplication
+import MarbleStore
 import NIOCore
 import Testing
 
@@ -57,6 +59,40 @@ import Testing
         #expect(try log.rows() == rows)
         try log.commit(merge([7], [2]))
         #expect(try log.rows()[7] == Row(id: 7, price: 2))
+    }
+
+    @Test(arguments: [false, true])
+    func `replicas count the same size, whether the old rows are in memory or in files`(
+        isPartitioned: Bool
+    ) throws {
+        let databases: [Database] = (0..<2).map { _ in
+            Database(
+                configuration: DatabaseConfiguration(), fileSystem: VirtualFileSystem(),
+                directory: "tables", sealedRowCount: 1000, hasThreads: false)
+        }
+        let log = LoggedDatabase(databases[0])
+        let schema = ArrowSchema(
+            [ArrowField("id", .int64), ArrowField("text", .utf8View)],
+            metadata: isPartitioned ? ["marble.partition_by": "id"] : [:])
+        try log.commit(
+            log.database.createTableCommand(
+                name: "t", schemaMessage: DatabaseFixtures.schemaMessage(schema), primaryKey: ["id"]
+            ))
+        try log.commit(
+            log.payload(
+                ArrowRecordBatch([
+                    "id": Array(0..<1000),
+                    "text": Array(repeating: String(repeating: "x", count: 100), count: 1000),
+                ])))
+        _ = databases[1].apply(log.entries)
+        databases[1].runFileJobs()
+        try log.commit(
+            log.payload(
+                ArrowRecordBatch(["id": Array(0..<500)]), appMetadata: #"{"operation": "merge"}"#))
+        _ = databases[1].apply(log.entries.suffix(1))
+        for database in databases {
+            #expect(try database.catalog.find("t").store.changes.byteCount == 500 * (8 + 4 + 100))
+        }
     }
 
     @Test func `a session's merge takes effect once`() throws {
