@@ -248,6 +248,18 @@ def test_a_subscription_delivers_whole_commits_from_its_start_until_it_is_closed
         assert (changes.rows.num_rows, changes.index) == (0, written.index)
 
 
+def test_options_of_tables_batches_and_subscriptions_reach_the_server(db, table):
+    db.write(table, {"id": [1], "a": [1], "b": [1]}, primary_key="id", table_options={"keep_changes": "1 hour"})
+    with db.subscribe(table, snapshot=True, previous=True) as subscription:
+        assert next(subscription).rows["_operation"].to_pylist() == ["snapshot"]
+        db.write(table, {"id": [1], "b": [2]}, operation="merge")
+        (row,) = next(subscription).rows.to_pylist()
+        assert (row["a"], row["b"], row["_previous"]["b"]) == (1, 2, 1)
+        db.sql(f"alter table {table} drop column a")
+        db.write(table, {"id": [2], "b": [3]})
+        assert next(subscription).rows["id"].to_pylist() == [2]
+
+
 @pytest.mark.parametrize(("isolation", "attempts", "total"), [("snapshot", 1, 10), ("serializable", 2, 11)])
 def test_a_transaction_has_its_isolation_level(db, table, isolation, attempts, total):
     db.write(table, {"id": [1, 2], "n": [10, 0]}, primary_key="id")

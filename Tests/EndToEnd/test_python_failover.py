@@ -99,6 +99,22 @@ def test_a_subscription_repeats_no_row_of_an_interrupted_commit(cluster, table, 
     assert pa.concat_tables(received)["id"].to_pylist() == list(range(250_001))
 
 
+def test_an_interrupted_initial_snapshot_is_retracted_and_begins_again(cluster, table):
+    node = cluster.followers()[0]
+    with connect(cluster, node) as db:
+        db.write(table, LARGE, primary_key="id")
+        with db.subscribe(table, snapshot=True, where="id >= ?", params=[10]) as subscription:
+            assert next(subscription).index is None
+            node.kill()
+            while next(subscription).rows["_operation"][0].as_py() != "truncate":
+                pass
+            received = [next(subscription).rows]
+            last = db.write(table, {"id": [5, 400_000], "text": ["", ""]}).index
+            while (subscription.index or 0) < last:
+                received.append(next(subscription).rows)
+    assert sorted(pa.concat_tables(received)["id"].to_pylist()) == list(range(10, 400_001))
+
+
 def test_a_lost_transaction_runs_again_or_is_reported(cluster, table):
     node = cluster.followers()[0]
     db, manual = connect(cluster, node), connect(cluster, node)
