@@ -37,7 +37,7 @@ def connect(cluster, first, **options):
     return marbledb.connect(f"{first.endpoint},{cluster.endpoints}", **options)
 
 
-@pytest.mark.parametrize("through", ["leader", "follower"])
+@pytest.mark.parametrize("through", ["leader", pytest.param("follower", marks=pytest.mark.slow)])
 def test_a_write_is_applied_exactly_once_when_the_leader_dies(cluster, table, through):
     leader = cluster.leader()
 
