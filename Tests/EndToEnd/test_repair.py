@@ -244,7 +244,8 @@ def test_a_node_that_cannot_read_a_table_does_not_skip_its_new_columns(make_clus
     damage(node, "tables/*.arrow")
     if by_sql:
         with connected(leader) as client:
-            client.do_get(flight.Ticket('{"sql": "alter table rows alter column id type decimal(38, 0)"}')).read_all()
+            client.do_get(flight.Ticket('{"sql": "alter table rows add column more int"}')).read_all()
+            client.do_get(flight.Ticket('{"sql": "alter table rows alter column more type bigint"}')).read_all()
     else:
         write(leader, "rows", pa.table({"id": [0], "note": ["typed"]}))
     assert "restart this node" in last_words(node)
