@@ -110,7 +110,8 @@ def put(client: flight.FlightClient, name: str, rows: pa.Table, options: dict[st
 
 
 def files(node: Any, name: str) -> pa.Table:
-    return read_system(node, "sstables").filter(pc.field("table") == name)
+    listed = read_system(node, "sstables")
+    return listed.filter(pc.equal(listed["table"], name))
 
 
 def load(node: Any, client: flight.FlightClient, name: str, rows: pa.Table, options: dict[str, str]) -> float:

@@ -176,7 +176,7 @@ def test_replicas_repair_each_other_and_share_backups_although_their_bytes_diffe
     marble("backup", backups, "--endpoint", plain.endpoint)
     assert copy.read_bytes() == paths[0].read_bytes()
     marble("verify", backups)
-    marble("verify", backups, "--backup", oldest)
+    marble("verify", backups, oldest)
     marble("restore", backups, "--backup", oldest, "--data-dir", tmp_path / "restored", "--cluster-id", "restored")
     assert "files are intact" in marble("store", "verify", tmp_path / "restored")
 
