@@ -47,7 +47,6 @@ def demo(tmp_path):
         "docs/usage/first-steps.md",
         "docs/usage/partitions.md",
         "docs/usage/python.md",
-        "docs/usage/python-tools.md",
         "docs/usage/reading.md",
         "docs/usage/retention.md",
         "docs/usage/sql.md",
@@ -60,6 +59,19 @@ def test_the_python_of_a_page_runs_from_top_to_bottom(demo, tmp_path, page):
     blocks = BLOCK.findall((ROOT / page).read_text())
     assert blocks, f"{page} shows no Python"
     done = run_python("\n".join(blocks), tmp_path)
+    assert done.returncode == 0, done.stderr
+
+
+def test_the_recipes_for_python_tools_run(demo, tmp_path):
+    """test_python_parallel.py covers the distributed engines, which need a network namespace."""
+    page, _ = (ROOT / "docs/usage/python-tools.md").read_text().split("## Distributed engines")
+    # Installing the package would register the dialect.
+    register = """
+from sqlalchemy.dialects import registry
+registry.register("marbledb", "marbledb.sqlalchemy", "MarbleDialect")
+"""
+    check = 'assert sorted(db.read("expensive")["id"].to_pylist()) == [1, 2, 3]'
+    done = run_python("\n".join([register, *BLOCK.findall(page), check]), tmp_path)
     assert done.returncode == 0, done.stderr
 
 
