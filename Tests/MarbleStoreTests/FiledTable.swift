@@ -67,6 +67,11 @@ final class FiledTable: TableStore, @unchecked Sendable {
         return try table.finishStaged(version: version)
     }
 
+    func expire(_ expiry: RowExpiry, version: UInt64) throws(StoreError) -> Int {
+        turn()
+        return try table.expire(expiry, version: version)
+    }
+
     func discardStaged() { table.discardStaged() }
 
     func takesPromptly(batchCount: Int, rowCount: Int, byteCount: Int) -> Bool {
@@ -77,6 +82,9 @@ final class FiledTable: TableStore, @unchecked Sendable {
     var changes: UnsealedChanges { table.changes }
     func seal() { table.seal() }
     func compact() { table.compact() }
+    func rewrite(_ runs: [RunAddress]) { table.rewrite(runs) }
+    var holdsDeadRows: Bool { table.holdsDeadRows }
+    func releaseDeadRows() { table.releaseDeadRows() }
     func takeJobs() -> [RunJob] { table.takeJobs() }
     var hasOpenJobs: Bool { table.hasOpenJobs }
     func placeFiles() { table.placeFiles() }
