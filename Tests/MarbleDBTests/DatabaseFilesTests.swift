@@ -21,6 +21,11 @@ import Testing
             sealedRowCount: sealedRowCount, hasThreads: hasThreads)
     }
 
+    /// An offset within the `id` column, which takes most of an encoded file when the other columns are constant.
+    private static func offsetInKeys(of file: any File) throws -> UInt64 {
+        UInt64(try #require(TableDirectory.indexOffset(in: try file.map()))) * 2 / 3
+    }
+
     private static func waitForFiles(of database: Database) {
         while database.storage.compactions.contains(where: { $0.state != .done }) {
             Thread.sleep(forTimeInterval: 0.001)
@@ -463,8 +468,8 @@ import Testing
         try log.write((0..<2000).map { Row(id: Int64($0)) })
         let snapshot = try SnapshotChunks(of: log.database)
         let name = try #require(try Self.files(disk).first)
-        // In the middle of the rows.
-        try disk.flip("data/tables/\(name)", at: 20_000, mask: 4)
+        let offset = try Self.offsetInKeys(of: disk.open("data/tables/\(name)", .readOnly))
+        try disk.flip("data/tables/\(name)", at: Int(offset), mask: 4)
         let restarted = Self.database(disk)
         try restarted.restore(from: snapshot, index: log.database.lastApplied)
         let error = #expect(throws: DatabaseError.self) { _ = try LoggedDatabase.rows(restarted) }
@@ -495,7 +500,7 @@ import Testing
         let name = try #require(
             try FileManager.default.contentsOfDirectory(atPath: directory).first)
         let file = try PosixFileSystem().open("\(directory)/\(name)", .readWrite)
-        try withUnsafeBytes(of: UInt64.max) { try file.write($0, at: 10_000) }
+        try withUnsafeBytes(of: UInt64.max) { try file.write($0, at: Self.offsetInKeys(of: file)) }
         file.close()
         // Nothing of the file has been read since.
         try damaged.restore(from: snapshot, index: damaged.lastApplied)
@@ -534,7 +539,7 @@ import Testing
         for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
             let file = try PosixFileSystem().open("\(directory)/\(name)", .readWrite)
             let damage = [UInt8](repeating: 0x55, count: 1000)
-            try damage.withUnsafeBytes { try file.write($0, at: 4000) }
+            try damage.withUnsafeBytes { try file.write($0, at: Self.offsetInKeys(of: file)) }
             file.close()
         }
         let names = Set(log.database.storage.tableFiles.map(\.file.name))
@@ -564,10 +569,11 @@ import Testing
         _ = try SnapshotChunks(of: log.database)
 
         let path = try "\(directory)/\(#require(log.database.storage.tableFiles.first).file.name)"
-        let key = withUnsafeBytes(of: Int64(500_500)) { Array($0) }
+        // The file stores these keys in four bytes.
+        let key = withUnsafeBytes(of: Int32(500_500)) { Array($0) }
         let place = try #require(try PosixFileSystem().readAll(path).firstRange(of: key))
         let file = try PosixFileSystem().open(path, .readWrite)
-        try withUnsafeBytes(of: Int64(500_501)) { try file.write($0, at: UInt64(place.lowerBound)) }
+        try withUnsafeBytes(of: Int32(500_501)) { try file.write($0, at: UInt64(place.lowerBound)) }
         try log.write([Row(id: 500_500)])
         #expect(throws: (any Error).self) { try SnapshotChunks(of: log.database) }
         #expect(log.database.failure != nil)
@@ -605,7 +611,7 @@ import Testing
         for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
             let file = try PosixFileSystem().open("\(directory)/\(name)", .readWrite)
             let damage = [UInt8](repeating: 0x55, count: 1000)
-            try damage.withUnsafeBytes { try file.write($0, at: 4000) }
+            try damage.withUnsafeBytes { try file.write($0, at: Self.offsetInKeys(of: file)) }
             file.close()
         }
         try write("whole")
