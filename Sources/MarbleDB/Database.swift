@@ -123,13 +123,13 @@ public final class Database: RaftStateMachine {
         catalog.withLock { $0.byName[name]?.partitioned != nil }
     }
 
-    /// The rows and bytes of all partitioned tables, by shard; empty if there are no such tables.
+    /// The rows and bytes of all partitioned tables, by shard; empty if there are no such tables. The bytes include journals.
     package var shardSizes: [(rowCount: Int, byteCount: Int)] {
         var sizes: [(rowCount: Int, byteCount: Int)] = []
         for table in catalog.withLock({ $0.all.filter { $0.partitioned != nil } }) {
             for (shard, rows) in (table.store.capture().shards?.captures ?? []).enumerated() {
                 if shard == sizes.count { sizes.append((0, 0)) }
-                sizes[shard].rowCount += rows.rowCount
+                if !table.isJournalSegment { sizes[shard].rowCount += rows.rowCount }
                 sizes[shard].byteCount += rows.byteCount
             }
         }

@@ -267,6 +267,8 @@ def test_changes_survive_column_changes_and_renames(make_cluster):
         assert [path for path in paths if len(path) == 1] == [[b"other"]]
         shown = client.do_get(flight.Ticket(json.dumps({"sql": "SHOW TABLES"}))).read_all()
     assert shown.column(0).to_pylist() == ["other"]
+    with pytest.raises(pa.ArrowException, match="reserved for change journals"):
+        create(node, "marble.changes.2")
 
 
 def is_expired(node, table, after):

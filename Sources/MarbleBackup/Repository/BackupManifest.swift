@@ -1,4 +1,5 @@
 package import Foundation
+import MarbleDB
 import MarbleEnvironment
 package import MarbleRaft
 
@@ -52,7 +53,10 @@ package struct BackupManifest: Sendable, Equatable, Codable {
         case index, term, time, snapshot, tables
     }
 
-    package var rowCount: Int { tables.reduce(0) { $0 + $1.rowCount } }
+    /// `tables` without the segments of change journals.
+    package var namedTables: [Table] { tables.filter { !JournalSegmentName.isName($0.name) } }
+
+    package var rowCount: Int { namedTables.reduce(0) { $0 + $1.rowCount } }
 
     package var byteCount: UInt64 {
         tables.flatMap(\.files).reduce(snapshot.byteCount) { $0 + $1.byteCount }

@@ -52,6 +52,7 @@ package final class CommandBuilder: Sendable {
     private func definition(
         ofNew name: String, schemaMessage: ByteBuffer, primaryKey: [String]?
     ) throws(DatabaseError) -> TableDefinition {
+        try JournalSegmentName.checkUnlike(name)
         let definition = try TableDefinition(
             proposed: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
             hasAllKeys: features.contains(.pins))
@@ -168,6 +169,7 @@ package final class CommandBuilder: Sendable {
     {
         try features.require(.transactions)
         let table = try catalog.find(name)
+        try JournalSegmentName.checkUnlike(other)
         let definition = try TableDefinition(
             name: other, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey)
         return CommandEncoder.redefineTable(
@@ -283,6 +285,7 @@ package final class CommandBuilder: Sendable {
     ) throws(DatabaseError) -> ByteBuffer {
         try features.require(.tableReplacement, for: "replacing a table atomically")
         try TableDefinition.check(name: publication.name)
+        try JournalSegmentName.checkUnlike(publication.name)
         _ = try catalog.current.table(named: publication.name)
         guard StagingTable.isName(publication.stagingTable),
             let staged = catalog.withLock({ $0.byName[publication.stagingTable] })

@@ -89,7 +89,7 @@ struct JournalStateMachine: Sendable {
         let columns = JournalColumns(owner.schema, primaryKey: owner.primaryKey)
         let schema: [UInt8] = ArrowIPC.encodeSchema(columns.schema)
         let definition = try TableDefinition(
-            name: "marble.changes.\(segment.begin)", schemaMessage: ByteBuffer(bytes: schema),
+            name: JournalSegmentName.name(segment.begin), schemaMessage: ByteBuffer(bytes: schema),
             primaryKey: [], partitioning: partitioning, options: TableOptions())
         return Table(id: segment.tableID, definition: definition, store: storage.storeConfiguration)
     }

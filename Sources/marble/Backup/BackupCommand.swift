@@ -68,7 +68,7 @@ struct BackupCommand: AsyncParsableCommand {
             switch backup.content {
             case .success(let manifest):
                 rows.append([
-                    backup.name, String(manifest.index), String(manifest.tables.count),
+                    backup.name, String(manifest.index), String(manifest.namedTables.count),
                     String(manifest.rowCount), byteText(manifest.byteCount),
                 ])
             case .failure(let error):
@@ -124,6 +124,6 @@ extension TransferProgress {
 extension BackupManifest {
     /// The backup's size, for messages.
     var contentText: String {
-        "\(tables.count) \(tables.count == 1 ? "table" : "tables"), \(rowCount) rows, \(byteText(byteCount))"
+        "\(namedTables.count) \(namedTables.count == 1 ? "table" : "tables"), \(rowCount) rows, \(byteText(byteCount))"
     }
 }
