@@ -5,8 +5,10 @@ import json
 import random
 import subprocess
 
+import adbc_driver_flightsql.dbapi as adbc
 import pyarrow as pa
 import pytest
+from data import KEYLESS, TYPES, column_with_nulls, keyless_column
 from pyarrow import flight
 from rig import placement
 from rig.client import act, connected, create_table, drop_table, read, read_system, write
@@ -161,6 +163,26 @@ def test_previous_values_and_commit_times(cluster, table, layout):
 
 
 @LAYOUTS
+def test_columns_of_all_types_have_previous_values(cluster, table, layout):
+    node = cluster.nodes[0]
+    columns = {name: column_with_nulls(name) for name in TYPES} | {name: keyless_column(name) for name in KEYLESS}
+    count = min(map(len, columns.values()))
+    values = pa.table({"key": range(count), **{name: column[:count] for name, column in columns.items()}})
+    create(node, table, ["key"], values.schema, **{name: "key" for name in layout})
+    write(node, table, values.slice(1))
+    stored = read(node, table)
+    act(node, "compact", {"table": table})
+    write(node, table, values)
+    write(node, table, values.select(["key"]), "delete")
+    found = changes(cluster.nodes[1], table, previous=True, where="key > 0")
+    assert found.num_rows == 3 * stored.num_rows
+    for step in (1, 2):
+        part = found.slice(step * stored.num_rows, stored.num_rows)
+        previous = pa.Table.from_struct_array(part["_previous"]).to_pylist()
+        assert repr(sorted(previous, key=lambda row: row["key"])) == repr(stored.to_pylist())
+
+
+@LAYOUTS
 def test_a_condition_keeps_a_copy_of_the_matching_rows(cluster, table, layout):
     node = cluster.nodes[0]
     create(node, table, **layout)
@@ -206,10 +228,13 @@ def test_a_table_without_a_key_keeps_its_changes(cluster, table, layout):
     create(node, table, key=(), **layout)
     for key in range(4):
         put(node, table, {key: key})
-    sql(node, f"DELETE FROM {table} WHERE id < 3")
+    with adbc.connect(node.location) as connection, connection.cursor() as cursor:
+        cursor.execute(f"DELETE FROM {table}")
+        cursor.execute(f"INSERT INTO {table} VALUES (3, 3, 'x')")
+        connection.commit()
     expected = [("upsert", key, key) for key in range(4)] + [("truncate", None, None), ("insert", 3, 3)]
-    found = brief(changes(cluster.nodes[2], table, commit_time=True))
-    assert [each[1:] for each in found] == [each[1:] for each in expected] and found[4][0] == "truncate"
+    found = changes(cluster.nodes[2], table, commit_time=True)
+    assert brief(found) == expected and found["_index"][4] == found["_index"][5]
     with pytest.raises(pa.ArrowException, match="no primary key"):
         changes(node, table, previous=True)
 

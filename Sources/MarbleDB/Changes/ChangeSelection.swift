@@ -137,7 +137,7 @@ struct ChangeSelection: Sendable {
         for field in schema.fields.dropFirst(arrays.count).dropLast(2) {
             arrays.append(try .nulls(rows.rowCount, of: field))
         }
-        arrays.append(try ArrowArray([String](repeating: operation, count: rows.rowCount)))
+        arrays.append(try .texts([(operation, rows.rowCount)]))
         arrays.append(try .repeating(index, rows.rowCount, as: .uint64))
         return try ArrowRecordBatch(schema: schema, columns: arrays)
     }
@@ -161,7 +161,7 @@ struct ChangeSelection: Sendable {
                     children: Array(previous(in: stored).prefix(selected.fields.count))))
         }
         if options.includesCommitTime { arrays.append(stored.columns[JournalColumns.time]) }
-        arrays.append(try Self.names(of: stored.columns[JournalColumns.operation]))
+        arrays.append(try .texts(Self.operations(in: stored).map { ($0.rawValue, $1.count) }))
         arrays.append(stored.columns[JournalColumns.index])
         return try ArrowRecordBatch(schema: schema, columns: arrays)
     }
@@ -187,18 +187,20 @@ struct ChangeSelection: Sendable {
         var gather = ArrowGather(schema: stored.schema)
         let source: Int = try gather.addSource(stored)
         var deletes: Int?
-        for row in 0..<stored.rowCount {
-            let bit: UInt64 = 1 << UInt64(row % 64)
-            let matches: Bool = new[row / 64] & bit != 0
-            let matched: Bool = old[row / 64] & bit != 0 && exists.bool(at: row)
-            switch try Self.operation(stored.columns[JournalColumns.operation], row) {
-            case .truncate, .expire: gather.append(source: source, row: row)
-            case .delete: if matched { gather.append(source: source, row: row) }
-            case .upsert, .insert:
-                if matches { gather.append(source: source, row: row) }
-                guard matched, !matches else { continue }
-                if deletes == nil { deletes = try gather.addSource(asDeletes(stored)) }
-                if let deletes { gather.append(source: deletes, row: row) }
+        for (operation, rows) in try Self.operations(in: stored) {
+            guard operation != .truncate, operation != .expire else {
+                gather.append(source: source, rows: rows)
+                continue
+            }
+            for row in rows {
+                let bit: UInt64 = 1 << UInt64(row % 64)
+                let matched: Bool = old[row / 64] & bit != 0 && exists.bool(at: row)
+                if operation == .delete ? matched : new[row / 64] & bit != 0 {
+                    gather.append(source: source, row: row)
+                } else if matched {
+                    if deletes == nil { deletes = try gather.addSource(asDeletes(stored)) }
+                    if let deletes { gather.append(source: deletes, row: row) }
+                }
             }
         }
         return try gather.finish()
@@ -215,21 +217,24 @@ struct ChangeSelection: Sendable {
         return try ArrowRecordBatch(schema: stored.schema, columns: arrays)
     }
 
-    private static func operation(_ codes: ArrowArray, _ row: Int) throws(ArrowError)
-        -> TableChange.Operation
+    /// The runs of stored rows that have the same operation.
+    private static func operations(in stored: ArrowRecordBatch) throws(ArrowError)
+        -> [(operation: TableChange.Operation, rows: Range<Int>)]
     {
-        let code = Int(codes.uint64(at: row))
-        guard code < JournalColumns.operations.count else {
-            throw ArrowError(.malformed, "a change has the unknown operation \(code)")
+        let column: ArrowArray = stored.columns[JournalColumns.operation]
+        let codes: [UInt8] = column.values.slice(offset: column.offset, count: column.length).bytes
+        var runs: [(operation: TableChange.Operation, rows: Range<Int>)] = []
+        var start: Int = 0
+        while start < codes.count {
+            let code: UInt8 = codes[start]
+            guard code < JournalColumns.operations.count else {
+                throw ArrowError(.malformed, "a change has the unknown operation \(code)")
+            }
+            let end: Int = codes[start...].firstIndex { $0 != code } ?? codes.count
+            runs.append((JournalColumns.operations[Int(code)], start..<end))
+            start = end
         }
-        return JournalColumns.operations[code]
-    }
-
-    private static func names(of codes: ArrowArray) throws(ArrowError) -> ArrowArray {
-        var names: [String] = []
-        names.reserveCapacity(codes.length)
-        for row in 0..<codes.length { names.append(try operation(codes, row).rawValue) }
-        return try ArrowArray(names)
+        return runs
     }
 }
 
@@ -261,6 +266,27 @@ extension ArrowRecordBatch {
 }
 
 extension ArrowArray {
+    /// A string column of runs of equal values. A builder would take longer for it than a scan takes for all other columns.
+    fileprivate static func texts(_ runs: [(text: String, count: Int)]) throws(ArrowError)
+        -> ArrowArray
+    {
+        var (offsets, values): ([Int32], [UInt8]) = ([0], [])
+        offsets.reserveCapacity(runs.reduce(1) { $0 + $1.count })
+        for (text, count) in runs where count > 0 {
+            var bytes = [UInt8](text.utf8)
+            let (start, width): (Int, Int) = (values.count, bytes.count)
+            guard start + count * width <= Int32.max else {
+                throw ArrowError(.limitExceeded, "a change has too many rows for one batch")
+            }
+            for row in 1...count { offsets.append(Int32(truncatingIfNeeded: start + row * width)) }
+            while bytes.count < count * width { bytes += bytes }
+            values += bytes.prefix(count * width)
+        }
+        return try ArrowArray(
+            type: .utf8, length: offsets.count - 1, validity: nil,
+            buffers: [offsets.withUnsafeBytes { ArrowBuffer(copying: $0) }, ArrowBuffer(values)])
+    }
+
     fileprivate static func nulls(_ count: Int, of field: ArrowField) throws(ArrowError)
         -> ArrowArray
     {
