@@ -337,7 +337,7 @@ final class ChangeFeed: Sendable {
 
     /// A subscriber's changes after an entry and at most up to `limit`, and the entry up to which these are all.
     func changes(
-        for id: UInt64, after index: RaftIndex, through limit: RaftIndex, byteCountMax: Int
+        for id: UInt64, after index: RaftIndex, through limit: RaftIndex = .max, byteCountMax: Int
     ) throws(ChangeFeedError) -> (changes: [TableChange], through: RaftIndex) {
         let result = state.withLock { state in
             Result { () throws(ChangeFeedError) in
