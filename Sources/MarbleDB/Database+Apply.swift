@@ -149,6 +149,7 @@ extension Database {
             if write.needsVerdict(in: table) {
                 countedRows = try rows.rowCount(by: verdict, for: table) ?? countedRows
             }
+            try rows.journal.admit(write, to: table)
             let batch = try table.batch(write)
             if write.operation == .insert {
                 do throws(StoreError) { try table.store.checkInsert(batch) } catch {

@@ -9,6 +9,14 @@ package struct ReplacedRows: Sendable {
     /// By row: whether its key had a row.
     package var existed: [Bool]
 
+    /// The size of the previous rows that exist. Its sum over a write is the same on all replicas, although the parts are not.
+    package func previousByteCount(blank: ArrowRecordBatch) -> Int {
+        let absentCount: Int = existed.count { !$0 }
+        guard absentCount < existed.count else { return 0 }
+        return previous.valueByteCount - absentCount
+            * blank.slice(offset: 0, length: 1).valueByteCount
+    }
+
     /// Rows that replace nothing.
     ///
     /// - Parameter blank: null rows. No part has more rows than this batch.

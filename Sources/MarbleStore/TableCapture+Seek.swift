@@ -4,7 +4,7 @@ package import MarbleArrow
 extension TableCapture {
     private static let seekLimit = ScanBatchLimit(rowCount: 1 << 20, byteCount: 4 << 20)
 
-    /// The rows from a position on: about `byteCountMax` bytes, but always the whole rest of a chunk.
+    /// The rows from a position on: about `byteCountMax` bytes, but at least one row.
     ///
     /// - Parameters:
     ///   - value: the rows begin with the first one whose first column is at least this.
@@ -20,20 +20,27 @@ extension TableCapture {
             skipCount += batch.columns[0].count(below: value)
         }
         var selected: [RowChunk?] = []
-        var byteCount: Int = 0
+        var (rowCount, byteCount, isCut): (Int, Int, Bool) = (0, 0, false)
         while next < chunks.count, byteCount < byteCountMax {
             defer { next += 1 }
             guard let chunk = chunks[next] else { continue }
             if selected.isEmpty, chunk.liveCount <= skipCount {
                 skipCount -= chunk.liveCount
             } else {
+                let leftCount: Int = chunk.liveCount - (selected.isEmpty ? skipCount : 0)
+                let rowByteCount: Int = chunk.rows.byteCount / max(chunk.rowCount, 1) + 1
+                let count: Int = min(leftCount, (byteCountMax - byteCount) / rowByteCount + 1)
                 selected.append(chunk)
-                byteCount += chunk.rows.byteCount
+                rowCount += count
+                byteCount += count * rowByteCount
+                isCut = count < leftCount
             }
         }
         return (
-            try scan(selected, schema: schema, columns: columns, offset: skipCount),
-            next == chunks.count
+            try scan(
+                selected, schema: schema, columns: columns, offset: skipCount, rowCountMax: rowCount
+            ),
+            next == chunks.count && !isCut
         )
     }
 
@@ -54,12 +61,13 @@ extension TableCapture {
     }
 
     private func scan(
-        _ chunks: [RowChunk?], schema: ArrowSchema, columns: [Int], offset: Int = 0
+        _ chunks: [RowChunk?], schema: ArrowSchema, columns: [Int], offset: Int = 0,
+        rowCountMax: Int? = nil
     ) throws(StoreError) -> [ArrowRecordBatch] {
         let rowCount: Int = chunks.reduce(0) { $0 + ($1?.liveCount ?? 0) }
         var scan = try StoreScan(
             TableCapture(chunks: chunks, rowCount: rowCount), schema: schema, columns: columns,
-            order: .stored, offset: offset, rowCountMax: nil, limit: Self.seekLimit)
+            order: .stored, offset: offset, rowCountMax: rowCountMax, limit: Self.seekLimit)
         var batches: [ArrowRecordBatch] = []
         while let batch = try scan.next() { batches.append(batch) }
         return batches

@@ -2,6 +2,7 @@ import MarbleArrow
 import MarbleEnvironment
 import MarbleRaft
 import MarbleReplication
+import MarbleStore
 import NIOCore
 import Testing
 
@@ -113,6 +114,36 @@ import Testing
             #expect(Dictionary(grouping: found, by: \.id) == Dictionary(grouping: wanted, by: \.id))
             #expect(try changes(restored, after: start) == found)
         }
+    }
+
+    @Test func `replicas agree on a journal wherever its previous rows were stored`() throws {
+        let log = try create()
+        let text = String(repeating: "x", count: 100_000)
+        for price in [nil, 1.0, 2.0] {
+            try write(
+                (0..<60).map { Row(region: text, id: $0, price: $0 == 3 ? nil : price) }, at: 1, log
+            )
+            while log.database.runFileJobs() {}
+        }
+        let other = Database(
+            configuration: DatabaseConfiguration(), fileSystem: VirtualFileSystem(),
+            directory: "tables", sealedRowCount: 50, hasThreads: false)
+        _ = other.apply(log.entries)
+        #expect(other.stateHash() == log.database.stateHash())
+        #expect(
+            other.catalog.current.sortedByID.map(\.store.changes)
+                == log.database.catalog.current.sortedByID.map(\.store.changes))
+    }
+
+    @Test func `a delete whose previous rows would be too large is refused`() throws {
+        let log = try create()
+        try write([Row(region: String(repeating: "x", count: 1 << 20), id: 0)], at: 1, log)
+        let keys = DatabaseFixtures.batch((0..<2000).map { Row(id: $0) }).select([1])
+        let error = #expect(throws: DatabaseError.self) {
+            try log.commit(log.payload(keys, appMetadata: #"{"operation": "delete"}"#))
+        }
+        #expect(error?.code == .resourceExhausted)
+        #expect(try log.rows().count == 1)
     }
 
     @Test func `commit times don't follow a clock that is behind`() throws {

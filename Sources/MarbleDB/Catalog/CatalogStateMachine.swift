@@ -176,6 +176,9 @@ struct CatalogStateMachine: Sendable {
         if let old {
             release(old)
             changeFeed.end(old.writeID, .dropped)
+            // A subscriber of the replaced table must not continue with the writes to the staging table.
+            changeFeed.end(staged.writeID, .dropped)
+            changeFeed.begin(staged.writeID, at: entry.index, isNew: false)
         }
         storage.rename(staged, to: published)
         return AppliedOutcome(

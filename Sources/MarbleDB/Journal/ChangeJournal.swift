@@ -41,7 +41,7 @@ struct ChangeJournal: Sendable, Equatable {
     var expiredIndex: RaftIndex = 0
     /// The latest commit time. Times never decrease, even if the next leader's clock is behind.
     var time: CommitTime
-    /// The mean size of a row in the latest write of whole rows.
+    /// The mean size of a row in recent writes of whole rows.
     var rowByteCount: Int = 0
     /// Before this entry, the table's name may have been another table's, whose subscribers must not continue here.
     var nameIndex: RaftIndex = 0

@@ -17,6 +17,11 @@ final class JournalWriter: Sendable {
         fileprivate let size: (rowCount: Int, byteCount: Int)
     }
 
+    /// All previous rows of one write are in memory at once.
+    private static let previousByteCountMax: Int = 1 << 30
+    /// The mean size of a row is taken over about this many rows.
+    private static let meanRowCount: Int = 1000
+
     private let catalog: SharedCatalog
     private let storage: TableStorage
     /// By the table ID of the segment.
@@ -38,6 +43,25 @@ final class JournalWriter: Sendable {
     func forgetSegments() { encoders.withLock { $0 = [:] } }
 
     // MARK: Before the change
+
+    /// Refuses a delete or merge whose previous rows would be too large, by an estimate on which all nodes agree.
+    ///
+    /// - Parameter earlierRowCount: the rows in the earlier parts of its batch.
+    func admit(_ command: WriteCommand, to table: Table, earlierRowCount: Int = 0)
+        throws(DatabaseError)
+    {
+        guard table.options.keepChanges != nil,
+            command.operation == .delete || command.operation == .merge,
+            let encoder = encoder(of: table)
+        else { return }
+        let mean: Int = catalog.withLock { $0.journals[table.name]?.rowByteCount ?? 0 }
+        let rowCountMax: Int = Self.previousByteCountMax / max(mean, encoder.rowByteCountMin, 1) + 1
+        guard earlierRowCount + command.rowCount > rowCountMax else { return }
+        throw DatabaseError(
+            .resourceExhausted,
+            "table \"\(table.name)\" has the option keep_changes, and the previous values of this \(command.operation.name) would exceed 1 GiB; change at most \(rowCountMax) rows at a time"
+        )
+    }
 
     /// Reads what a write is about to replace; nil if the table has no journal.
     func prepare(
@@ -74,7 +98,9 @@ final class JournalWriter: Sendable {
         var pending = Pending(
             table: table, encoder: encoder, operation: operation,
             missingShards: write.missingShards, size: (write.rowCount, write.byteCount))
-        for (shard, pieces) in Dictionary(grouping: write.pieces, by: \.shard) {
+        for (shard, pieces) in Dictionary(grouping: write.pieces, by: \.shard).sorted(by: {
+            $0.key < $1.key
+        }) {
             let batches: [ArrowRecordBatch] = pieces.map(\.rows)
             guard !keyColumns.isEmpty else {
                 pending.parts += batches.flatMap { ReplacedRows.none(of: $0, blank: encoder.blank) }
@@ -142,20 +168,25 @@ final class JournalWriter: Sendable {
         guard case (var time, var rowByteCount)? = known, pending.size.rowCount > 0 else { return }
         time = max(time, entryTime)
         if pending.operation == .upsert || pending.operation == .insert {
-            rowByteCount = pending.size.byteCount / pending.size.rowCount
+            let weight: Int = rowByteCount == 0 ? 0 : Self.meanRowCount
+            rowByteCount =
+                (weight * rowByteCount + pending.size.byteCount) / (weight + pending.size.rowCount)
         }
         let sizes = sizes(of: pending, rowByteCount: rowByteCount)
         storage.changing(segment) {
             orFail {
-                let pieces: [ShardRows] = try pending.parts.map { shard, part in
+                var pieces: [ShardRows] = try pending.parts.map { shard, part in
                     ShardRows(
                         shard: shard,
                         rows: try pending.encoder.rows(
                             of: part, pending.operation, at: index, time: time))
                 }
+                // Replicas divide the rows differently, so only the whole change may count towards a seal.
+                for position in pieces.indices {
+                    pieces[position].countedByteCount = position == 0 ? sizes.memory : 0
+                }
                 guard let store = segment.partitioned else {
-                    for piece in pieces { segment.store.upsert(piece.rows, version: index) }
-                    return
+                    return Self.append(pieces, byteCount: sizes.memory, to: segment, at: index)
                 }
                 let write = ShardedWrite(
                     pieces: pieces, missingShards: pending.missingShards,
@@ -173,6 +204,25 @@ final class JournalWriter: Sendable {
         }
     }
 
+    /// Appends to an ordinary segment, and decides once whether to seal it.
+    private static func append(
+        _ pieces: [ShardRows], byteCount: Int, to segment: Table, at index: RaftIndex
+    ) {
+        guard let store = segment.ordinary as? AppendTable else { return }
+        var changes: UnsealedChanges = store.changes
+        for piece in pieces {
+            store.restore(piece.rows, version: index)
+            changes.rowCount += piece.rows.rowCount
+        }
+        changes.byteCount += byteCount
+        store.restore(changes)
+        guard let last = pieces.last else { return }
+        store.upsert(
+            JoinedRows(
+                shard: 0, rows: last.rows.slice(offset: 0, length: 0), byteCount: 0, version: index)
+        )
+    }
+
     /// What a change counts towards `keep_changes_bytes`, and what it takes in memory, where nulls need room too.
     ///
     /// No node knows all previous values of a distributed table, so all assume that each key had a row of the usual size.
@@ -183,8 +233,8 @@ final class JournalWriter: Sendable {
         guard pending.table.isKeyed, pending.operation == .upsert || pending.operation == .delete
         else { return (own, own + nulls) }
         guard pending.table.isDistributed else {
-            let previous: Int = pending.parts.reduce(0) { sum, part in
-                sum + (part.rows.existed.contains(true) ? part.rows.previous.byteCount : 0)
+            let previous: Int = pending.parts.reduce(0) {
+                $0 + $1.rows.previousByteCount(blank: pending.encoder.blank)
             }
             return (own + previous, own + max(previous, nulls))
         }

@@ -33,6 +33,9 @@ final class RowStateMachine: Sendable {
     ) throws(DatabaseError) -> Int {
         let table = try table(for: command)
         if let condition = command.condition { try check(condition) }
+        let earlier: [ArrowRecordBatch] = command.part?.number ?? 0 > 0 ? staged?.parts ?? [] : []
+        try journal.admit(
+            command, to: table, earlierRowCount: earlier.reduce(0) { $0 + $1.rowCount })
 
         if command.needsVerdict(in: table) { _ = try rowCount(by: command.verdict, for: table) }
         guard command.pieces == nil else {
