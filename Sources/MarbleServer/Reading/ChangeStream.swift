@@ -31,7 +31,7 @@ struct ChangeStream: Sendable {
         var delivery = ChangeDelivery(
             subscription, of: request.table, hold: hold, to: writer,
             ClusterReads(database: database, router: router, barrier: barrier))
-        try await writer.write(FlightData(schema: subscription.schema.withoutPandasRangeLabels))
+        try await writer.write(FlightData(schema: subscription.schema.forRows))
         do {
             if request.includesSnapshot { try await delivery.sendSnapshot(request.snapshot) }
             guard !request.follows else {

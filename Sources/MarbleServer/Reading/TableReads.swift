@@ -69,7 +69,7 @@ final class TableReads: Sendable {
     ) async throws {
         let isShort = request.isExplained || scan.extent.batchCount <= Self.shortBatchCountMax
         try await writer.write(
-            FlightData(schema: scan.schema.withoutPandasRangeLabels), isFollowed: isShort)
+            FlightData(schema: scan.schema.forRows), isFollowed: isShort)
         var rowCount = 0
         while !request.isExplained, let batch = try scan.next() {
             rowCount += batch.rowCount
@@ -85,7 +85,7 @@ final class TableReads: Sendable {
         _ scan: inout ShardedScan, _ request: ScanRequest, to writer: FlightWriter<FlightData>
     ) async throws {
         let schema = scan.plan.schema
-        try await writer.write(FlightData(schema: schema.withoutPandasRangeLabels))
+        try await writer.write(FlightData(schema: schema.forRows))
         var rowCount = 0
         while !request.isExplained, let batch = try await scan.next() {
             rowCount += batch.rowCount
