@@ -231,6 +231,22 @@ struct OfferedSnapshotTests {
         #expect(leader.ports.compactedThrough >= 6)
     }
 
+    @Test(arguments: [4, 30])
+    func `an idle node discards the log of a burst`(entryCount: Int) {
+        let leader = Leader {
+            $0.trailingEntryCount = 1000
+            $0.quietSnapshotByteDistance = 2000
+        }
+        leader.ports.snapshotByteCount = 0
+        leader.write(count: entryCount)
+        for _ in 1..<IdleLog.stepCount { leader.maintain() }
+        #expect(leader.ports.compactedThrough == 0)
+        leader.maintain()
+        let isBurst = entryCount == 30
+        #expect(leader.ports.compactedThrough == (isBurst ? leader.driver.core.lastIndex : 0))
+        #expect(leader.driver.isReleasingLog == isBurst)
+    }
+
     @Test func `a snapshot waits until what it would hold is in files`() {
         let leader = Leader { $0.snapshotByteCountSmall = 1600 }
         leader.ports.snapshotByteCount = 2000
