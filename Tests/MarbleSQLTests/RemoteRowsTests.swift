@@ -41,7 +41,12 @@ struct RemoteRowsTests {
             // It blocks.
             DispatchQueue.global().async {
                 continuation.resume(
-                    returning: Result { try remote.read([0]).next()?.rows.rowCount })
+                    returning: Result { () -> Int? in
+                        guard case .rows(let rows)? = try remote.read([0]).next() else {
+                            return nil
+                        }
+                        return rows.rowCount
+                    })
             }
         }
         await client.close()
