@@ -61,8 +61,12 @@ struct AppliedOutcome: Sendable, Equatable {
     }
 
     func write(to buffer: inout ByteBuffer) {
-        guard let failure else { return write(head: UInt64(UInt32(clamping: rowCount)) << 32, to: &buffer) }
-        let reasonNumber: Int? = failure.reason.flatMap(Self.storedReasons.firstIndex).map { $0 + 1 }
+        guard let failure else {
+            return write(head: UInt64(UInt32(clamping: rowCount)) << 32, to: &buffer)
+        }
+        let reasonNumber: Int? = failure.reason.flatMap(Self.storedReasons.firstIndex).map {
+            $0 + 1
+        }
         write(
             head: 1 | UInt64(failure.code.rawValue) << 8
                 | UInt64(UInt16(failure.message.utf8.count)) << 16

@@ -51,7 +51,9 @@ import Testing
         #expect(take(isRoundOpen: true, after: ProposalQueue.delayMax) == [1, 2])
     }
 
-    @Test(arguments: [([100, 80_000], false), ([2000, 80_000], true), ([90, 100, 900, 900], false)])
+    @Test(arguments: [
+        ([100, 80_000], false), ([2000, 80_000], true), ([90, 100, 900, 900], false),
+    ])
     func `the delay is short if the majority is distant`(microseconds: [Int], isShort: Bool) {
         queue.setRoundTrips(microseconds.reversed().map { .microseconds($0) })
         #expect(append(1))

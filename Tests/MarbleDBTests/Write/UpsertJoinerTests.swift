@@ -132,5 +132,7 @@ import Testing
 }
 
 extension ArrowRecordBatch {
-    fileprivate var description: String { "\((0..<rowCount).map { row in columns.map { $0.value(at: row) } })" }
+    fileprivate var description: String {
+        "\((0..<rowCount).map { row in columns.map { $0.value(at: row) } })"
+    }
 }
