@@ -296,6 +296,16 @@ def test_changes_survive_column_changes_and_renames(make_cluster):
         create(node, "marble.changes.2")
 
 
+def test_a_column_is_unknown_at_positions_before_it_was_added(cluster, table):
+    node = cluster.nodes[0]
+    create(node, table)
+    put(node, table, {1: 10})
+    sql(node, f'ALTER TABLE "{table}" ADD COLUMN note VARCHAR')
+    with pytest.raises(pa.ArrowInvalid, match='has no column "note"') as refusal:
+        changes(node, table, after=0, columns=["id", "note"])
+    assert "Unicode" not in str(refusal.value)
+
+
 def is_expired(node, table, after):
     try:
         changes(node, table, after=after)

@@ -172,7 +172,8 @@ final class Table: Sendable {
 
     /// What to tell those who ask for a column that isn't there, if another one's name looks the same.
     func lookalike(of name: String) -> String? {
-        guard schema.fields.contains(where: { $0.name == name }) else { return nil }
+        guard schema.index(of: name) == nil, schema.fields.contains(where: { $0.name == name })
+        else { return nil }
         return
             """
             a column name that looks the same has a different Unicode encoding; use the \
