@@ -48,7 +48,7 @@ package enum TicketKey: String, CaseIterable, Sendable {
         case .index:
             #"The minimum log index that the node must have applied. With `"stale"` and the index from a [write result](../usage/writing.md), any node provides read-your-writes consistency without contacting the leader"#
         case .tableID:
-            "Set by `get_flight_info`: the read fails with `NOT_FOUND` if the table has been dropped, replaced or altered since"
+            "Set by `get_flight_info`: the read fails with `NOT_FOUND` if the table has been dropped, replaced or rewritten by a column change since"
         case .keys, .rows:
             "The partition to read. Set by `get_flight_info`, whose tickets must be sent unchanged"
         }
