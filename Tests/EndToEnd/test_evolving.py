@@ -109,7 +109,18 @@ def test_a_refused_batch_adds_no_column(cluster, table):
     create(node, table, {"id": [1]}, False, add_columns="true")
     with pytest.raises(REFUSED, match="holds nulls"):
         write(node, table, pa.table({"id": [2, None], "more": [1, 2]}))
+    with pytest.raises(REFUSED, match="a column without a name"):
+        write(node, table, pa.table({"id": [2], "": [1]}))
     assert read(node, table).column_names == ["id"]
+
+
+def test_a_statement_adds_no_column(cluster, table):
+    node = cluster.followers()[0]
+    # DuckDB gives the column without a name another one, which the table lacks.
+    create(node, table, {"id": [1], "v": [1], "": [1]}, False, add_columns="true")
+    with pytest.raises(REFUSED):
+        sql(node, f"update {table} set v = v * 2")
+    assert read(node, table).column_names == ["id", "v", ""]
 
 
 @KINDS

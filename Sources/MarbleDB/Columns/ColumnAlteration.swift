@@ -94,6 +94,12 @@ struct ColumnAlteration {
                 fields[position] = field
                 continue
             }
+            guard !field.name.isEmpty else {
+                throw DatabaseError(
+                    .invalidArgument,
+                    "table \"\(table.name)\": a column without a name can't be added; name the stream's column"
+                )
+            }
             if let other = names.updateValue(field.name, forKey: Self.folded(field.name)) {
                 throw DatabaseError(
                     .failedPrecondition,

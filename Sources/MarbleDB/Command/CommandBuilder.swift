@@ -127,17 +127,20 @@ package final class CommandBuilder: Sendable {
     /// A writer for a stream whose table may be missing, or lack columns or their types: that changes with the
     /// stream's first batch, once it is known to be valid. See `TableWriter.preparation`.
     ///
-    /// - Parameter canAlter: all nodes know the command that gives columns a type.
+    /// - Parameters:
+    ///   - canAlter: all nodes know the command that gives columns a type.
+    ///   - canAddColumns: whether the table's option `add_columns` applies to this write.
     package func openWriter(
-        table name: String, schemaMessage: ByteBuffer, canAlter: Bool
+        table name: String, schemaMessage: ByteBuffer, canAlter: Bool, canAddColumns: Bool = true
     ) throws(DatabaseError) -> TableWriter {
         let (schema, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "the stream to table \"\(name)\"")
         let definition: TableDefinition
         let preparation: TablePreparation
         if let table = try catalog.current.table(named: name) {
-            let extended: TableDefinition? = try ColumnAlteration(
-                of: table, adding: schema, at: .max)?.definition
+            let extended: TableDefinition? =
+                canAddColumns
+                ? try ColumnAlteration(of: table, adding: schema, at: .max)?.definition : nil
             guard canAlter,
                 let typed = (extended?.schema ?? table.schema).typed(as: schema) ?? extended?.schema
             else {

@@ -123,7 +123,7 @@ struct LeaderWrites: Sendable {
     private func typingCommand(for write: TableWrite) -> ByteBuffer? {
         let writer = try? database.commands.openWriter(
             table: write.table, schemaMessage: ByteBuffer(encapsulating: write.rows.schema),
-            canAlter: raft.memberFeatures.contains(.writeStreams))
+            canAlter: raft.memberFeatures.contains(.writeStreams), canAddColumns: false)
         guard let preparation = writer?.preparation, !preparation.createsTable else { return nil }
         return preparation.command
     }
