@@ -331,13 +331,13 @@ def test_changes_expire_by_age_and_by_size(cluster, table):
 
 def test_expired_rows_are_one_change(cluster, table):
     node, columns = cluster.nodes[0], pa.schema([("id", pa.int64()), ("at", pa.timestamp("s"))])
-    create(node, table, columns=columns, retention="1 day", retention_column="at")
+    create(node, table, columns=columns, retention="10 minutes", retention_column="at")
     write(node, table, pa.table({"id": [1, 2], "at": [0, 1]}, schema=columns))
     wait_until(lambda: read(node, table).num_rows == 0, 60, "the rows have expired")
     *_, last = changes(node, table, where="id = 1", commit_time=True).to_pylist()
     assert (last["_operation"], last["id"]) == ("expire", None)
     age = last["_commit_time"].replace(tzinfo=None) - last["at"]
-    assert datetime.timedelta(hours=23) < age < datetime.timedelta(hours=25)
+    assert datetime.timedelta(minutes=9) < age < datetime.timedelta(minutes=11)
 
 
 def test_a_batch_in_parts_is_recorded_in_files_that_go_with_the_table(make_cluster):

@@ -71,7 +71,9 @@ def test_rows_expire_on_all_nodes_by_each_kind_of_column(cluster, table):
     node = cluster.followers()[0]
     names = [f"{table}_{number}" for number in range(len(TYPES))]
     for name, kind, layout in zip(names, TYPES, LAYOUTS * 2, strict=False):
-        write(node, name, rows([40, 1, None, 12, -5], kind, retention="10 days", retention_column="at", **layout))
+        write(node, name, rows([40, 1, None, 12, -5], kind, retention="100 days", retention_column="at", **layout))
+        # A changed period is checked at once. Otherwise the first check could precede the rows, and the next be hours later.
+        act(node, "alter_table", {"table": name, "set": {"retention": "10 days"}})
     for name in names:
         wait_until(lambda name=name: ids(node, name) == [1, 2, 4], 30, f"the old rows of {name} have expired")
         assert [ids(each, name) for each in cluster.nodes] == [[1, 2, 4]] * 3
