@@ -41,8 +41,7 @@ def test_a_million_rows_without_a_key_come_in_log_order(cluster, table):
 
 def test_readers_that_stop_reading_do_not_make_the_node_hold_their_rows(cluster, table):
     node = cluster.nodes[0]
-    # A reader of compressed rows this wide holds about 70 MB: see docs/usage/table-options.md.
-    blob = pa.RecordBatch.from_arrays([pa.array([bytes(MEBIBYTE)] * 2)], names=["blob"], metadata={"marble.compression": "none"})
+    blob = pa.RecordBatch.from_arrays([pa.array([bytes(MEBIBYTE)] * 2)], names=["blob"])
     write(node, table, [blob] * 32, timeout=300)
     ticket = flight.Ticket(json.dumps({"table": table}).encode())
     before = node.process.resident_bytes()

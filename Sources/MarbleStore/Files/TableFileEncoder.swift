@@ -3,6 +3,8 @@ import MarbleEnvironment
 
 /// Encodes the batches of a table file, and holds them until the file is complete: only then is its Arrow schema known.
 struct TableFileEncoder {
+    /// Files with wider rows stay plain, because each scan would hold many decoded batches of them.
+    private static let rowByteCountMax: Int = 64 << 10
     private let schema: ArrowSchema
     private var columns: [ColumnEncoder]
     private var rowCounts: [Int] = []
@@ -19,6 +21,7 @@ struct TableFileEncoder {
         throws(ArrowError)
     {
         guard plainByteCount > Self.savedByteCountMin,
+            plainByteCount / Self.rowByteCountMax < batch.rowCount,
             schema.fields.allSatisfy({ StoredLayout.supports($0.type) })
         else { return nil }
         self.schema = schema
