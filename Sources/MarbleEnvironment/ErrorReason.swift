@@ -47,8 +47,16 @@ extension ErrorReason {
     public static let tableAltered = ErrorReason("table_altered")
     /// The columns of the written rows don't match the table's.
     public static let schemaMismatch = ErrorReason("schema_mismatch")
-    /// An inserted key exists in the table, or occurs twice in the batch.
+    /// An inserted key, or a written `UNIQUE` value, exists in the table or occurs twice in the batch.
     public static let duplicateKey = ErrorReason("duplicate_key")
+    /// A written row violates a `CHECK` constraint.
+    public static let checkViolation = ErrorReason("check_violation")
+    /// The schema, view, index or type doesn't exist.
+    public static let objectNotFound = ErrorReason("object_not_found")
+    /// A schema, view, index or type with the name exists.
+    public static let objectExists = ErrorReason("object_exists")
+    /// Other objects depend on the one that is to be dropped or changed.
+    public static let objectInUse = ErrorReason("object_in_use")
     /// The operation requires a primary key, and the table has none.
     public static let noPrimaryKey = ErrorReason("no_primary_key")
     /// The session no longer remembers the outcome of this sequence number.
@@ -108,7 +116,23 @@ extension ErrorReason {
         ),
         (
             .duplicateKey, "ALREADY_EXISTS",
-            "An inserted key exists, or occurs twice in the batch. Use an upsert to replace rows."
+            "An inserted key or a written `UNIQUE` value exists, or occurs twice in the batch. To replace rows by their keys, use an upsert."
+        ),
+        (
+            .checkViolation, "INVALID_ARGUMENT",
+            "A written row violates a `CHECK` constraint, which the message names. Correct the row."
+        ),
+        (
+            .objectNotFound, "NOT_FOUND",
+            "The schema, view, index or type doesn't exist. Create it, or correct the name."
+        ),
+        (
+            .objectExists, "ALREADY_EXISTS",
+            "A schema, view, index or type with the name exists. Drop it, or choose another name."
+        ),
+        (
+            .objectInUse, "FAILED_PRECONDITION",
+            "Other objects depend on the one that is to be dropped or changed. Drop them first."
         ),
         (
             .noPrimaryKey, "FAILED_PRECONDITION",

@@ -29,6 +29,9 @@ extension RaftFeatures {
     /// Table options, and the commands, snapshot records and file encodings that they bring.
     package static let streamTables = RaftFeatures(rawValue: 1 << 12)
 
+    /// Schemas, views and types; constraints and indexes; deletes from tables without a key, and keys for existing tables.
+    package static let sqlObjects = RaftFeatures(rawValue: 1 << 13)
+
     /// Tickets that name their table's ID.
     package static let ticketTableIDs = RaftFeatures(rawValue: 1 << 16)
 
@@ -38,7 +41,7 @@ extension RaftFeatures {
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
-        .tableReplacement, .streamTables, .ticketTableIDs, .resumedStreams,
+        .tableReplacement, .streamTables, .sqlObjects, .ticketTableIDs, .resumedStreams,
     ]
 }
 

@@ -8,6 +8,8 @@ public struct FlightIdentity: Sendable, Hashable {
     public var role: FlightRole
     /// When the caller's credentials expire; calls that begin later need new ones.
     public var validUntil: NIODeadline?
+    /// The only resources that the caller may use; nil if `role` applies to all of them. The service enforces these.
+    package var grants: [FlightGrant]?
 
     /// Creates an identity.
     public init(name: String, role: FlightRole, validUntil: NIODeadline? = nil) {
