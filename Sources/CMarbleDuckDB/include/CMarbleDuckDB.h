@@ -155,6 +155,7 @@ typedef void (*duckdb_table_function_t)(duckdb_function_info info, duckdb_data_c
   F(duckdb_value, create_list_value, (duckdb_logical_type, duckdb_value *, idx_t))                       \
   F(duckdb_value, create_struct_value, (duckdb_logical_type, duckdb_value *))                            \
   F(int64_t, get_int64, (duckdb_value))                                                                  \
+  F(char *, get_varchar, (duckdb_value))                                                                 \
   F(void, destroy_value, (duckdb_value *))                                                               \
   F(duckdb_logical_type, create_logical_type, (duckdb_type))                                             \
   F(duckdb_table_function, create_table_function, (void))                                                \
