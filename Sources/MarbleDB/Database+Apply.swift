@@ -77,6 +77,11 @@ extension Database {
             case .expireChanges(let command):
                 journals.expire(command, at: entry.index)
                 return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
+            case .changeObject(let change):
+                try ObjectStateMachine(
+                    catalog: catalog, definitions: definitions, journals: journals, storage: storage
+                ).apply(change, entry)
+                return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
             case let command:
                 let earlier: Catalog = catalog.current
                 defer {
@@ -127,7 +132,7 @@ extension Database {
             shards.adopt(adopted, on: nodeID, at: entry.index)
         case .partitionTable(let command): try shards.partition(command, verdict: verdict)
         case .write, .expireRows, .rewriteRuns, .expireChanges, .pin, .unpin, .compactTable,
-            .compactUnkeyedTable,
+            .compactUnkeyedTable, .changeObject,
             .transaction:
             preconditionFailure("\(command.operation.name) doesn't change the catalog")
         }

@@ -70,7 +70,7 @@ extension Database: RaftFileStateMachine {
         }
         switch operation {
         case .expireChanges, .delete, .dropTable, .truncateTable, .compactTable,
-            .compactUnkeyedTable, .expireRows, .rewriteRuns:
+            .compactUnkeyedTable, .expireRows, .rewriteRuns, .dropObject:
             return .frees
         case .pin, .unpin, .adoptShards, .setOptions: return .neutral
         case .transaction:

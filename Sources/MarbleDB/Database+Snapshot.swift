@@ -19,7 +19,7 @@ extension Database {
             stagedBatch: rows.staged, scanLimit: configuration.scanLimit(columnCount: 0),
             files: namesFiles ? files : nil, layout: shardLayout,
             author: storage.distribution.current.nodeID,
-            journals: catalog.withLock { $0.journals },
+            journals: catalog.withLock { $0.journals }, objects: catalogObjects,
             effective: configuration.effectiveEntriesPath.map { (changeFeed.effectiveEntries, $0) })
     }
 

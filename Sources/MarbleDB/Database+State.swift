@@ -1,5 +1,4 @@
 package import MarbleArrow
-import MarbleJSON
 package import MarbleRaft
 import MarbleReplication
 import MarbleStore
@@ -15,6 +14,8 @@ package struct DatabaseState: Sendable {
     var tables: [String: Captured] = [:]
     /// The shards that are on other nodes; nil if `tables` has all rows. They are released with the last copy of the state.
     package var remote: (any RemoteShards)?
+    /// All schemas, views and types, whichever tables were asked for.
+    package var objects = CatalogObjects()
 
     /// What statements need to know of a table.
     package struct TableOutline: Sendable {
@@ -44,7 +45,7 @@ package struct DatabaseState: Sendable {
     package func outline(of name: String) throws(DatabaseError) -> TableOutline {
         guard
             let captured = tables[name] ?? Self.alike(name, in: tables.keys).flatMap({ tables[$0] })
-        else { throw Catalog.noTable(JSONValue.quoted(name)) }
+        else { throw objects.noTable(name) }
         return TableOutline(captured, askedName: name)
     }
 
@@ -53,7 +54,7 @@ package struct DatabaseState: Sendable {
         DatabaseState(
             index: index,
             tables: Dictionary(tables.values.map { ($0.table.name, $0) }) { first, _ in first },
-            remote: remote)
+            remote: remote, objects: objects)
     }
 
     /// Some of the tables.
@@ -62,7 +63,8 @@ package struct DatabaseState: Sendable {
     package func only(_ names: [String]?) throws(DatabaseError) -> DatabaseState {
         guard let names else { return self }
         return DatabaseState(
-            index: index, tables: try Self.select(names, from: tables), remote: remote)
+            index: index, tables: try Self.select(names, from: tables), remote: remote,
+            objects: objects)
     }
 
     /// What names of SQL stand for: one that isn't there exactly, for the only one that differs in case. Names that
@@ -117,7 +119,7 @@ extension Database {
     package func outline(of name: String) throws(DatabaseError) -> DatabaseState.TableOutline {
         guard
             let table = try DatabaseState.select([name], from: catalog.withLock { $0.byName })[name]
-        else { throw Catalog.noTable(JSONValue.quoted(name)) }
+        else { throw catalogObjects.noTable(name) }
         return DatabaseState.TableOutline((table, table.store.capture()), askedName: name)
     }
 
@@ -155,7 +157,7 @@ extension Database {
                 let tables = try DatabaseState.tables(names, in: catalog.current)
                 return DatabaseState(
                     index: lastApplied,
-                    tables: tables.mapValues { ($0, $0.store.capture()) })
+                    tables: tables.mapValues { ($0, $0.store.capture()) }, objects: catalogObjects)
             }
         }
         return try result.get()

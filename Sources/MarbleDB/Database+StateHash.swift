@@ -32,7 +32,7 @@ extension Database {
             hash.combine(capture.version)
             hash.combine(capture.contentHash(isKeyed: table.isKeyed))
         }
-        for record in ChangeJournal.records(of: catalog.current.journals) {
+        for record in ChangeJournal.records(of: catalog.current.journals) + catalogObjects.records {
             record.withUnsafeReadableBytes { hash.combine($0) }
         }
         for (name, session) in sequencer.state.sessions.sortedByName {

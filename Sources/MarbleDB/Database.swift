@@ -103,15 +103,18 @@ public final class Database: RaftStateMachine {
     /// The tables, sorted by name.
     public var tables: [TableDescription] {
         catalog.withLock { $0.sortedByName }
-            .filter { !$0.isJournalSegment && !StagingTable.isName($0.name) }.map(\.description)
+            .filter {
+                !$0.isJournalSegment && !StagingTable.isName($0.name)
+                    && !QualifiedName.isTemporary($0.name)
+            }.map(\.description)
     }
 
-    /// The tables by name, including staging tables and the segments of change journals.
+    /// The tables by name, including staging tables, temporary tables and the segments of change journals.
     package var tablesIncludingStaged: [TableDescription] {
         catalog.withLock { $0.sortedByName }.map(\.description)
     }
 
-    /// Changes on this node when a table comes or goes, or gets other columns.
+    /// Changes on this node when a table or catalog object comes, goes or is redefined.
     package var catalogVersion: Int { catalog.withLock { $0.version } }
 
     package func hasTable(named name: String) -> Bool {

@@ -71,9 +71,10 @@ package typealias ShardEndpoint = (
     request: ScanRequest, locations: [FlightLocation], expiration: FlightTimestamp?
 )
 
-/// A change of one table as a whole.
+/// A change of one table as a whole, or of a catalog object.
 package enum CatalogChange: Sendable {
     case create(table: String, schema: ArrowSchema, primaryKey: [String])
+    case object(ObjectChange)
     case drop(table: String)
     case truncate(table: String)
     case rename(table: String, to: String)
@@ -107,6 +108,7 @@ extension CatalogChange {
         case .options(let table, let values):
             _ = try database.commands.setOptionsCommand(
                 name: table, OptionChange(values, table: table))
+        case .object(let change): try database.check(change)
         case .drop, .truncate: break
         }
     }

@@ -1,6 +1,6 @@
 import MarbleArrow
 
-/// The tables that there are.
+/// The tables and catalog objects that there are.
 struct Catalog: Sendable {
     private(set) var byName: [String: Table] = [:]
     /// By every ID that writes name a table by.
@@ -9,6 +9,7 @@ struct Catalog: Sendable {
     var journals: [String: ChangeJournal] = [:]
     /// The tables that hold their changes, by ID. They are missing from `byName`.
     private var journalSegments: [UInt64: Table] = [:]
+    var objects = CatalogObjects() { didSet { version += 1 } }
     /// How often it has changed on this node.
     private(set) var version = 0
 
@@ -32,12 +33,15 @@ struct Catalog: Sendable {
         all.sorted { $0.id < $1.id }
     }
 
-    /// The table with the name; nil where there is none.
+    /// The table with the name; nil where there is none. Throws for a view's name.
     ///
     /// Names that Unicode calls canonically equivalent look the same, and there is one table for them. Whoever
     /// writes it in another way than the one that created it is told so: it may well be another's.
     func table(named name: String) throws(DatabaseError) -> Table? {
-        guard let table = byName[name] else { return nil }
+        guard let table = byName[name] else {
+            if let refusal = objects.isView(name) { throw refusal }
+            return nil
+        }
         guard table.name.exact == name.exact else {
             throw DatabaseError(
                 .invalidArgument,
@@ -47,6 +51,11 @@ struct Catalog: Sendable {
                 """)
         }
         return table
+    }
+
+    /// Throws if a view has the name that a table is to get.
+    func checkNoView(named name: String) throws(DatabaseError) {
+        if let view = objects.object(.view, named: name) { throw ObjectPlan.exists(view) }
     }
 
     /// Adds a table, in place of the one with its name.

@@ -24,6 +24,7 @@ struct CatalogStateMachine: Sendable {
             partitioning: command.partitioning.map {
                 storage.distribution.layout?.partitioning(keyMask: $0.keyMask) ?? $0
             }, options: options)
+        try catalog.current.checkNoView(named: command.name)
         let (existing, count) = catalog.withLock { ($0.byName[command.name], $0.count) }
         if let existing {
             let isSame =
@@ -157,6 +158,7 @@ struct CatalogStateMachine: Sendable {
         guard let staged = catalog.withLock({ $0.byID[command.tableID] }),
             staged.name != command.name
         else { throw StagingTable.gone(command.name) }
+        try catalog.current.checkNoView(named: command.name)
         let published = try staged.renamed(command.name)
         let old = catalog.withLock { $0.byName[command.name] }
         guard old == nil || command.isReplacing else {
@@ -197,6 +199,7 @@ struct CatalogStateMachine: Sendable {
                 reason: .tableAltered
             )
         }
+        try catalog.current.checkNoView(named: command.name)
         guard command.name == table.name || catalog.withLock({ $0.byName[command.name] == nil })
         else {
             throw DatabaseError(

@@ -42,6 +42,9 @@ final class Table: Sendable {
     /// Whether a snapshot of it requires `RaftFeatures.streamTables`.
     var usesStreamFeatures: Bool { options.areDeclared || evolution != nil }
 
+    /// Whether a snapshot of it requires `RaftFeatures.sqlObjects`.
+    var usesSQLObjects: Bool { QualifiedName.isTemporary(name) }
+
     /// Whether a batch has the key's columns in key order, without nulls.
     func fits(keys batch: ArrowRecordBatch) -> Bool {
         isKeyed && batch.columns.count == keySchema.fields.count

@@ -87,22 +87,25 @@ struct TableDefinition {
         try self.init(name: name, schemaMessage: message, primaryKey: primaryKey)
     }
 
+    /// Why a name can't be that of a table or catalog object; nil if it can.
+    static func flaw(ofName name: String) -> String? {
+        if name.isEmpty {
+            "it is empty"
+        } else if name.utf8.count > nameByteCountMax {
+            "it has \(name.utf8.count) bytes, the limit is \(nameByteCountMax)"
+        } else if name.unicodeScalars.contains(where: {
+            $0.properties.generalCategory == .control
+        }) {
+            "it has control characters"
+        } else if name == "system" {
+            "it is reserved"
+        } else {
+            nil
+        }
+    }
+
     static func check(name: String) throws(DatabaseError) {
-        let flaw: String? =
-            if name.isEmpty {
-                "it is empty"
-            } else if name.utf8.count > nameByteCountMax {
-                "it has \(name.utf8.count) bytes, the limit is \(nameByteCountMax)"
-            } else if name.unicodeScalars.contains(where: {
-                $0.properties.generalCategory == .control
-            }) {
-                "it has control characters"
-            } else if name == "system" {
-                "it is reserved"
-            } else {
-                nil
-            }
-        guard let flaw else { return }
+        guard let flaw = flaw(ofName: name) else { return }
         throw DatabaseError(
             .invalidArgument,
             "\(JSONValue.quoted(String(name.prefix(64)))) can't be a table's name: \(flaw); "

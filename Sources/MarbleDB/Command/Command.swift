@@ -32,6 +32,7 @@ enum Command {
     case setOptions(tableID: UInt64, OptionChange)
     case expireRows(tableID: UInt64, CommitTime)
     case rewriteRuns(tableID: UInt64, [RunAddress])
+    case changeObject(ObjectChange)
 
     /// The writes that it consists of.
     var writes: [WriteCommand] {
@@ -65,6 +66,7 @@ enum Command {
         case .setOptions: .setOptions
         case .expireRows: .expireRows
         case .rewriteRuns: .rewriteRuns
+        case .changeObject(let change): change.operation
         }
     }
 }

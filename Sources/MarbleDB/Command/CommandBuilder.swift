@@ -299,6 +299,18 @@ package final class CommandBuilder: Sendable {
                 isReplacing: publication.isReplacing))
     }
 
+    /// A proposal that defines, renames or drops a catalog object.
+    func objectCommand(_ change: ObjectChange) throws(DatabaseError) -> ByteBuffer {
+        try features.require(.sqlObjects, for: "a \(change.subject.kind)")
+        switch change {
+        case .define(let object, _): try object.check()
+        case .renameView(_, let name): try CatalogObject(kind: .view, name: name).check()
+        case .drop: break
+        }
+        try CatalogObject(kind: change.subject.kind, name: change.subject.name).check()
+        return CommandEncoder.changeObject(change)
+    }
+
     /// A proposal that partitions an ordinary table.
     ///
     /// - Parameter partitionBy: a value of the option `marble.partition_by`.
@@ -421,6 +433,7 @@ package final class CommandBuilder: Sendable {
     package func entries(
         for commit: Commit, streamID: UInt64, spareIndexes: [RaftIndex] = []
     ) throws(DatabaseError) -> CommitCommands {
+        if let change = commit.objectChange { return .one(try objectCommand(change)) }
         if let publication = commit.publication {
             return .one(try publishTableCommand(publication))
         }

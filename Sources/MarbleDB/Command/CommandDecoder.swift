@@ -97,6 +97,8 @@ enum CommandDecoder {
         case .setOptions:
             return .setOptions(
                 tableID: prefix.tableID, try optionChange(slice(payload, prefix.body)))
+        case .defineObject, .dropObject, .renameView:
+            return .changeObject(try objectChange(prefix, bytes))
         case .publishTable:
             return .publishTable(
                 PublishTableCommand(
@@ -246,6 +248,27 @@ enum CommandDecoder {
             ifNotExists: prefix.layout & CommandFormat.ifNotExistsFlag != 0,
             schemaMessage: try slice(payload, prefix.header), partitioning: partitioning,
             hasOptions: hasOptions)
+    }
+
+    private static func objectChange(
+        _ prefix: Prefix, _ bytes: ArrowBuffer
+    ) throws(DatabaseError) -> ObjectChange {
+        guard let kind = UInt8(exactly: prefix.sequence).flatMap(CatalogObject.Kind.init),
+            prefix.text.count <= UInt16.max,
+            prefix.operation != .renameView || prefix.body.count <= UInt16.max
+        else { throw damaged("its catalog object is invalid") }
+        let name: String = try text(bytes, prefix.text)
+        let body: String = try text(bytes, prefix.body)
+        switch prefix.operation {
+        case .defineObject:
+            return .define(
+                CatalogObject(kind: kind, name: name, definition: body),
+                isReplacing: prefix.layout & CommandFormat.replacesFlag != 0)
+        case .dropObject:
+            return .drop(
+                kind, name: name, isCascading: prefix.layout & CommandFormat.cascadesFlag != 0)
+        default: return .renameView(name, to: body)
+        }
     }
 
     private static func runs(_ body: ByteBuffer) throws(DatabaseError) -> [RunAddress] {

@@ -103,6 +103,25 @@ enum CommandEncoder {
         return buffer
     }
 
+    static func changeObject(_ change: ObjectChange) -> ByteBuffer {
+        let (layout, body): (UInt8, String) =
+            switch change {
+            case .define(let object, let isReplacing):
+                (isReplacing ? CommandFormat.replacesFlag : 0, object.definition)
+            case .drop(_, _, let isCascading): (isCascading ? CommandFormat.cascadesFlag : 0, "")
+            case .renameView(_, let other): (0, other)
+            }
+        let (kind, name): (CatalogObject.Kind, String) = change.subject
+        var buffer: ByteBuffer = prefix(
+            operation: change.operation, layout: layout, tableID: 0,
+            sequence: UInt64(kind.rawValue), rowCount: 0, headerByteCount: 0,
+            textByteCount: name.utf8.count, bodyByteCount: body.utf8.count)
+        buffer.writeString(name)
+        pad(&buffer, after: name.utf8.count)
+        buffer.writeString(body)
+        return buffer
+    }
+
     /// - Parameter operation: `alterTable` or `addColumns`.
     static func alterTable(
         id: UInt64, schemaMessage: ByteBuffer, as operation: CommandOperation = .alterTable

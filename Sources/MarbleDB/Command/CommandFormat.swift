@@ -32,8 +32,11 @@ enum CommandFormat {
     /// In a create-table command's layout byte: a table with the same definition is no error.
     static let ifNotExistsFlag: UInt8 = 1
 
-    /// In a publish-table command's layout byte: a table with the name is replaced.
+    /// In the layout byte of a publish-table or define-object command: what has the name is replaced.
     static let replacesFlag: UInt8 = 1
+
+    /// In a drop-object command's layout byte: the object's contents are dropped too.
+    static let cascadesFlag: UInt8 = 1
 
     /// In a transaction's layout byte: it has truncations. All members must have `RaftFeatures.tableReplacement`.
     static let truncatesFlag: UInt8 = 1
@@ -128,6 +131,10 @@ enum CommandOperation: UInt8, Sendable {
     case merge = 27
     case changeColumns = 28
     case addColumns = 29
+    // All members must have `RaftFeatures.sqlObjects`.
+    case defineObject = 30
+    case dropObject = 31
+    case renameView = 32
 
     /// Whether it changes the rows of a table.
     var isWrite: Bool { self == .upsert || self == .insert || self == .delete || self == .merge }
@@ -158,6 +165,9 @@ enum CommandOperation: UInt8, Sendable {
         case .setOptions: "set_options"
         case .expireRows: "expire_rows"
         case .rewriteRuns: "rewrite_runs"
+        case .defineObject: "define_object"
+        case .dropObject: "drop_object"
+        case .renameView: "rename_view"
         }
     }
 }

@@ -69,6 +69,10 @@ extension CommandSummary {
             return CommandSummary(
                 operation: operation, table: catalog.journal(command.journalID)?.key, tableID: nil,
                 rowCount: 0, byteCount: payload.readableBytes)
+        case .changeObject(let change):
+            return CommandSummary(
+                operation: operation, table: change.subject.name, tableID: nil, rowCount: 0,
+                byteCount: payload.readableBytes)
         case .pin, .unpin, .setLayout, .adoptShards:
             return CommandSummary(
                 operation: operation, table: nil, tableID: nil, rowCount: 0,

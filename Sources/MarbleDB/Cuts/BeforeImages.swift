@@ -32,7 +32,7 @@ struct BeforeImages: Sendable {
 
     private enum Image {
         case table(DatabaseState.Captured)
-        case all(Result<Tables, DatabaseError>)
+        case all(Result<Tables, DatabaseError>, CatalogObjects)
     }
 
     /// Bounds the memory of a watch that is never used.
@@ -76,7 +76,12 @@ struct BeforeImages: Sendable {
             }
         case .anything:
             images.append(
-                (index, .all(Result { () throws(DatabaseError) in try capture(catalog) })))
+                (
+                    index,
+                    .all(
+                        Result { () throws(DatabaseError) in try capture(catalog) }, catalog.objects
+                    )
+                ))
         }
     }
 
@@ -96,17 +101,19 @@ struct BeforeImages: Sendable {
         // A table's first image after the index has its rows at the index.
         var earliest: [UInt64: TableCapture] = [:]
         var all: Tables?
+        var objects: CatalogObjects = catalog.objects
         for (_, image) in images.drop(while: { $0.index <= index }) where all == nil {
             switch image {
             case .table(let (table, capture)):
                 earliest[table.id] = earliest[table.id] ?? capture
-            case .all(let tables): all = try tables.get()
+            case .all(let tables, let earlier): (all, objects) = (try tables.get(), earlier)
             }
         }
         let tables = if let all { all } else { try capture(catalog) }
         return DatabaseState(
             index: index,
-            tables: tables.mapValues { ($0.table, earliest[$0.table.id] ?? $0.capture) })
+            tables: tables.mapValues { ($0.table, earliest[$0.table.id] ?? $0.capture) },
+            objects: objects)
     }
 
     private func includes(_ table: Table) -> Bool {

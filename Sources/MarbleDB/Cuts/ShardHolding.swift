@@ -76,6 +76,6 @@ extension Database {
             index: index,
             tables: try DatabaseState.tables(names, in: pin.catalog).compactMapValues { table in
                 pin.captures[table.id].map { (table, $0) }
-            })
+            }, objects: pin.catalog.objects)
     }
 }

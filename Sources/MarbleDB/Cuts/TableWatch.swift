@@ -52,7 +52,8 @@ extension Database {
                 let images = BeforeImages(
                     names: names, includesOrdinaryTables: includesOrdinaryTables, at: lastApplied)
                 let first = DatabaseState(
-                    index: lastApplied, tables: try images.capture(catalog.current))
+                    index: lastApplied, tables: try images.capture(catalog.current),
+                    objects: catalogObjects)
                 return TableWatch(first: first, database: self, id: watches.add(images))
             }
         }.get()

@@ -32,7 +32,7 @@ package struct PinnedSnapshot: Sendable {
             refusedStreams: pin.refusedStreams, stagedBatch: pin.stagedBatch,
             scanLimit: database.configuration.scanLimit(columnCount: 0), files: database.files,
             keepsFiles: false, patience: .untilFailure, layout: pin.layout,
-            journals: pin.catalog.journals)
+            journals: pin.catalog.journals, objects: pin.catalog.objects)
     }
 
     /// The shards that were on other nodes.

@@ -27,6 +27,8 @@ enum SnapshotFormat {
         case journal = 14
         /// Follows the options of a table whose columns have changed without a rewrite.
         case columnHistory = 17
+        /// A schema, view, type or session's lease.
+        case object = 18
     }
 
     static let magic: UInt64 = 0x4244_454C_4252_414D  // "MARBLEDB"
@@ -40,6 +42,8 @@ enum SnapshotFormat {
     static let layoutIncrement: UInt32 = 4
     /// Added to any of these if a table uses a part of `RaftFeatures.streamTables`.
     static let streamIncrement: UInt32 = 6
+    /// Added to any of these if the snapshot uses a part of `RaftFeatures.sqlObjects`.
+    static let objectsIncrement: UInt32 = 12
     /// Every chunk begins with so many bytes: the record's kind, whether the next chunk goes on with it
     /// (0 or 1), and zeroes.
     static let chunkPrefixByteCount = 8

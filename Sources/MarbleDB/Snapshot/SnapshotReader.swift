@@ -48,6 +48,7 @@ struct SnapshotReader {
         let versions =
             SnapshotFormat.version...SnapshotFormat.filesVersion
             + SnapshotFormat.layoutIncrement + SnapshotFormat.streamIncrement
+            + SnapshotFormat.objectsIncrement
         guard versions.contains(version) else {
             throw DatabaseError(
                 .unimplemented,
@@ -74,6 +75,10 @@ struct SnapshotReader {
         var record = try next(source)
         while let journal = record, journal.kind == .journal {
             try ChangeJournal.restore(journal, into: &catalog)
+            record = try next(source)
+        }
+        while let object = record, object.kind == .object {
+            try catalog.objects.restore(object)
             record = try next(source)
         }
         if let streams = record, streams.kind == .refusedStreams {

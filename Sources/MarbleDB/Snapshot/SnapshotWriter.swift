@@ -36,6 +36,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
     /// The node whose shards the snapshot has; 0 if it has all, for any node.
     var author: RaftNodeID = 0
     var journals: [String: ChangeJournal] = [:]
+    var objects = CatalogObjects()
     /// What is saved beside the snapshot, and where.
     var effective: (entries: EffectiveEntries, path: String)?
 
@@ -57,11 +58,14 @@ struct DatabaseCapture: RaftSnapshotCapture {
             tables.contains { $0.table.usesStreamFeatures || $0.rows.hasEncodedFiles }
                 || stagedBatch?.operation == .merge
             ? SnapshotFormat.streamIncrement : 0
+        let objectsIncrement: UInt32 =
+            !objects.isEmpty || tables.contains(where: \.table.usesSQLObjects)
+            ? SnapshotFormat.objectsIncrement : 0
         var header = ByteBuffer()
         header.writeMultipleIntegers(
             SnapshotFormat.magic,
             (files == nil ? SnapshotFormat.version : SnapshotFormat.filesVersion) + increment
-                + streamIncrement,
+                + streamIncrement + objectsIncrement,
             UInt32(tables.count), index, UInt64(sessions.count), endianness: .little)
         try Self.write(.header, header, to: sink)
         if let layout {
@@ -100,6 +104,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         for record in ChangeJournal.records(of: journals) {
             try Self.write(.journal, record, to: sink)
         }
+        for record in objects.records { try Self.write(.object, record, to: sink) }
         try writeStreams(to: sink)
         var end = ByteBuffer()
         end.writeInteger(UInt64(rowCount), endianness: .little)

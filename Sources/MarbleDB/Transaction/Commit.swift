@@ -25,6 +25,8 @@ package struct Commit: Sendable {
     package var writes: [TableWrite]
     /// A commit with a publication has no other changes.
     package var publication: Publication?
+    /// Neither has a commit that changes a catalog object.
+    package var objectChange: ObjectChange?
 
     package init(reads: ReadSet, writes: [TableWrite] = [], publication: Publication? = nil) {
         self.reads = reads
@@ -33,7 +35,9 @@ package struct Commit: Sendable {
     }
 
     /// Whether it changes nothing.
-    package var isEmpty: Bool { writes.isEmpty && emptiedTables.isEmpty && publication == nil }
+    package var isEmpty: Bool {
+        writes.isEmpty && emptiedTables.isEmpty && publication == nil && objectChange == nil
+    }
 }
 
 /// The bytes in which a node sends a commit to the leader (`docs/formats/commits.md`).
@@ -72,6 +76,7 @@ extension Commit {
             writer.text(publication.name)
             writer.flag(publication.isReplacing)
         }
+        if let objectChange { writer.bytes(CommandEncoder.changeObject(objectChange)) }
         return writer.buffer
     }
 
@@ -109,6 +114,12 @@ extension Commit {
             publication = Publication(
                 stagingTable: try reader.text(), name: try reader.text(),
                 isReplacing: try reader.flag())
+        }
+        if reader.buffer.readableBytes > 0 {
+            guard isEmpty,
+                case .changeObject(let change)? = try? CommandDecoder.decode(reader.bytes())
+            else { throw Reader.malformed }
+            objectChange = change
         }
         guard reader.buffer.readableBytes == 0 else { throw Reader.malformed }
     }

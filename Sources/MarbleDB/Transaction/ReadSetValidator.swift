@@ -89,6 +89,7 @@ struct ReadSetValidator: Sendable {
             footprint.effects.contains { effect in
                 switch effect {
                 case .name(let name): name == test.table.name
+                case .names(let prefix): prefix.contains(test.table.name)
                 case .definition(let id): id == test.table.id
                 case .unknownRows(let id): id == test.table.id && test.hasRows
                 case .expiry(let id):

@@ -37,6 +37,8 @@ struct WriteFootprint: Sendable {
         case definition(tableID: UInt64)
         /// The table with this name is dropped or replaced.
         case name(String)
+        /// The tables of a schema or session are dropped.
+        case names(NamePrefix)
     }
 
     private(set) var effects: [Effect] = []
@@ -57,6 +59,8 @@ struct WriteFootprint: Sendable {
                 }
                 for write in transaction.writes { add(write, catalog) }
             case .dropTable(let name): effects.append(.name(name))
+            case .changeObject(let change):
+                if let prefix = change.droppedContents { effects.append(.names(prefix)) }
             case .publishTable(let command): effects.append(.name(command.name))
             case .alterTable(let command), .addColumns(let command):
                 add(definitionOf: command.tableID, catalog)

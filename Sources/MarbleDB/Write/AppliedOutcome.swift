@@ -13,7 +13,8 @@ struct AppliedOutcome: Sendable, Equatable {
     /// The reasons that an outcome can store, numbered from 1; 0 is none. The numbers are part of the format: only append.
     private static let storedReasons: [ErrorReason] = [
         .conflict, .tableNotFound, .tableExists, .tableAltered, .schemaMismatch, .duplicateKey,
-        .noPrimaryKey, .sequenceTooOld, .pinNotFound, .shardUnavailable,
+        .noPrimaryKey, .sequenceTooOld, .pinNotFound, .shardUnavailable, .objectNotFound,
+        .objectExists, .objectInUse,
     ]
     /// Part of the format: in outcomes stored by releases without reasons, only this prefix marks a conflict.
     static let conflictPrefix = "not written, because table "

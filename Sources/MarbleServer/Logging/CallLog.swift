@@ -41,8 +41,16 @@ struct CallLog: Sendable {
         _ body: () async throws -> Result
     ) async throws -> Result {
         guard kind.isAudited else { return try await body() }
+        return try await auditing(action: kind.rawValue, request, context, body)
+    }
+
+    /// The same for a change that isn't one of the public actions.
+    func auditing<Result: Sendable>(
+        action: String, _ request: ByteBuffer, _ context: FlightCallContext,
+        _ body: () async throws -> Result
+    ) async throws -> Result {
         var metadata = Self.metadata(request, context)
-        metadata["action"] = "\(kind.rawValue)"
+        metadata["action"] = "\(action)"
         do {
             let result = try await body()
             audit.notice("done", metadata: metadata)

@@ -123,10 +123,27 @@ final class NodeSQLHost: SQLHost {
     @discardableResult
     func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64 {
         try await answering {
+            if case .object(let change) = change { return try await apply(change, context) }
             let (kind, body) = try action(for: change)
             let action = FlightAction(type: kind.rawValue, body: body)
             return try await router.admin.performOnLeader(kind, action, context).first?.body
                 .writtenRowCount() ?? 0
+        }
+    }
+
+    private func apply(_ change: ObjectChange, _ context: FlightCallContext) async throws -> Int64 {
+        let (kind, name): (CatalogObject.Kind, String) = change.subject
+        guard database.membersHave(.sqlObjects) else {
+            throw FlightError(
+                .failedPrecondition,
+                "a \(kind) needs all nodes to run this version; upgrade the others",
+                reason: .upgradeRequired)
+        }
+        var commit = Commit(reads: ReadSet(index: 0))
+        commit.objectChange = change
+        let request: ByteBuffer = JSONWriter.object { $0.member("\(kind)", name) }
+        return try await callLog.auditing(action: change.name, request, context) { [commit] in
+            try await router.commit(commit, reservation: nil, context)
         }
     }
 
@@ -142,6 +159,7 @@ final class NodeSQLHost: SQLHost {
             Data(ArrowIPC.encodeEncapsulatedSchema(schema)).base64EncodedString()
         }
         switch change {
+        case .object: throw FlightError(.internal, "no action changes a catalog object")
         case .drop(let table): return (.dropTable, body(table))
         case .truncate(let table): return (.truncateTable, body(table))
         case .rename(let table, let name):
