@@ -187,7 +187,12 @@ struct ChunkKeys: Sendable {
     /// The hash that files' filters are made of: the same in all versions.
     @inline(__always)
     func storedHash(_ row: Int) -> UInt64 {
-        withKey(row) { Self.hash($0, seed: 0x4D61_7262_6C65_4442) }
+        withKey(row) { Self.storedHash(of: $0) }
+    }
+
+    @inline(__always)
+    static func storedHash(of key: UnsafeRawBufferPointer) -> UInt64 {
+        hash(key, seed: 0x4D61_7262_6C65_4442)
     }
 
     /// Multiplies and folds, eight bytes at a time.

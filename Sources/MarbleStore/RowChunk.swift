@@ -123,6 +123,8 @@ final class ChunkRows: Sendable {
     private let order = Mutex<KeyOrder?>(nil)
     /// Made by the first who looks for a key among rows in memory.
     private let filter = Mutex<KeyFilter?>(nil)
+    /// See `index(on:)`.
+    let indexes = HashIndexes()
 
     /// Rows in memory.
     ///

@@ -41,10 +41,16 @@ struct ScanSelection {
 
     /// So many keys are looked up one by one; a condition that names more of them is checked row by row.
     private static let lookUpCountMax = 64
+    /// The rows that an index has found are copied at once, up to these limits. Others are read when the scan reaches their chunk.
+    private static let copiedRowCountMax: (perChunk: Int, total: Int) = (64, 8192)
+    private static let copiedByteCountMax: Int = 8 << 20
 
-    /// - Parameter columns: those that will be read; nil for all.
+    /// - Parameters:
+    ///   - columns: those that will be read; nil for all.
+    ///   - isOrdered: whether the rows are wanted in the order of their keys.
     init(
-        _ capture: TableCapture, _ condition: RowCondition?, keyColumns: [Int], columns: [Int]?
+        _ capture: TableCapture, _ condition: RowCondition?, keyColumns: [Int], columns: [Int]?,
+        isOrdered: Bool, index: @autoclosure () -> IndexLookup?
     ) throws(StoreError) {
         self.condition = condition
         if let condition, !keyColumns.isEmpty,
@@ -55,8 +61,17 @@ struct ScanSelection {
             isInKeyOrder = true
             return
         }
+        var indexedFiles: [ObjectIdentifier] = []
+        let candidates: [[Int]?]? = try index()?.candidates(in: capture, files: &indexedFiles)
         var files: [ObjectIdentifier: Bool] = [:]
-        for case .some(let chunk) in capture.chunks where chunk.liveCount > 0 {
+        for file in indexedFiles { files[file] = false }
+        for place in capture.chunks.indices {
+            let found: [Int]? = candidates?[place]
+            if found?.isEmpty == true {
+                extent.skippedBatchCount += 1
+                continue
+            }
+            guard let chunk = capture.chunks[place], chunk.liveCount > 0 else { continue }
             let stored = chunk.rows.stored
             var isNeeded = true
             if let stored {
@@ -64,7 +79,16 @@ struct ScanSelection {
                 let file = ObjectIdentifier(stored.file)
                 files[file] = files[file] == true || isNeeded
             }
-            if isNeeded { add(chunk) } else { extent.skippedBatchCount += 1 }
+            if !isNeeded {
+                extent.skippedBatchCount += 1
+            } else if let found, let condition {
+                let orderedBy: [Int] = isOrdered ? keyColumns : []
+                try add(
+                    found, of: chunk, columns: columns.map { $0 + condition.columns + orderedBy },
+                    keyColumns: orderedBy)
+            } else {
+                add(chunk)
+            }
         }
         extent.fileCount = files.values.count { $0 }
         extent.skippedFileCount = files.count - extent.fileCount
@@ -75,6 +99,25 @@ struct ScanSelection {
         extent.batchCount += 1
         extent.rowCount += chunk.liveCount
         extent.byteCount += chunk.rows.byteCount
+    }
+
+    /// Adds only some rows of a chunk.
+    ///
+    /// - Parameter keyColumns: empty unless the chunks will be merged by their keys.
+    private mutating func add(_ rows: [Int], of chunk: RowChunk, columns: [Int]?, keyColumns: [Int])
+        throws(StoreError)
+    {
+        guard rows.count <= Self.copiedRowCountMax.perChunk,
+            extent.rowCount + rows.count <= Self.copiedRowCountMax.total,
+            extent.byteCount + rows.count * chunk.rows.rowByteCount <= Self.copiedByteCountMax
+        else {
+            var narrowed: RowChunk = chunk
+            narrowed.keep(rows)
+            return add(narrowed)
+        }
+        let batch: ArrowRecordBatch = try chunk.rows.take(rows, columns: columns)
+        let keys: ChunkKeys? = keyColumns.isEmpty ? nil : ChunkKeys(of: batch, columns: keyColumns)
+        add(RowChunk(ChunkRows(batch: batch, keyColumns: keyColumns, keys: keys), level: .small))
     }
 
     // MARK: Keys

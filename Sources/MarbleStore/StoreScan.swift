@@ -69,13 +69,15 @@ package struct StoreScan {
     /// - Parameters:
     ///   - columns: positions in the schema, in the order wanted; nil for all.
     ///   - keyColumns: the key's columns, by which rows can be found that a condition names.
+    ///   - indexes: the columns of each secondary index, by which rows can be found as well.
     ///   - condition: which rows are wanted; nil for all.
     ///   - isConditionLoose: whether other rows of a file may come as well, where most match: they need no copy then.
     ///   - part: which of them this scan has to do with; nil for all.
     package init(
         _ capture: TableCapture, schema: ArrowSchema, columns: [Int]?, order: StoreScanOrder,
         offset: Int, rowCountMax: Int?, limit: ScanBatchLimit, keyColumns: [Int] = [],
-        condition: RowCondition? = nil, isConditionLoose: Bool = false, part: ScanPart? = nil
+        indexes: [[Int]] = [], condition: RowCondition? = nil, isConditionLoose: Bool = false,
+        part: ScanPart? = nil
     ) throws(StoreError) {
         self.limit = limit
         self.columns = columns
@@ -94,7 +96,8 @@ package struct StoreScan {
             ?? capture
         let selection = try ScanSelection(
             part.map { (part) throws(StoreError) in try capture.limited(to: part) } ?? capture,
-            condition, keyColumns: keyColumns, columns: columns)
+            condition, keyColumns: keyColumns, columns: columns, isOrdered: order != .stored,
+            index: condition.flatMap { IndexLookup($0, indexes: indexes, schema: schema) })
         extent = selection.extent
         switch order {
         case _ where rowCountMax == 0:

@@ -5,6 +5,7 @@ package final class StorageCounters: Sendable {
     package struct Values: Sendable {
         package var writtenByteCount = 0
         package var fileCount = 0
+        package var indexFileCount = 0
         /// How often a file was asked for a key; how often its filter let the key pass; how often the file had it.
         package var keyCount = 0
         package var passedKeyCount = 0

@@ -141,8 +141,8 @@ package final class TableDirectory: Sendable {
             do throws(FileSystemError) {
                 guard try fileSystem.exists(path) else { return }
                 for name in try fileSystem.list(path) where !names.written.contains(name) {
-                    // A part that has come of a file, and the mark of a damaged one, belong to the file.
-                    var file = name[...]
+                    // A part that has come of a file, the mark of a damaged one, and its index files belong to the file.
+                    var file = IndexFiles.owner(of: name[...]) ?? name[...]
                     for suffix in [Self.partSuffix, Self.damagedSuffix] where file.hasSuffix(suffix)
                     {
                         file = file.dropLast(suffix.count)

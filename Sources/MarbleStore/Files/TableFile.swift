@@ -17,6 +17,10 @@ package final class TableFile: Sendable {
     package let checksum: UInt32
     package let rowCount: Int
     let chunks: [ChunkRows]
+    /// The secondary indexes that are open, by the positions of their columns in this file.
+    let indexes = HashIndexes()
+    /// Held while one of them is opened or built.
+    let indexing = Mutex(())
     private let keyTypes: [ArrowType]
     private let shared: FileBatch.File
     private let copy: Mutex<Copy>

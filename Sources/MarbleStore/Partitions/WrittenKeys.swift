@@ -16,6 +16,23 @@ package struct WrittenKeys {
             keys.withKey(row) { hasher.combine(bytes: $0) }
             return hasher.finalize()
         }
+        return add(added)
+    }
+
+    /// The same for the values of a unique constraint's columns. Those with a null are left out.
+    package mutating func add(_ batch: ArrowRecordBatch, uniqueColumns: [Int]) -> Bool {
+        let values = IndexValues(of: batch, columns: uniqueColumns)
+        return add(
+            (0..<values.rowCount).compactMap { row in
+                guard let value = values[row] else { return nil }
+                var hasher = Hasher()
+                hasher.combine(uniqueColumns)
+                value.withUnsafeBytes { hasher.combine(bytes: $0) }
+                return hasher.finalize()
+            })
+    }
+
+    private mutating func add(_ added: [Int]) -> Bool {
         defer { hashes.formUnion(added) }
         return added.contains(where: hashes.contains)
     }

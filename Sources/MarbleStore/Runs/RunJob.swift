@@ -1,5 +1,5 @@
 import Dispatch
-import MarbleArrow
+package import MarbleArrow
 import Synchronization
 
 /// How long to wait for files that are being written.
@@ -56,6 +56,7 @@ package final class RunJob: Sendable {
     package let byteCount: Int
     private let state = Mutex(State.waiting)
     private let compression = Mutex(Compression())
+    private let indexes = Mutex<[[Int]]>([])
     private let ended = DispatchSemaphore(value: 0)
     /// What keeps its files from being written now.
     private let failure = Mutex<StoreError?>(nil)
@@ -76,6 +77,14 @@ package final class RunJob: Sendable {
     /// Sets what decides, when the job runs, whether its files may be encoded. Replicas need not agree.
     package func compress(if isEnabled: @escaping @Sendable () -> Bool) {
         compression.withLock { $0.isEnabled = isEnabled }
+    }
+
+    /// Has the files indexed before they are put in place, unless they are written with former columns.
+    ///
+    /// - Parameter indexes: the positions of each index's columns in `schema`.
+    package func build(_ indexes: [[Int]], of schema: ArrowSchema) {
+        guard !indexes.isEmpty, schema.fields == target.schema.fields else { return }
+        self.indexes.withLock { $0 = indexes }
     }
 
     var isKeyed: Bool { !target.keyColumns.isEmpty }
@@ -118,6 +127,10 @@ package final class RunJob: Sendable {
         } catch {
             writer.abandon()
             throw error
+        }
+        for columns in indexes.withLock({ $0 }) {
+            // What fails is built later, in the background.
+            for file in files { try? IndexFiles(in: target.directory).prepare(file, on: columns) }
         }
         let output = RunOutput(files: files, inputs: rows)
         var latest = output

@@ -1,0 +1,105 @@
+import MarbleArrow
+import MarbleQuery
+
+/// Finds the rows that may meet a condition, with an index whose columns the condition limits to a few values.
+///
+/// It never waits for an index file: nothing is known of a file whose index is missing or damaged.
+struct IndexLookup {
+    private static let valueCountMax: Int = 1000
+    /// Testing fewer rows takes no longer than hashing them.
+    private static let memoryRowCountMin: Int = 256
+    /// A value that more than one of so many rows have is found faster by a scan.
+    private static let selectivityMin: Int = 16
+
+    private let columns: [Int]
+    /// Ascending, without repetitions.
+    private let hashes: [UInt32]
+
+    /// Chooses the index with the most columns. Nil if none fits.
+    ///
+    /// - Parameter indexes: the columns of each index, the preferred one first.
+    init?(_ condition: RowCondition, indexes: [[Int]], schema: ArrowSchema) {
+        var best: (columns: [Int], values: [[UInt8]])?
+        for columns in indexes
+        where columns.count > best?.columns.count ?? 0
+            && columns.allSatisfy(condition.columns.contains)
+        {
+            if let values = Self.values(of: columns, condition, schema) { best = (columns, values) }
+        }
+        guard let best else { return nil }
+        columns = best.columns
+        hashes = Set(best.values.map(IndexValues.hash)).sorted()
+    }
+
+    /// By the places of the chunks: the live rows that may match, ascending; nil for a chunk that has to be scanned.
+    ///
+    /// - Parameter files: gets the identities of the files whose indexes were used.
+    func candidates(in capture: TableCapture, files: inout [ObjectIdentifier]) throws(StoreError)
+        -> [[Int]?]
+    {
+        var candidates = [[Int]?](repeating: nil, count: capture.chunks.count)
+        for (file, places) in capture.placedFiles {
+            guard let stored = capture.storedPositions(of: columns, at: places),
+                let index = file.indexes[stored]
+            else { continue }
+            let found: [Int]?
+            do throws(HashIndex.Damage) { found = try rows(in: index) } catch {
+                file.indexes.remove { $0 === index }
+                continue
+            }
+            guard let found, let shared = file.chunks[0].stored?.file else { continue }
+            files.append(ObjectIdentifier(shared))
+            for place in places { candidates[Int(place)] = [] }
+            for (batch, row) in found.lazy.map(index.locate) {
+                let place = Int(places[places.startIndex + batch])
+                if capture.chunks[place]?.isLive(row) == true { candidates[place]?.append(row) }
+            }
+        }
+        for place in candidates.indices where candidates[place] == nil {
+            guard let chunk = capture.chunks[place], chunk.rows.stored == nil,
+                chunk.liveCount >= Self.memoryRowCountMin
+            else { continue }
+            let index: HashIndex = try chunk.rows.index(on: columns)
+            candidates[place] = (try? rows(in: index))?.filter(chunk.isLive)
+        }
+        return candidates
+    }
+
+    private func rows(in index: HashIndex) throws(HashIndex.Damage) -> [Int]? {
+        try index.rows(with: hashes, countMax: index.subject.rowCount / Self.selectivityMin + 1)
+    }
+
+    // MARK: Values
+
+    /// The bytes of all values that some columns can have together; nil if they are too many.
+    private static func values(of columns: [Int], _ condition: RowCondition, _ schema: ArrowSchema)
+        -> [[UInt8]]?
+    {
+        var values: [[UInt8]] = [[]]
+        for column in columns {
+            let bounds: KeyBounds = condition.keyBounds([column])
+            guard let own = bounds.points ?? numbers(in: bounds, of: schema.fields[column].type),
+                values.count * own.count <= valueCountMax
+            else { return nil }
+            values = values.flatMap { start in own.map { start + $0 } }
+        }
+        return values
+    }
+
+    /// The values of a short range of whole numbers, which is what a condition makes of a list of consecutive ones.
+    private static func numbers(in bounds: KeyBounds, of type: ArrowType) -> [[UInt8]]? {
+        guard !type.isFloatingPoint, let width = type.byteWidth, (1...16).contains(width),
+            bounds.lower.count <= width, bounds.upper?.count ?? 0 <= width
+        else { return nil }
+        func number(_ bytes: [UInt8]) -> UInt128 {
+            (0..<width).reduce(0) { $0 << 8 | UInt128($1 < bytes.count ? bytes[$1] : 0) }
+        }
+        // The upper bound may be exclusive, but a value too many does no harm.
+        let first: UInt128 = number(bounds.lower)
+        let last: UInt128 = number(bounds.upper ?? [UInt8](repeating: .max, count: width))
+        guard first <= last, last - first < UInt128(valueCountMax) else { return nil }
+        return (0...Int(last - first)).map { offset in
+            withUnsafeBytes(of: (first + UInt128(offset)).bigEndian) { Array($0.suffix(width)) }
+        }
+    }
+}
