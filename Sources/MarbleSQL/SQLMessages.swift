@@ -125,6 +125,10 @@ package struct SQLStateRequest: Codable, Sendable {
     package var tables: [String]?
     /// The token of the statement's request.
     package var transaction: String?
+    /// Whether `SQLState.catalog` is wanted.
+    package var wantsCatalog: Bool = false
+    /// Whether `SQLState.Table.definition` is wanted.
+    package var wantsDefinitions: Bool = false
 }
 
 /// Tables as they were at one entry of the log, kept until they are closed.
@@ -139,6 +143,7 @@ package struct SQLState: Codable, Sendable {
         package var isCountedByScan: Bool
         /// Whether some rows are on other nodes, and must be requested with `SQLScanRequest.isRemote`.
         package var hasRemoteRows: Bool
+        package var definition: SQLCatalog.Table?
 
         package init(
             name: String, schema: Data, rowCount: Int, isCountedByScan: Bool, hasRemoteRows: Bool
@@ -155,6 +160,8 @@ package struct SQLState: Codable, Sendable {
     /// The last entry that counts.
     package var index: UInt64
     package var tables: [Table]
+    /// All that the statement's caller may see, at the same entry.
+    package var catalog: SQLCatalog?
 
     package init(id: UInt64, index: UInt64, tables: [Table]) {
         self.id = id

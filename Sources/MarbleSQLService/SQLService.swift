@@ -428,18 +428,7 @@ package struct SQLService: Sendable {
             return try await take(FlightData(batch: count), true)
         }
         let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
-        guard let table = statement.describedTable.flatMap({ try? table($0) }) else {
-            return try await read(request, from: StatementSource(scope)) {
-                try await take($0, false)
-            }
-        }
-        var decoder = FlightBatchDecoder(validation: .structure)
-        try await read(request, from: StatementSource(scope)) { data in
-            guard let batch = try decoder.decode(data), batch.rowCount > 0 else {
-                return try await take(data, false)
-            }
-            try await take(FlightData(batch: batch.describing(table)), false)
-        }
+        try await read(request, from: StatementSource(scope)) { try await take($0, false) }
     }
 
     /// Has the SQL process run a statement, and takes the messages of its result.
@@ -630,33 +619,5 @@ extension ArrowSchema {
     /// The schema as DuckDB gives it: all columns may hold nulls.
     fileprivate var withoutGuarantees: ArrowSchema {
         ArrowSchema(fields.map { ArrowField($0.name, $0.type) })
-    }
-}
-
-extension ArrowRecordBatch {
-    /// What DuckDB says of a table's columns, with what it can't know of them: whether they are part of the key, and may
-    /// hold nulls.
-    fileprivate func describing(_ table: DatabaseState.TableOutline) throws -> ArrowRecordBatch {
-        guard let names = schema.index(of: "column_name"), let nulls = schema.index(of: "null"),
-            let keys = schema.index(of: "key")
-        else { return self }
-        var rows = ArrowRecordBatchBuilder(schema: schema)
-        for row in 0..<rowCount {
-            for (position, column) in columns.enumerated() {
-                var value = column.value(at: row)
-                if case .text(let name) = columns[names].value(at: row),
-                    let field = table.schema.index(of: name).map({ table.schema.fields[$0] })
-                {
-                    let isKey = table.primaryKey.contains(name)
-                    if position == nulls { value = .text(isKey || !field.nullable ? "NO" : "YES") }
-                    if position == keys, isKey { value = .text("PRI") }
-                    if position == schema.index(of: "default"), let text = field.sqlDefault {
-                        value = .text(text)
-                    }
-                }
-                rows.columns[position].append(value)
-            }
-        }
-        return try rows.makeBatch()
     }
 }

@@ -72,14 +72,16 @@ package final class SQLTables: FlightService {
         guard let token = request.transaction,
             let (source, host) = state.withLockedValue({ $0.sources[token] })
         else { throw Self.ended }
-        let snapshot: DatabaseState
+        // The catalog and the rows are of one moment.
+        let names: [String]? = request.wantsCatalog ? nil : request.tables
+        let captured: DatabaseState
         var scope: StatementScope?
         switch source {
-        case .current: snapshot = try await host.state(of: request.tables)
-        case .definitions: snapshot = try database.state(of: request.tables)
+        case .current: captured = try await host.state(of: names)
+        case .definitions: captured = try database.state(of: names)
         case .scope(let own):
             scope = own
-            snapshot = try await own.snapshot(of: request.tables).only(request.tables)
+            captured = try await own.snapshot(of: names).only(names)
         case .endpoint(let scan):
             let table = SQLState.Table(
                 name: request.tables?.first { $0.lowercased() == scan.table.lowercased() }
@@ -91,18 +93,28 @@ package final class SQLTables: FlightService {
                 id: try add(.endpoint(scan, host), for: token), index: scan.pinnedIndex ?? 0,
                 tables: [table])
         }
+        let snapshot: DatabaseState =
+            request.wantsCatalog ? try captured.only(request.tables) : captured
+        let catalog: SQLCatalog? =
+            request.wantsCatalog ? try SQLCatalog(captured, of: database) : nil
         let rows = SnapshotRows(snapshot, of: database)
         let tables = try snapshot.outlines.map { table in
             let (rowCount, isExact) = try rows.knownRowCount(of: table.askedName)
-            return SQLState.Table(
+            var opened = SQLState.Table(
                 name: table.askedName,
                 schema: Data(ArrowIPC.encodeEncapsulatedSchema(table.schema)), rowCount: rowCount,
                 isCountedByScan: !isExact || scope?.recordsReads == true,
                 hasRemoteRows: snapshot.remote?.hasShards(of: table.name) == true)
+            if request.wantsDefinitions {
+                opened.definition = SQLCatalog.Table(table, rowCount: rowCount)
+            }
+            return opened
         }
-        return SQLState(
+        var reply = SQLState(
             id: try add(.snapshot(snapshot, scope), for: token), index: snapshot.index,
             tables: tables)
+        reply.catalog = catalog
+        return reply
     }
 
     /// Keeps tables open, unless the statement has ended while they were captured: nothing would close them then.

@@ -528,8 +528,9 @@ def test_objects_are_filtered_by_patterns_and_types(cluster, table):
         assert found(table_name_filter=f"{table}_a") == sorted([f"{table}_a", f"{table}xa"])
         assert found(table_name_filter=f"{table}%") == sorted(names)
         assert found(table_name_filter="nothing like it") == []
-        [kind] = connection.adbc_get_table_types()
-        assert found(table_name_filter=f"{table}%", table_types_filter=[kind]) == sorted(names)
+        assert connection.adbc_get_table_types() == ["LOCAL TEMPORARY", "TABLE", "VIEW"]
+        assert found(table_name_filter=f"{table}%", table_types_filter=["TABLE"]) == sorted(names)
+        assert found(table_name_filter=f"{table}%", table_types_filter=["VIEW"]) == []
         assert found(table_name_filter=f"{table}%", table_types_filter=["NO SUCH TYPE"]) == []
         # Its name is a pattern too, which the others match.
         for name in names:

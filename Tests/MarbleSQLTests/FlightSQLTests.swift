@@ -8,10 +8,15 @@ import Testing
 
 /// The messages of Flight SQL, and what is answered about tables.
 @Suite struct FlightSQLTests {
-    private let tables = [
-        FlightSQLTable(
-            name: "a_b", schema: ArrowSchema([ArrowField("id", .int64)]), primaryKey: ["id"])
-    ]
+    private let catalog: SQLCatalog = {
+        var catalog = SQLCatalog()
+        catalog.tables = [
+            SQLCatalog.Table(
+                name: SQLCatalog.Name(name: "a_b"), schema: ArrowSchema([ArrowField("id", .int64)]),
+                primaryKey: ["id"], rowCount: 0)
+        ]
+        return catalog
+    }()
 
     private func message(_ name: String, _ fill: (inout ProtobufWriter) -> Void = { _ in })
         -> ByteBuffer
@@ -78,7 +83,7 @@ import Testing
             case .metadata(let question) = try FlightSQLCommand(
                 decoding: message("CommandGetSqlInfo"))
         else { return #expect(Bool(false)) }
-        let answer = try question.answer(tables, version: "1")
+        let answer = try question.answer(catalog, version: "1")
         let codes = (0..<answer.rowCount).map { answer.columns[0].value(at: $0) }
         #expect(codes.suffix(77) == (500...576).map { .uint($0) })
     }
@@ -93,7 +98,7 @@ import Testing
         guard case .metadata(let question) = try FlightSQLCommand(decoding: bytes) else {
             return #expect(Bool(false))
         }
-        let answer = try question.answer(tables, version: "1")
+        let answer = try question.answer(catalog, version: "1")
         #expect(answer.schema == question.schema)
         #expect((answer.rowCount > 0) == (question != .foreignKeys))
     }

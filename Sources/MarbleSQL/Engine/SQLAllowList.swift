@@ -9,7 +9,7 @@ enum SQLAllowList {
         "sql_auto_complete", "summary", "test_all_types", "test_vector_types", "unnest",
     ]
     /// Those that describe the catalog.
-    static let catalogFunctions: Set = Set(
+    private static let catalogFunctions: Set = Set(
         [
             "columns", "constraints", "coordinate_systems", "databases", "dependencies",
             "extensions", "functions", "indexes", "keywords", "memory", "optimizers",
@@ -17,14 +17,14 @@ enum SQLAllowList {
             "triggers", "types", "variables", "views",
         ].map { "duckdb_\($0)" }
             + [
-                "collations", "database_size", "metadata_info", "platform", "show", "storage_info",
+                "collations", "database_size", "metadata_info", "platform", "show",
                 "table_info", "user_agent", "version",
             ].map { "pragma_\($0)" })
     /// Those that DuckDB expands to a query of the catalog.
     private static let pragmas: Set = [
         "collations", "database_list", "database_size", "extension_versions", "functions",
         "metadata_info", "platform", "show", "show_databases", "show_tables",
-        "show_tables_expanded", "storage_info", "table_info", "user_agent", "version",
+        "show_tables_expanded", "table_info", "user_agent", "version",
     ]
     /// Scalar functions compute values, except these: one binds a statement of any kind, the other writes to the shared log.
     private static let refusedFunctions: Set = ["json_serialize_plan", "write_log"]
@@ -37,6 +37,9 @@ enum SQLAllowList {
             tree.tableFunctions.first {
                 !tableFunctions.contains($0) && !catalogFunctions.contains($0)
             } ?? tree.functions.intersection(refusedFunctions).min()
+        guard refused != "pragma_storage_info" else {
+            throw .unsupported("pragma_storage_info()", "DuckDB doesn't store the tables")
+        }
         if let refused { throw refusal(of: refused) }
         guard tree.nodeTypes.allSatisfy({ !$0.hasSuffix("_NODE") || queryNodeTypes.contains($0) })
         else {
@@ -71,6 +74,7 @@ enum SQLAllowList {
 
         init(_ sql: String) throws(FlightError) {
             let tokens = SQLTokens(sql)
+            try UnsupportedStatement.check(tokens)
             let end = tokens.tokens.count
             var start = 0
             if tokens.isWord(0, "EXPLAIN") {
@@ -84,41 +88,18 @@ enum SQLAllowList {
             }
             let isPragma = tokens.isWord(start, "PRAGMA")
             if isPragma, !pragmas.contains(tokens.name(start + 1)?.lowercased() ?? "") {
-                throw unsupported(sql)
+                throw UnsupportedStatement.error(sql)
             }
             var words: [String] = []
             for position in 0..<(isPragma ? end : start) {
                 guard
                     tokens.name(position) != nil || tokens.string(position) != nil
                         || "(),.".contains(where: { tokens.isSymbol(position, $0) })
-                else { throw unsupported(sql) }
+                else { throw UnsupportedStatement.error(sql) }
                 words.append(tokens.text(position..<position + 1))
             }
             query = isPragma ? nil : start == 0 ? sql : tokens.text(start..<end)
             text = (words + (query.map { [$0] } ?? [])).joined(separator: " ")
         }
-    }
-
-    /// Refuses a statement that is no query by its first words.
-    static func unsupported(_ sql: String) -> FlightError {
-        let tokens = SQLTokens(sql)
-        let positions = tokens.tokens.indices
-        let isQuery = tokens.beginsQuery(0) || tokens.isSymbol(0, "(")
-        if isQuery, positions.contains(where: { tokens.isWord($0, "PIVOT", "PIVOT_WIDER") }) {
-            return .unsupported("PIVOT without IN", "list the values with ON column IN (…)")
-        }
-        var count = 1
-        if tokens.isWord(0, "CREATE", "DROP", "ALTER", "PRAGMA", "EXPLAIN") {
-            let modifiers = positions.dropFirst().prefix {
-                tokens.isWord(
-                    $0, "OR", "REPLACE", "TEMP", "TEMPORARY", "UNIQUE", "MATERIALIZED", "UNLOGGED",
-                    "ANALYZE")
-            }
-            count = 2 + modifiers.count
-        }
-        return .unsupported(
-            tokens.text(0..<min(count, positions.count)).uppercased(),
-            "the statements are SELECT, INSERT, UPDATE, DELETE, TRUNCATE, CREATE TABLE, ALTER TABLE, DROP TABLE, BEGIN, COMMIT, ROLLBACK, and EXPLAIN of a query"
-        )
     }
 }

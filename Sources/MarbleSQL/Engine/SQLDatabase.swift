@@ -41,7 +41,8 @@ package final class SQLDatabase: @unchecked Sendable {
     /// How many threads work on a statement.
     let threadCount: Int
     /// What scans read, by the number that a statement's view names.
-    private let sources = Mutex<[Int64: any SQLTableSource]>([:])
+    private let sources = Mutex<[Int64: Source]>([:])
+    let dialect = CatalogDialect()
     /// Types that tables have had; many have the same.
     private let columnTypes = Mutex<[ArrowType: SQLColumnType]>([:])
     private static let columnTypeCountMax = 10_000
@@ -120,8 +121,17 @@ package final class SQLDatabase: @unchecked Sendable {
 
     // MARK: Sources
 
+    enum Source {
+        case table(any SQLTableSource)
+        case lookup(any SQLTableLookup)
+    }
+
     /// Keeps a table for scans until `remove` is called with the number that this returns.
-    func add(_ source: any SQLTableSource) -> Int64 {
+    func add(_ table: any SQLTableSource) -> Int64 { add(source: .table(table)) }
+
+    func add(lookup: any SQLTableLookup) -> Int64 { add(source: .lookup(lookup)) }
+
+    private func add(source: Source) -> Int64 {
         sources.withLock { sources in
             // Random, so that no statement can name the source of another.
             var number: Int64
@@ -133,7 +143,7 @@ package final class SQLDatabase: @unchecked Sendable {
 
     func remove(_ number: Int64) { _ = sources.withLock { $0.removeValue(forKey: number) } }
 
-    func source(_ number: Int64) -> (any SQLTableSource)? { sources.withLock { $0[number] } }
+    func source(_ number: Int64) -> Source? { sources.withLock { $0[number] } }
 }
 
 /// A connection to DuckDB; used by one thread at a time, but for `interrupt()`.

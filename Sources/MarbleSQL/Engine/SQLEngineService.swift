@@ -69,7 +69,7 @@ package final class SQLEngineService: FlightService {
             let name = try await rowwiseQueries.table(of: tree)
         else { return nil }
         let syntax = SQLSyntax([tree], parameters: Self.constants(try request.parameterRows()))
-        guard !syntax.readsAnyTable else { return nil }
+        guard !syntax.readsAnyTable, !syntax.catalogUse.listsObjects else { return nil }
         let state = try await node.open(
             SQLStateRequest(tables: [name], transaction: request.transaction))
         await node.close(state)
@@ -135,10 +135,12 @@ package final class SQLEngineService: FlightService {
         let change = request.change
         let (sql, syntax) = try await parser.check(request, parameters: Self.constants(parameters))
         let names = syntax.tables + (change?.tables ?? [])
+        let described: Set<[UInt8]> = syntax.catalogUse.describedTables
+            .subtracting((change?.tables ?? []).map(\.sqlKey))
         let state = try await node.open(
             SQLStateRequest(
-                tables: syntax.readsAnyTable ? nil : names,
-                transaction: request.transaction))
+                tables: syntax.readsAnyTable ? nil : names, transaction: request.transaction,
+                wantsCatalog: syntax.catalogUse.listsObjects, wantsDefinitions: !described.isEmpty))
         let result: Swift.Result<Result, any Error>
         do {
             // Of tables whose names differ only in case, DuckDB sees the first: let that be the named one.
@@ -156,10 +158,14 @@ package final class SQLEngineService: FlightService {
                 tables.reduce(0) { $0 + $1.rowCount } >= Self.parallelRowCountMin
                 && syntax.conditions.isEmpty
             let database = isLarge ? parallelDatabase : database
+            let definitions: [SQLCatalog.Table?] = ordered.map {
+                described.contains($0.name.sqlKey) ? $0.definition : nil
+            }
             let query = try await threads.run {
                 try SQLQuery(
-                    sql, change: change, tables: tables, existing: existing,
-                    database: database)
+                    sql, change: change, tables: tables, definitions: definitions,
+                    existing: existing,
+                    catalog: state.catalog, database: database)
             }
             result = .success(try await body(query, state))
         } catch {

@@ -24,9 +24,9 @@ final class SQLParser: Sendable {
     ) async throws -> (sql: String, syntax: SQLSyntax) {
         guard let change = request.change else {
             let reading = try SQLAllowList.Reading(request.sql)
-            guard let query = reading.query else { return (reading.text, .allTables) }
+            guard let query = reading.query else { return (reading.text, .pragma) }
             guard let trees = try await trees(of: query) else {
-                throw SQLAllowList.unsupported(request.sql)
+                throw UnsupportedStatement.error(request.sql)
             }
             return (reading.text, SQLSyntax(trees, parameters: parameters))
         }
@@ -52,7 +52,9 @@ final class SQLParser: Sendable {
     }
 
     private func requiredTrees(of query: String) async throws -> [SQLSyntaxTree] {
-        guard let trees = try await trees(of: query) else { throw SQLAllowList.unsupported(query) }
+        guard let trees = try await trees(of: query) else {
+            throw UnsupportedStatement.error(query)
+        }
         return trees
     }
 

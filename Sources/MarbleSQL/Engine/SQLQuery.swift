@@ -10,6 +10,7 @@ final class SQLQuery: @unchecked Sendable {
     private let connection: SQLConnection
     private let tables: [NodeTable]
     private var sources: [Int64] = []
+    private var macros: CatalogMacros?
     private var statement: SQLStatement!
     private let sql: String
     private let change: SQLRowChange?
@@ -25,13 +26,18 @@ final class SQLQuery: @unchecked Sendable {
     /// So many keys are looked for one by one.
     private static let soughtKeyCountMax = 64
 
+    /// - Parameters:
+    ///   - definitions: for each table, its definition if the statement only describes it.
+    ///   - catalog: nil if the statement doesn't list it.
     /// - Throws: `invalidArgument` with DuckDB's message for a statement that it can't run.
     init(
-        _ sql: String, change: SQLRowChange?, tables: [NodeTable], existing: NodeTable?,
-        database: SQLDatabase
+        _ sql: String, change: SQLRowChange?, tables: [NodeTable], definitions: [SQLCatalog.Table?],
+        existing: NodeTable?, catalog: SQLCatalog?, database: SQLDatabase
     ) throws(FlightError) {
         self.database = database
-        var (sql, change) = (sql, change)
+        var catalogText: CatalogQueryText?
+        if let catalog { catalogText = try CatalogQueryText(sql, catalog: catalog) }
+        var (sql, change) = (catalogText?.text ?? sql, change)
         let texts = change.map { [sql, $0.result] } ?? []
         let numbered = texts.map { SQLTokens($0).numberingParameters() }
         if numbered.contains(where: { !$0.numbers.isEmpty }) {
@@ -47,7 +53,11 @@ final class SQLQuery: @unchecked Sendable {
         self.existing = existing
         connection = try database.connect()
         for table in tables { try Self.checkNames(sql, table) }
-        for table in tables {
+        for (table, definition) in zip(tables, definitions) {
+            // DuckDB may refuse a default or a key that a table has; the view then still has the names and types.
+            let created: Void? = try? definition?.createEmpty(
+                as: table.name, on: connection, in: database)
+            guard created == nil else { continue }
             do throws(FlightError) { try show(table, as: table.name) } catch {
                 // One that the statement needs, it will miss.
                 guard tables.count > 1 else { throw error }
@@ -55,9 +65,16 @@ final class SQLQuery: @unchecked Sendable {
         }
         if let existing { try show(existing, as: SQLExistingRows.view) }
         for preparation in change?.preparations ?? [] { try connection.run(preparation) }
-        statement = try SQLStatement(sql, on: connection)
+        if let catalog {
+            macros = try CatalogMacros(
+                CatalogDetails(catalog, database: database),
+                hidesShow: catalogText?.mayShowSetting != true, on: connection)
+        }
+        do throws(FlightError) { statement = try SQLStatement(sql, on: connection) } catch {
+            throw macros?.failure ?? error
+        }
         let kinds = change == nil ? SQLStatement.readingKinds : SQLStatement.fillingKinds
-        guard kinds.contains(statement.kind) else { throw SQLAllowList.unsupported(sql) }
+        guard kinds.contains(statement.kind) else { throw UnsupportedStatement.error(sql) }
     }
 
     /// DuckDB doesn't tell names apart by their case, and would take a column for another one.
@@ -242,7 +259,7 @@ final class SQLQuery: @unchecked Sendable {
             throw FlightError(.cancelled, "the statement was cancelled")
         }
         do throws(FlightError) { return try body() } catch {
-            var error = tables.lazy.compactMap(\.failure).first ?? error
+            var error = tables.lazy.compactMap(\.failure).first ?? macros?.failure ?? error
             if error.reason == .outOfMemory {
                 error.message +=
                     "; all statements of a node share its sql_memory_bytes and sql_spill_bytes: run smaller or fewer concurrent statements, or raise these settings"

@@ -4,21 +4,34 @@ internal import MarbleFlight
 internal import MarbleStore
 internal import Synchronization
 
-/// DuckDB's table function `marble_scan(number)`: reads a source of the database.
+/// DuckDB's table function `marble_scan(number)`: reads a source of the database. `marble_lookup(number, name)` reads the table
+/// that a lookup finds for a name.
 enum SQLScanFunction {
     static let name = "marble_scan"
+    static let lookupName: String = "marble_lookup"
     /// DuckDB's columns that aren't the table's, such as the row's number, have higher numbers.
     private static let columnCountMax = 1 << 20
 
     static func register(
         on connection: SQLConnection, for database: SQLDatabase
     ) throws(FlightError) {
+        let (bigint, varchar): (duckdb_type, duckdb_type) = (5, 17)
+        try register(name, parameters: [bigint], on: connection, for: database)
+        try register(lookupName, parameters: [bigint, varchar], on: connection, for: database)
+    }
+
+    private static func register(
+        _ name: String, parameters: [duckdb_type], on connection: SQLConnection,
+        for database: SQLDatabase
+    ) throws(FlightError) {
         var function = duckdb.create_table_function()
         defer { duckdb.destroy_table_function(&function) }
-        var number = duckdb.create_logical_type(5)  // BIGINT
-        defer { duckdb.destroy_logical_type(&number) }
         duckdb.table_function_set_name(function, name)
-        duckdb.table_function_add_parameter(function, number)
+        for parameter in parameters {
+            var type = duckdb.create_logical_type(parameter)
+            defer { duckdb.destroy_logical_type(&type) }
+            duckdb.table_function_add_parameter(function, type)
+        }
         // The database ends behind its functions.
         duckdb.table_function_set_extra_info(
             function, Unmanaged.passUnretained(database).toOpaque(), nil)
@@ -51,22 +64,21 @@ enum SQLScanFunction {
         duckdb.destroy_value(&value)
         guard let context = duckdb.bind_get_extra_info(info) else { return }
         let database = Unmanaged<SQLDatabase>.fromOpaque(context).takeUnretainedValue()
-        guard let source = database.source(number) else {
+        let source: any SQLTableSource
+        switch database.source(number) {
+        case .table(let table): source = table
+        case .lookup(let lookup):
+            do throws(FlightError) { source = try lookup.source(for: lookedUpName(info)) } catch {
+                return duckdb.bind_set_error(info, error.message)
+            }
+        case nil:
             return duckdb.bind_set_error(
                 info, "\(name) is an internal function and can't be called directly")
         }
         do {
             let connection = try database.connect()
-            var names: Set<[UInt8]> = []
-            for field in source.schema.fields {
+            for (field, name) in zip(source.schema.fields, columnNames(of: source.schema)) {
                 let type = try database.columnType(field.type, on: connection)
-                // To DuckDB, names that differ only in case are the same.
-                var name = field.name
-                var number = 0
-                while !names.insert(name.sqlKey).inserted {
-                    number += 1
-                    name = "\(field.name)_\(number)"
-                }
                 duckdb.bind_add_result_column(info, name, type.logicalType)
             }
         } catch {
@@ -76,6 +88,28 @@ enum SQLScanFunction {
         duckdb.bind_set_bind_data(
             info, Unmanaged.passRetained(Binding(source, database)).toOpaque()
         ) { if let data = $0 { Unmanaged<Binding>.fromOpaque(data).release() } }
+    }
+
+    private static func lookedUpName(_ info: duckdb_bind_info?) -> String {
+        var value = duckdb.bind_get_parameter(info, 1)
+        defer { duckdb.destroy_value(&value) }
+        guard let text = duckdb.get_varchar(value) else { return "" }
+        defer { duckdb.free(text) }
+        return String(cString: text)
+    }
+
+    /// The names of a table's columns in SQL. To DuckDB, names that differ only in case are the same.
+    static func columnNames(of schema: ArrowSchema) -> [String] {
+        var keys: Set<[UInt8]> = []
+        return schema.fields.map { field in
+            var name: String = field.name
+            var number: Int = 0
+            while !keys.insert(name.sqlKey).inserted {
+                number += 1
+                name = "\(field.name)_\(number)"
+            }
+            return name
+        }
     }
 
     // MARK: Reading

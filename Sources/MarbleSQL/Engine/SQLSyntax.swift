@@ -6,13 +6,14 @@ struct SQLSyntax: Sendable {
     /// The names of tables, as they are written.
     private(set) var tables: [String] = []
     /// Whether it may also read tables that it doesn't name.
-    private(set) var readsAnyTable = true
+    private(set) var readsAnyTable = false
+    private(set) var catalogUse: CatalogUse = .listing
     /// By the tables' names: what all rows meet that the statement can need.
     private(set) var conditions: [String: [ScanComparison]] = [:]
 
-    static let allTables = SQLSyntax()
+    /// That of a `PRAGMA`.
+    static let pragma = SQLSyntax()
 
-    private static let catalogSchemas: Set = ["information_schema", "pg_catalog"]
     /// These take the names of tables as values.
     private static let indirectFunctions: Set = ["query_table", "histogram", "histogram_values"]
 
@@ -27,6 +28,7 @@ struct SQLSyntax: Sendable {
         tables = Set(names.map(\.exact)).map(\.text)
         readsAnyTable = all.contains(where: Self.mayReadAnyTable)
         guard !readsAnyTable else { return }
+        catalogUse = CatalogUse(all)
         // All uses of a table share one view, so a condition reaches its scan only if there is a single use. Names that merely
         // resemble each other count as one, which errs on the safe side.
         let uses = Dictionary(grouping: names) { $0.lowercased() }
@@ -44,9 +46,6 @@ struct SQLSyntax: Sendable {
     }
 
     private static func mayReadAnyTable(_ tree: SQLSyntaxTree) -> Bool {
-        tree.showsCatalog || !tree.schemas.isDisjoint(with: catalogSchemas)
-            || tree.tableFunctions.contains {
-                indirectFunctions.contains($0) || SQLAllowList.catalogFunctions.contains($0)
-            }
+        tree.tableFunctions.contains(where: indirectFunctions.contains)
     }
 }

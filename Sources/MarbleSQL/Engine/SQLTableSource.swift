@@ -18,6 +18,11 @@ extension SQLTableSource {
     package var isCountedByScan: Bool { false }
 }
 
+/// Tables of which a statement selects one by a name.
+protocol SQLTableLookup: Sendable {
+    func source(for name: String) throws(FlightError) -> any SQLTableSource
+}
+
 /// Rows for DuckDB.
 package enum SQLBatch: Sendable {
     case rows(ArrowRecordBatch)

@@ -159,8 +159,9 @@ package struct FlightSQLIngest: Sendable, Equatable {
         isTemporary = fields.numbers[5, default: 0] != 0
         transaction = try fields.optionalText(6)
         guard
-            FlightSQLTable.isIn(
-                catalog: try fields.optionalText(4), schema: try fields.optionalText(3))
+            ["", SQLCatalog.name, SQLCatalog.temporaryName].contains(
+                try fields.text(4).lowercased()),
+            ["", SQLCatalog.defaultSchema].contains(try fields.text(3).lowercased())
         else {
             let names = [try fields.text(4), try fields.text(3)].filter { !$0.isEmpty }
             throw FlightError(

@@ -45,7 +45,7 @@ enum FlightSQLInfo {
         (100, mask(0)),  // FLIGHT_SQL_SERVER_STATEMENT_TIMEOUT: none
         (101, mask(3_600_000)),  // FLIGHT_SQL_SERVER_TRANSACTION_TIMEOUT: when unused
         (500, flag(false)),  // SQL_DDL_CATALOG
-        (501, flag(false)),  // SQL_DDL_SCHEMA
+        (501, flag(true)),  // SQL_DDL_SCHEMA
         (502, flag(true)),  // SQL_DDL_TABLE
         (503, mask(1)),  // SQL_IDENTIFIER_CASE: not sensitive
         (504, text("\"")),  // SQL_IDENTIFIER_QUOTE_CHAR
@@ -75,10 +75,10 @@ enum FlightSQLInfo {
         (528, mask(2)),  // SQL_OUTER_JOINS_SUPPORT_LEVEL: full
         (529, text("schema")),  // SQL_SCHEMA_TERM
         (530, text("procedure")),  // SQL_PROCEDURE_TERM
-        (531, text("")),  // SQL_CATALOG_TERM: there are none
+        (531, text("catalog")),  // SQL_CATALOG_TERM
         (532, flag(true)),  // SQL_CATALOG_AT_START
-        (533, mask(0)),  // SQL_SCHEMAS_SUPPORTED_ACTIONS
-        (534, mask(0)),  // SQL_CATALOGS_SUPPORTED_ACTIONS
+        (533, mask(0b10)),  // SQL_SCHEMAS_SUPPORTED_ACTIONS: index definitions
+        (534, mask(0b10)),  // SQL_CATALOGS_SUPPORTED_ACTIONS: index definitions
         (535, mask(0)),  // SQL_SUPPORTED_POSITIONED_COMMANDS
         (536, flag(false)),  // SQL_SELECT_FOR_UPDATE_SUPPORTED
         (537, flag(false)),  // SQL_STORED_PROCEDURES_SUPPORTED
@@ -156,13 +156,17 @@ enum FlightSQLTypeInfo {
         ArrowField("interval_precision", .int32),
     ])
 
-    /// Names with the numbers of ODBC's types, their sizes, and what stands around a literal.
+    /// Names with the numbers of ODBC's types, their sizes, and what stands around a literal. They are ordered by those numbers,
+    /// and then by how well they match the ODBC type.
     private static let types: [(name: String, type: Int64, size: Int64, quote: String?)] = [
-        ("BOOLEAN", -7, 1, nil), ("TINYINT", -6, 3, nil), ("SMALLINT", 5, 5, nil),
-        ("INTEGER", 4, 10, nil), ("BIGINT", -5, 19, nil), ("FLOAT", 7, 7, nil),
-        ("DOUBLE", 8, 15, nil), ("DECIMAL", 3, 38, nil), ("VARCHAR", 12, Int64(Int32.max), "'"),
-        ("BLOB", -3, Int64(Int32.max), "'"), ("DATE", 91, 10, "'"), ("TIME", 92, 15, "'"),
-        ("TIMESTAMP", 93, 26, "'"),
+        ("BOOLEAN", -7, 1, nil), ("TINYINT", -6, 3, nil), ("UTINYINT", -6, 3, nil),
+        ("BIGINT", -5, 19, nil), ("UBIGINT", -5, 20, nil), ("BLOB", -3, Int64(Int32.max), "'"),
+        ("DECIMAL", 3, 38, nil), ("INTEGER", 4, 10, nil), ("UINTEGER", 4, 10, nil),
+        ("SMALLINT", 5, 5, nil), ("USMALLINT", 5, 5, nil), ("FLOAT", 7, 7, nil),
+        ("DOUBLE", 8, 15, nil), ("INTERVAL", 10, 64, "'"), ("VARCHAR", 12, Int64(Int32.max), "'"),
+        ("JSON", 12, Int64(Int32.max), "'"), ("UUID", 12, 36, "'"), ("DATE", 91, 10, "'"),
+        ("TIME", 92, 15, "'"), ("TIMESTAMP", 93, 26, "'"),
+        ("TIMESTAMP WITH TIME ZONE", 93, 32, "'"),
     ]
 
     /// - Parameter dataType: nil for all types.
@@ -171,10 +175,13 @@ enum FlightSQLTypeInfo {
         for (name, type, size, quote) in types where dataType.map({ Int64($0) == type }) ?? true {
             let quote: ArrowValue = quote.map { .text($0) } ?? .null
             let isNumber = (-7...8).contains(type) && type != -3 && type != -7
+            let isDecimal: Bool = name == "DECIMAL"
             let values: [ArrowValue] = [
-                .text(name), .int(type), .int(size), quote, quote, .null, .int(1),
-                .bool(name == "VARCHAR"), .int(3), isNumber ? .bool(false) : .null,
-                .bool(name == "DECIMAL"), .null, .text(name), .null, .null,
+                .text(name), .int(type), .int(size), quote, quote,
+                isDecimal ? .list([.text("precision"), .text("scale")]) : .null, .int(1),
+                .bool(name == "VARCHAR" || name == "JSON"), .int(3),
+                isNumber ? .bool(name.hasPrefix("U")) : .null, .bool(isDecimal), .null, .text(name),
+                isDecimal ? .int(0) : .null, isDecimal ? .int(size) : .null,
                 .int(type >= 91 ? 9 : type), type >= 91 ? .int(type - 90) : .null,
                 isNumber ? .int(10) : .null, .null,
             ]

@@ -1,3 +1,4 @@
+internal import Foundation
 package import MarbleArrow
 package import MarbleFlight
 
@@ -11,8 +12,7 @@ package enum FlightSQLMetadata: Sendable, Equatable {
     case schemas(catalog: String?, schemaPattern: String?)
     case tables(FlightSQLTableFilter)
     case tableTypes
-    /// Nil for a table of another catalog or schema, which doesn't exist.
-    case primaryKeys(table: String?)
+    case primaryKeys(catalog: String?, schema: String?, table: String)
     /// Imported, exported and crossing foreign keys: there are none here.
     case foreignKeys
 
@@ -30,20 +30,20 @@ package enum FlightSQLMetadata: Sendable, Equatable {
         case "CommandGetTables": self = .tables(try FlightSQLTableFilter(fields))
         case "CommandGetTableTypes": self = .tableTypes
         case "CommandGetPrimaryKeys":
-            let isOwn = FlightSQLTable.isIn(
-                catalog: try fields.optionalText(1), schema: try fields.optionalText(2))
-            self = .primaryKeys(table: isOwn ? try fields.text(3) : nil)
+            self = .primaryKeys(
+                catalog: try fields.optionalText(1), schema: try fields.optionalText(2),
+                table: try fields.text(3))
         case "CommandGetExportedKeys", "CommandGetImportedKeys", "CommandGetCrossReference":
             self = .foreignKeys
         default: return nil
         }
     }
 
-    /// Whether the answer depends on the tables that there are.
-    package var isAboutTables: Bool {
+    /// Whether the answer depends on the objects that there are.
+    package var needsCatalog: Bool {
         switch self {
-        case .tables, .primaryKeys: true
-        case .sqlInfo, .typeInfo, .catalogs, .schemas, .tableTypes, .foreignKeys: false
+        case .catalogs, .schemas, .tables, .primaryKeys: true
+        case .sqlInfo, .typeInfo, .tableTypes, .foreignKeys: false
         }
     }
 
@@ -82,21 +82,29 @@ package enum FlightSQLMetadata: Sendable, Equatable {
         }
     }
 
-    /// The answer, from the tables that there are.
+    /// The answer, from the objects that there are.
     ///
-    /// - Parameter version: the server's.
+    /// - Parameters:
+    ///   - viewSchemas: the columns of views, by their positions in the catalog.
+    ///   - version: the server's.
     package func answer(
-        _ tables: [FlightSQLTable], version: String
+        _ catalog: SQLCatalog, viewSchemas: [Int: ArrowSchema] = [:], version: String
     ) throws(FlightError) -> ArrowRecordBatch {
         do throws(ArrowError) {
-            return try rows(tables, version)
+            return try rows(catalog, viewSchemas, version)
         } catch {
             throw FlightError(.internal, error.message, cause: error)
         }
     }
 
+    /// The positions of the views whose columns the answer contains.
+    package func describedViews(in catalog: SQLCatalog) -> [Int] {
+        guard case .tables(let filter) = self, filter.wantsSchemas else { return [] }
+        return catalog.views.indices.filter { filter.accepts(catalog.views[$0].name, type: .view) }
+    }
+
     private func rows(
-        _ tables: [FlightSQLTable], _ version: String
+        _ catalog: SQLCatalog, _ viewSchemas: [Int: ArrowSchema], _ version: String
     ) throws(ArrowError) -> ArrowRecordBatch {
         var rows = ArrowRecordBatchBuilder(schema: schema)
         func add(_ values: ArrowValue...) {
@@ -106,59 +114,81 @@ package enum FlightSQLMetadata: Sendable, Equatable {
         case .sqlInfo(let codes): return try FlightSQLInfo.rows(codes, version: version)
         case .typeInfo(let dataType): return try FlightSQLTypeInfo.rows(dataType: dataType)
         case .foreignKeys: break
-        // Drivers look for tables only in what is named here: a catalog and a schema without names.
-        case .catalogs: add(.text(""))
-        case .schemas(let catalog, let pattern):
-            if (catalog ?? "").isEmpty, FlightSQLTableFilter.matches("", pattern) {
-                add(.text(""), .text(""))
+        case .catalogs:
+            add(.text(SQLCatalog.name))
+            if catalog.hasTemporaryObjects { add(.text(SQLCatalog.temporaryName)) }
+        case .schemas(let wanted, let pattern):
+            let schemas: [SQLCatalog.Name] =
+                (catalog.schemas + [SQLCatalog.defaultSchema]).sorted().map {
+                    .init(schema: $0, name: "")
+                }
+                + (catalog.hasTemporaryObjects ? [.init(name: "", isTemporary: true)] : [])
+            for name in schemas
+            where FlightSQLTableFilter.accepts(name, catalog: wanted, schemaPattern: pattern) {
+                add(.text(name.catalog), .text(name.schema))
             }
-        case .tableTypes: add(.text(FlightSQLTable.type))
+        case .tableTypes: for type in FlightSQLTableType.allCases { add(.text(type.rawValue)) }
         case .tables(let filter):
-            for table in tables where filter.accepts(table) {
-                let schema: [ArrowValue] =
-                    filter.wantsSchemas
-                    ? [.bytes(ArrowIPC.encodeEncapsulatedSchema(table.schema))] : []
-                let values =
-                    [.text(""), .text(""), .text(table.name), .text(FlightSQLTable.type)] + schema
-                for (column, value) in zip(rows.columns, values) { column.append(value) }
-            }
-        case .primaryKeys(nil): break
-        case .primaryKeys(let name?):
-            for (position, column) in (tables.first { $0.name == name }?.primaryKey ?? [])
-                .enumerated()
-            {
+            for relation in Self.inSearchOrder(catalog) {
+                let name: SQLCatalog.Name = catalog.name(of: relation)
+                let type = FlightSQLTableType(relation, isTemporary: name.isTemporary)
+                guard filter.accepts(name, type: type) else { continue }
+                let schema: [UInt8] =
+                    switch relation {
+                    case _ where !filter.wantsSchemas: []
+                    case .table(let position): Array(catalog.tables[position].schemaMessage)
+                    case .view(let position):
+                        ArrowIPC.encodeEncapsulatedSchema(viewSchemas[position] ?? ArrowSchema([]))
+                    }
                 add(
-                    .text(""), .text(""), .text(name), .text(column), .null,
-                    .int(Int64(position) + 1))
+                    .text(name.catalog), .text(name.schema), .text(name.name), .text(type.rawValue),
+                    .bytes(schema))
+            }
+        case .primaryKeys(let wanted, let schema, let name):
+            let qualifiers: [String] = [wanted, schema].compactMap(\.self).filter { !$0.isEmpty }
+            guard case .table(let position) = catalog.relation(named: qualifiers + [name]) else {
+                break
+            }
+            let table: SQLCatalog.Table = catalog.tables[position]
+            for (position, column) in table.primaryKey.enumerated() {
+                add(
+                    .text(table.name.catalog), .text(table.name.schema), .text(table.name.name),
+                    .text(column), .text(table.primaryKeyName), .int(Int64(position) + 1))
             }
         }
         return try rows.makeBatch()
     }
-}
 
-/// A table as clients see it.
-package struct FlightSQLTable: Sendable {
-    package static let type = "TABLE"
-
-    package var name: String
-    package var schema: ArrowSchema
-    package var primaryKey: [String]
-
-    /// Whether a catalog and a schema are the ones that all tables are in. Flight SQL lists both without a name; SQL calls them
-    /// `temp` and `main`.
-    static func isIn(catalog: String?, schema: String?) -> Bool {
-        ["", "temp"].contains((catalog ?? "").lowercased())
-            && ["", "main"].contains((schema ?? "").lowercased())
-    }
-
-    package init(name: String, schema: ArrowSchema, primaryKey: [String]) {
-        self.name = name
-        self.schema = schema
-        self.primaryKey = primaryKey
+    /// Drivers take the first row with a name for the table that this name stands for without a schema.
+    private static func inSearchOrder(_ catalog: SQLCatalog) -> [SQLCatalog.Relation] {
+        func rank(_ relation: SQLCatalog.Relation) -> (Int, String, String) {
+            let name: SQLCatalog.Name = catalog.name(of: relation)
+            return (name.isTemporary ? 0 : name.isInDefaultSchema ? 1 : 2, name.schema, name.name)
+        }
+        return catalog.relations.sorted { rank($0) < rank($1) }
     }
 }
 
-/// Which tables a client wants to see. Tables are in a catalog and a schema without names.
+/// The kinds of tables, by JDBC's names.
+enum FlightSQLTableType: String, CaseIterable {
+    case temporary = "LOCAL TEMPORARY"
+    case table = "TABLE"
+    case view = "VIEW"
+
+    init(_ relation: SQLCatalog.Relation, isTemporary: Bool) {
+        switch relation {
+        case .table: self = isTemporary ? .temporary : .table
+        case .view: self = .view
+        }
+    }
+
+    /// Whether a client means this kind by a name, which may also be that of `information_schema`.
+    func isNamed(_ name: String) -> Bool {
+        name.uppercased() == rawValue || self == .table && name.uppercased() == "BASE TABLE"
+    }
+}
+
+/// Which tables a client wants to see.
 package struct FlightSQLTableFilter: Sendable, Equatable {
     var catalog: String?
     var schemaPattern: String?
@@ -185,11 +215,19 @@ package struct FlightSQLTableFilter: Sendable, Equatable {
         return ArrowSchema(fields + schemas)
     }
 
-    func accepts(_ table: FlightSQLTable) -> Bool {
-        (catalog ?? "").isEmpty && Self.matches("", schemaPattern)
-            && (types.isEmpty
-                || types.contains { ["TABLE", "BASE TABLE"].contains($0.uppercased()) })
-            && Self.matches(table.name, namePattern)
+    func accepts(_ name: SQLCatalog.Name, type: FlightSQLTableType) -> Bool {
+        Self.accepts(name, catalog: catalog, schemaPattern: schemaPattern)
+            && (types.isEmpty || types.contains(where: type.isNamed))
+            && Self.matches(name.name, namePattern)
+    }
+
+    /// Whether an object is in a catalog and a schema. An empty name stands for the default one.
+    static func accepts(_ name: SQLCatalog.Name, catalog: String?, schemaPattern: String?) -> Bool {
+        let isInCatalog: Bool =
+            catalog.map { ($0.isEmpty ? SQLCatalog.name : $0).sqlKey == name.catalog.sqlKey }
+            ?? true
+        return isInCatalog
+            && (schemaPattern == "" ? name.isInDefaultSchema : matches(name.schema, schemaPattern))
     }
 
     /// What makes a character of a pattern stand for itself.

@@ -38,15 +38,6 @@ package struct SQLPointQuery: Sendable, Equatable {
         self.values = values
     }
 
-    /// The table whose columns a `DESCRIBE` asks for; nil for everything else.
-    package static func describedTable(_ sql: String) -> String? {
-        var reader = SQLLiteralReader(SQLTokens(sql))
-        guard reader.take("DESCRIBE") || reader.take("DESC"), let name = reader.takeName() else {
-            return nil
-        }
-        return reader.isAtEnd ? name : nil
-    }
-
     /// The table whose rows a `SELECT count(*)` counts, and what the result's column is called; nil for everything else.
     package static func countedTable(_ sql: String) -> (table: String, column: String)? {
         var reader = SQLLiteralReader(SQLTokens(sql))

@@ -39,6 +39,18 @@ struct SQLTokens {
             decoding: bytes[first.range.lowerBound..<last.range.upperBound], as: UTF8.self)
     }
 
+    /// The whole text, with other texts in place of some ranges of tokens. The ranges ascend, and none is empty.
+    func text(replacing replacements: [(range: Range<Int>, text: String)]) -> String {
+        var text: [UInt8] = []
+        var start: Int = 0
+        for (range, replacement) in replacements {
+            text += bytes[start..<tokens[range.lowerBound].range.lowerBound]
+            text += replacement.utf8
+            start = tokens[range.upperBound - 1].range.upperBound
+        }
+        return String(decoding: text + bytes[start...], as: UTF8.self)
+    }
+
     /// The text once for each time that a symbol stands in it, with something else for the others.
     func alone(_ symbol: Character, others: String) -> [String] {
         let places = tokens.filter { $0.kind == .symbol(symbol) }.map(\.range)

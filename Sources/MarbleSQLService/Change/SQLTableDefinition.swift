@@ -11,15 +11,15 @@ struct SQLTableDefinition {
     /// Fails if a column is of a type whose values would come back as something else.
     static let typeCheck = """
         SELECT error('column "' || column_name || '" is ' || data_type || ', which tables don''t support; cast it to another type') \
-        FROM duckdb_columns() WHERE table_name = '\(SQLChange.target)' \
+        FROM system.main.duckdb_columns() WHERE table_name = '\(SQLChange.target)' \
         AND regexp_matches(data_type, '\\b(BIT|BIGNUM|GEOMETRY|UHUGEINT|VARIANT|TIME WITH TIME ZONE)\\b')
         """
 
     /// One row for each constraint and each default.
     static let query = """
         SELECT constraint_type AS kind, unnest(constraint_column_names) AS name \
-        FROM duckdb_constraints() WHERE table_name = '\(SQLChange.target)' \
-        UNION ALL SELECT 'DEFAULT', column_name FROM duckdb_columns() \
+        FROM system.main.duckdb_constraints() WHERE table_name = '\(SQLChange.target)' \
+        UNION ALL SELECT 'DEFAULT', column_name FROM system.main.duckdb_columns() \
         WHERE table_name = '\(SQLChange.target)' AND column_default IS NOT NULL
         """
 

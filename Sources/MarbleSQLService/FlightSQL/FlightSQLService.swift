@@ -118,12 +118,14 @@ package struct FlightSQLService: Sendable {
     ) async throws {
         switch command {
         case .metadata(let metadata):
-            // Drivers ask for the rest when they connect, which works without a leader.
-            if metadata.isAboutTables { try await sql.host.linearize() }
-            let batch = try metadata.answer(
-                sql.host.database.tables.map {
-                    FlightSQLTable(name: $0.name, schema: $0.schema, primaryKey: $0.primaryKey)
-                }, version: sql.host.version)
+            var catalog = SQLCatalog()
+            if metadata.needsCatalog {
+                // Drivers list the catalogs when they connect, which works without a leader.
+                if metadata != .catalogs { try await sql.host.linearize() }
+                let database: Database = sql.host.database
+                catalog = try SQLCatalog(database.state(of: nil), of: database)
+            }
+            let batch = try metadata.answer(catalog, version: sql.host.version)
             try await writer.write(contentsOf: [
                 FlightData(schema: batch.schema), FlightData(batch: batch),
             ])
@@ -251,6 +253,7 @@ package struct FlightSQLService: Sendable {
     ) async throws -> Int64 {
         let change = try await sql.statement(ticket.sql).change
         guard change != .query else {
+            try UnsupportedStatement.check(ticket.sql)
             throw FlightError(
                 .invalidArgument,
                 "the statement was sent as an update, but it is a query or isn't supported; execute it as a query"

@@ -7,7 +7,6 @@ struct ParsedStatement: Sendable {
     private(set) var pointChange: SQLPointChange?
     private(set) var pointQuery: SQLPointQuery?
     private(set) var countedTable: (table: String, column: String)?
-    private(set) var describedTable: String?
 
     init(_ sql: String, change: SQLChange) {
         self.change = change
@@ -17,7 +16,6 @@ struct ParsedStatement: Sendable {
             pointQuery = SQLPointQuery(sql)
             guard pointQuery == nil else { return }
             countedTable = SQLPointQuery.countedTable(sql)
-            describedTable = SQLPointQuery.describedTable(sql)
         default: break
         }
     }

@@ -1,0 +1,80 @@
+internal import MarbleArrow
+internal import MarbleFlight
+
+/// Shows a catalog to the statements of one connection.
+///
+/// Temporary macros hide DuckDB's catalog functions, such as `duckdb_tables()`. DuckDB defines `information_schema`, `pg_catalog`,
+/// `sqlite_master` and `SHOW` as queries of these functions, so all of them list the catalog, and none lists the connection's
+/// temporary views.
+final class CatalogMacros {
+    /// The functions that are hidden.
+    static let functions: Set<String> = Set(
+        ["columns", "constraints", "functions", "indexes", "schemas", "tables", "types", "views"]
+            .map { "duckdb_\($0)" } + TablePragma.Function.allCases.map(\.rawValue))
+
+    /// The values of columns that are the same for all objects. Any other column that a listing lacks is null.
+    private static let constants: [String: String] = [
+        "tags": "MAP {}::MAP(VARCHAR, VARCHAR)", "internal": "false", "is_bound": "true",
+        "is_primary": "false", "is_generated": "false", "referenced_column_names": "[]::VARCHAR[]",
+    ]
+
+    private let database: SQLDatabase
+    private let connection: SQLConnection
+    private var sources: [Int64] = []
+    private var pragmas: [TablePragma] = []
+
+    /// - Parameter hidesShow: whether to hide `pragma_show()`, too.
+    init(
+        _ details: CatalogDetails, hidesShow: Bool, on connection: SQLConnection
+    ) throws(FlightError) {
+        database = details.database
+        self.connection = connection
+        let ids: [[ArrowValue]] = try connection.rows(
+            """
+            SELECT database_oid, oid FROM system.main.duckdb_schemas() \
+            WHERE schema_name = 'main' AND database_name IN ('memory', 'temp') ORDER BY database_name
+            """)
+        guard ids.count == 2 else { throw FlightError(.internal, "DuckDB lacks its own schemas") }
+        let listings = CatalogListings(
+            details: details, memoryIDs: (ids[0][0], ids[0][1]),
+            temporaryIDs: (ids[1][0], ids[1][1]))
+        for (function, source) in listings.sources { try hide(function, adding: source) }
+        try connection.run(
+            """
+            CREATE TEMP MACRO duckdb_functions() AS TABLE FROM system.main.duckdb_functions() \
+            WHERE database_name <> 'temp' AND NOT starts_with(function_name, 'marble_')
+            """)
+        for function in TablePragma.Function.allCases where hidesShow || function != .show {
+            let pragma = TablePragma(function, details: details)
+            let number: Int64 = database.add(lookup: pragma)
+            pragmas.append(pragma)
+            sources.append(number)
+            try connection.run(
+                "CREATE TEMP MACRO \(function.rawValue)(marble_name) AS TABLE FROM \(SQLScanFunction.lookupName)(\(number), coalesce(marble_name::VARCHAR, 'NULL'))"
+            )
+        }
+    }
+
+    deinit { for source in sources { database.remove(source) } }
+
+    /// Why a lookup of a table failed, if one did.
+    var failure: FlightError? { pragmas.lazy.compactMap(\.failure).first }
+
+    /// Replaces a function with one that lists DuckDB's built-in objects, and then the rows of a source.
+    private func hide(_ function: String, adding source: CatalogSource) throws(FlightError) {
+        let number: Int64 = database.add(source)
+        sources.append(number)
+        let names: [String] = try database.dialect.columns(ofFunction: function, on: connection)
+        let values: [String] = names.map {
+            source.schema.index(of: $0) == nil
+                ? Self.constants[$0] ?? "NULL"
+                : $0.sqlName + ($0 == "expressions" ? "::VARCHAR" : "")
+        }
+        try connection.run(
+            """
+            CREATE TEMP MACRO \(function)() AS TABLE \
+            FROM system.main.\(function)() WHERE \(names.contains("internal") ? "internal" : "false") \
+            UNION ALL SELECT \(values.joined(separator: ", ")) FROM \(SQLScanFunction.name)(\(number))
+            """)
+    }
+}

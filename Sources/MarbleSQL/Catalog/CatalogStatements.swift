@@ -1,0 +1,73 @@
+internal import MarbleFlight
+
+/// Prints the `CREATE` statements of the catalog's objects, in DuckDB's format.
+struct CatalogStatements: Sendable {
+    let keywords: SQLKeywords
+
+    func table(_ table: SQLCatalog.Table, _ columns: [CatalogColumn]) -> String {
+        "CREATE \(table.name.isTemporary ? "TEMP " : "")TABLE \(qualified(table.name))(\(elements(table, columns)));"
+    }
+
+    /// The column definitions and constraints of a table.
+    func elements(_ table: SQLCatalog.Table, _ columns: [CatalogColumn]) -> String {
+        let keys: [[UInt8]] = table.primaryKey.map(\.sqlKey)
+        let unique = Set<[[UInt8]]>(table.unique.map { $0.columns.map(\.sqlKey) })
+        var elements: [String] = columns.map { column in
+            let key: [UInt8] = column.name.sqlKey
+            var text: String = "\(keywords.identifier(column.name)) \(column.type.name)"
+            if let value = column.defaultValue { text += " DEFAULT(\(value))" }
+            if !column.isNullable, !keys.contains(key) { text += " NOT NULL" }
+            if keys == [key] { text += " PRIMARY KEY" }
+            if unique.contains([key]) { text += " UNIQUE" }
+            return text
+        }
+        if keys.count > 1 { elements.append(constraint("PRIMARY KEY", table.primaryKey)) }
+        elements += table.checks.map { "CHECK(\($0.expression))" }
+        elements += table.unique.filter { $0.columns.count > 1 }
+            .map { constraint("UNIQUE", $0.columns) }
+        return elements.joined(separator: ", ")
+    }
+
+    func constraint(_ kind: String, _ columns: [String]) -> String { "\(kind)(\(list(columns)))" }
+
+    func view(_ view: SQLCatalog.View) -> String {
+        let aliases: String = view.aliases.isEmpty ? "" : " (\(list(view.aliases)))"
+        return
+            "CREATE \(view.name.isTemporary ? "TEMP " : "")VIEW \(qualified(view.name))\(aliases) AS \(view.query);"
+    }
+
+    func index(_ index: SQLCatalog.Index, of table: SQLCatalog.Table) -> String {
+        "CREATE \(index.isUnique ? "UNIQUE " : "")INDEX \(keywords.identifier(index.name)) ON \(qualified(table.name))(\(list(index.columns)));"
+    }
+
+    private func list(_ names: [String]) -> String {
+        names.map(keywords.identifier).joined(separator: ", ")
+    }
+
+    private func qualified(_ name: SQLCatalog.Name) -> String {
+        ((name.isInDefaultSchema ? [] : [name.schema]) + [name.name]).map(keywords.identifier)
+            .joined(separator: ".")
+    }
+}
+
+extension SQLCatalog.Table {
+    /// Creates an empty temporary table with this definition. `DESCRIBE` reports keys and defaults only for columns that it can
+    /// trace to a table of DuckDB's.
+    func createEmpty(
+        as name: String, on connection: SQLConnection, in database: SQLDatabase
+    ) throws(FlightError) {
+        let columns: [CatalogColumn] =
+            try database.dialect.columns(of: [schema()], in: database).first ?? []
+        // Clients can store any text as a default.
+        for value in columns.compactMap(\.defaultValue) {
+            let tokens = SQLTokens(value)
+            guard !tokens.isUnbalanced else { throw .syntax("the default \(value) is incomplete") }
+            try SQLAllowList.checkFunctions(in: tokens)
+        }
+        var table: SQLCatalog.Table = self
+        table.checks = []
+        let statements = CatalogStatements(keywords: try database.dialect.keywords(in: database))
+        try connection.run(
+            "CREATE TEMP TABLE \(name.sqlName) (\(statements.elements(table, columns)))")
+    }
+}

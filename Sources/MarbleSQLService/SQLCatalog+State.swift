@@ -1,0 +1,21 @@
+internal import MarbleDB
+internal import MarbleSQL
+
+extension SQLCatalog {
+    /// Describes everything in a state.
+    init(_ state: DatabaseState, of database: Database) throws {
+        self.init()
+        let rows = SnapshotRows(state, of: database)
+        tables = try state.outlines.map {
+            Table($0, rowCount: try rows.knownRowCount(of: $0.askedName).count)
+        }
+    }
+}
+
+extension SQLCatalog.Table {
+    init(_ table: DatabaseState.TableOutline, rowCount: Int) {
+        self.init(
+            name: SQLCatalog.Name(name: table.name), schema: table.schema,
+            primaryKey: table.primaryKey, rowCount: rowCount)
+    }
+}
