@@ -183,8 +183,8 @@ let package = Package(
             name: "MarbleSQL",
             dependencies: [
                 "CMarbleArrowData", "CMarbleDuckDB", "MarbleArrow", "MarbleArrowNIO",
-                "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleStore", locks, nioCore,
-                nioPosix,
+                "MarbleFlight", "MarbleJSON", "MarbleProtobuf", "MarbleQuery", "MarbleStore", locks,
+                nioCore, nioPosix,
             ],
             swiftSettings: settings),
         .target(
@@ -198,7 +198,7 @@ let package = Package(
             name: "MarbleSQLService",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleFlight", "MarbleJSON",
-                "MarbleSQL", "MarbleStore", locks, nioCore,
+                "MarbleQuery", "MarbleSQL", "MarbleStore", locks, nioCore,
             ],
             swiftSettings: settings),
         .target(

@@ -124,6 +124,17 @@ typedef void (*duckdb_table_function_t)(duckdb_function_info info, duckdb_data_c
   F(void, slice_vector, (duckdb_vector, duckdb_selection_vector, idx_t))                                 \
   F(void, destroy_logical_type, (duckdb_logical_type *))                                                 \
   F(duckdb_type, get_type_id, (duckdb_logical_type))                                                     \
+  F(char *, logical_type_get_alias, (duckdb_logical_type))                                               \
+  F(uint32_t, enum_dictionary_size, (duckdb_logical_type))                                               \
+  F(char *, enum_dictionary_value, (duckdb_logical_type, idx_t))                                         \
+  F(duckdb_logical_type, list_type_child_type, (duckdb_logical_type))                                    \
+  F(duckdb_logical_type, array_type_child_type, (duckdb_logical_type))                                   \
+  F(duckdb_logical_type, struct_type_child_type, (duckdb_logical_type, idx_t))                           \
+  F(char *, struct_type_child_name, (duckdb_logical_type, idx_t))                                        \
+  F(duckdb_logical_type, union_type_member_type, (duckdb_logical_type, idx_t))                           \
+  F(duckdb_vector, list_vector_get_child, (duckdb_vector))                                               \
+  F(duckdb_vector, array_vector_get_child, (duckdb_vector))                                              \
+  F(duckdb_vector, struct_vector_get_child, (duckdb_vector, idx_t))                                      \
   F(void, connection_get_arrow_options, (duckdb_connection, duckdb_arrow_options *))                     \
   F(void, destroy_arrow_options, (duckdb_arrow_options *))                                               \
   F(duckdb_error_data, to_arrow_schema,                                                                  \

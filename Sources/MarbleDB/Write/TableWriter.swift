@@ -19,6 +19,9 @@ public final class TableWriter: Sendable {
     let groupsBatches: Bool
     private let target: Table
     private let columns: StreamColumns
+    private let binaryUUIDs: BinaryUUIDs?
+    /// By the names of the columns that have declared types.
+    private let declaredValues: [ExactText: DeclaredValues]
     private let mergeWay = Mutex<StreamColumns.Way?>(nil)
     private let features: MemberFeatures?
     /// Whether the stream has types for columns that have none in the table.
@@ -64,7 +67,12 @@ public final class TableWriter: Sendable {
         try PartitionKey.check(schema, agreesWith: table)
         groupsBatches = try StreamDivider.groupsBatches(stream: schema, table: table)
         hasMissingTypes = table.schema.typed(as: schema) != nil
-        columns = try StreamColumns(schema, of: table, isNew: preparation?.createsTable ?? false)
+        binaryUUIDs = BinaryUUIDs(schema, for: table.schema)
+        declaredValues = table.schema.fields.reduce(into: [:]) { values, field in
+            if let declared = DeclaredValues(field) { values[field.name.exact] = declared }
+        }
+        columns = try StreamColumns(
+            binaryUUIDs?.schema ?? schema, of: table, isNew: preparation?.createsTable ?? false)
     }
 
     /// The ID by which the proposals name the table. It changes when the table is truncated, altered or replaced.
@@ -232,8 +240,8 @@ public final class TableWriter: Sendable {
         }
         let way: StreamColumns.Way = try way(for: options.operation)
         var message = message
-        if let conversion = way.conversion {
-            message = try convert(message, by: conversion, byteCountMax: byteCountMax)
+        if way.conversion != nil || binaryUUIDs != nil {
+            message = try convert(message, by: way.conversion, byteCountMax: byteCountMax)
         }
         var header = try target.decode(header: ArrowBuffer(message.header))
         try checkByteCount(message, rowCount: header.rowCount, byteCountMax)
@@ -245,9 +253,33 @@ public final class TableWriter: Sendable {
             )
             try checkByteCount(message, rowCount: header.rowCount, byteCountMax)
         }
-        let batch = try target.decode(
+        var batch = try target.decode(
             header: header, body: ArrowBuffer(message.body), layout: way.layout)
+        if !declaredValues.isEmpty, let normal = try normalized(batch, for: options.operation) {
+            (batch, message) = (normal, ArrowIPC.encodeRecordBatch(normal).buffers)
+            try checkByteCount(message, rowCount: batch.rowCount, byteCountMax)
+        }
         return Checked(batch: batch, message: message, layout: way.layout, options: options)
+    }
+
+    /// The batch with the stored spellings of declared types; nil if it has them. Of a delete, only the key counts.
+    private func normalized(_ batch: ArrowRecordBatch, for operation: CommandOperation)
+        throws(DatabaseError) -> ArrowRecordBatch?
+    {
+        var columns: [ArrowArray] = batch.columns
+        var isChanged: Bool = false
+        do throws(ArrowError) {
+            for (position, field) in batch.schema.fields.enumerated()
+            where operation != .delete || target.primaryKey.contains(field.name) {
+                guard
+                    let column = try declaredValues[field.name.exact]?.normalized(columns[position])
+                else { continue }
+                (columns[position], isChanged) = (column, true)
+            }
+            return isChanged ? try ArrowRecordBatch(schema: batch.schema, columns: columns) : nil
+        } catch {
+            throw DatabaseError(error, in: "table \"\(target.name)\"")
+        }
     }
 
     private func way(for operation: CommandOperation) throws(DatabaseError) -> StreamColumns.Way {
@@ -256,7 +288,8 @@ public final class TableWriter: Sendable {
         }
         if let known = mergeWay.withLock({ $0 }) { return known }
         try features?.require(.streamTables, for: "the operation merge")
-        let way: StreamColumns.Way = try columns.mergeWay(streamSchema, of: target)
+        let way: StreamColumns.Way = try columns.mergeWay(
+            binaryUUIDs?.schema ?? streamSchema, of: target)
         mergeWay.withLock { $0 = way }
         return way
     }
@@ -277,7 +310,7 @@ public final class TableWriter: Sendable {
 
     /// A batch with the table's columns and types.
     private func convert(
-        _ message: Message, by conversion: ArrowBatchConversion, byteCountMax: Int
+        _ message: Message, by conversion: ArrowBatchConversion?, byteCountMax: Int
     ) throws(DatabaseError) -> Message {
         let header = try target.decode(header: ArrowBuffer(message.header))
         return try reading { (dictionaries) throws(ArrowError) in
@@ -285,8 +318,9 @@ public final class TableWriter: Sendable {
                 header: header, body: ArrowBuffer(message.body), schema: streamSchema,
                 dictionaries: &dictionaries, uncompressedByteCountMax: byteCountMax)
             var byteCountMax = byteCountMax
+            let rows: ArrowRecordBatch = try binaryUUIDs?.convert(batch) ?? batch
             return ArrowIPC.encodeRecordBatch(
-                try conversion.convert(batch, byteCountMax: &byteCountMax))
+                try conversion?.convert(rows, byteCountMax: &byteCountMax) ?? rows)
         }.buffers
     }
 

@@ -38,7 +38,16 @@ extension ColumnValue {
         case (.duration(let unit), .text(let text)):
             guard let count = TimeText.duration(text) else { return nil }
             self = .number(.init(count, unit: unit))
-        case (.text, .text(let text)): self = .bytes(Array(text.utf8))
+        case (.text, .text(let text)):
+            let stored: String? =
+                switch field.declaredType {
+                // Any other text is compared as it is, such as a prefix that bounds a range.
+                case .uuid: UUIDText.canonical(text) ?? text
+                case .timeWithZone: ZonedTime(text)?.text
+                default: text
+                }
+            guard let stored else { return nil }
+            self = .bytes(Array(stored.utf8))
         case (.binary, .bytes(let bytes)): self = .bytes(bytes)
         case (.binary, .text(let text)):
             let uuid = type == .fixedSizeBinary(byteWidth: 16) ? BinaryText.uuid(text) : nil
@@ -65,7 +74,10 @@ extension ColumnValue {
             }
         case .time: "write a time of day such as '12:00:00.5'"
         case .duration: "write a duration such as '90 s' or '36:00:00'"
-        case .text: "write a string in single quotes"
+        case .text:
+            field.declaredType == .timeWithZone
+                ? "write a time with an offset such as '12:00:00+02:00'"
+                : "write a string in single quotes"
         case .binary:
             field.extensionName == "arrow.uuid"
                 ? "write a UUID such as '550e8400-e29b-41d4-a716-446655440000'"

@@ -9,6 +9,9 @@ extension ConditionBinder {
         switch (left, right) {
         case (.column(let left), .column(let right))
         where fields[left].type != .bool || fields[right].type != .bool:
+            for column in [left, right] {
+                try checkDeclaredType(of: column, orders, isPair: true, at: leftOffset)
+            }
             let sides = [left, right].map {
                 ColumnPair.Side(column: $0, type: fields[$0].type)
             }
@@ -42,12 +45,34 @@ extension ConditionBinder {
             )
         }
         if value == .null { return .constant(nil) }
+        try checkDeclaredType(of: column, orders, isPair: false, at: offset)
         let converted = try convert(value, to: column, at: offset)
         let isEqual = orders == .equal || orders == [.less, .greater]
         let test = ColumnTest(
             column: column, type: fields[column].type,
             values: ValueSet(isEqual ? .equal : orders, converted, type: fields[column].type))
         return orders == [.less, .greater] ? .not(.column(test)) : .column(test)
+    }
+
+    /// Refuses a comparison of stored values that would differ from that of their declared type. As in DuckDB, an `ENUM` is
+    /// compared with a string as a string.
+    private func checkDeclaredType(
+        of column: Int, _ orders: ValueOrders, isPair: Bool, at offset: Int
+    ) throws(QueryError) {
+        guard let type = fields[column].declaredType else { return }
+        let isEquality: Bool = orders == .equal || orders == [.less, .greater]
+        let isRight: Bool =
+            switch type {
+            case .uuid, .json, .hugeint, .unsignedHugeint, .tuple: true
+            case .enumeration: isEquality || !isPair
+            case .timeWithZone: isEquality
+            case .bignum, .bit, .geometry: isEquality && isPair
+            }
+        guard !isRight else { return }
+        throw text.error(
+            at: offset,
+            "\(describe(column)) stores the SQL type \(type.isEnum ? "ENUM" : type.name), for which this comparison isn't supported; use a SQL query"
+        )
     }
 
     /// A value as those of a column.
@@ -103,6 +128,7 @@ extension ConditionBinder {
             if case .column(let column) = operand, case .value(let value) = item, value != .null,
                 ValueKind(fields[column].type) != .unordered
             {
+                try checkDeclaredType(of: column, .equal, isPair: false, at: offset)
                 values.append(try convert(value, to: column, at: offset))
             } else {
                 tests.append(try compare(operand, .equal, item, at: subject.offset, offset))

@@ -1,6 +1,7 @@
 internal import CMarbleDuckDB
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleQuery
 
 /// How DuckDB takes columns of a type of Arrow's; the same for all connections.
 ///
@@ -14,16 +15,27 @@ final class SQLColumnType: @unchecked Sendable {
     private let isText: Bool
     /// To a type of DuckDB's that has all values.
     private let widening: ArrowConversion?
+    /// To the layout of DuckDB's declared types.
+    private let declaration: LeafConversion<FlightError>?
     private var converted: duckdb_arrow_converted_schema?
     /// DuckDB's type.
     private(set) var logicalType: duckdb_logical_type?
 
-    init(_ type: ArrowType, on connection: SQLConnection) throws(FlightError) {
+    convenience init(_ type: ArrowType, on connection: SQLConnection) throws(FlightError) {
+        try self.init(ArrowField("", type), on: connection)
+    }
+
+    /// - Parameter field: its metadata counts only if it declares types.
+    init(_ field: ArrowField, on connection: SQLConnection) throws(FlightError) {
+        let type: ArrowType = field.type
         arrowType = type
+        let declared: SQLScanType? = field.hasDeclaredTypes ? SQLScanType(field) : nil
+        declaration = declared?.conversion
         let wider = Self.wider(type)
         widening = wider.flatMap { ArrowConversion(from: type, to: $0) }
-        let native = ArrowSchema([ArrowField("", wider ?? type)])
-        if let found = try? Self.convert(native, on: connection) {
+        let native = ArrowSchema([ArrowField("", declaration?.field.type ?? wider ?? type)])
+        let described: ArrowSchema = declared.map { ArrowSchema([$0.field]) } ?? native
+        if let found = try? Self.convert(described, on: connection) {
             (schema, isText, converted) = (native, false, found)
         } else {
             schema = ArrowSchema([ArrowField("", .utf8)])
@@ -100,6 +112,7 @@ final class SQLColumnType: @unchecked Sendable {
     }
 
     private func widened(_ array: ArrowArray) throws(FlightError) -> ArrowArray {
+        if let declaration { return try declaration.convert(array) }
         guard let widening else { return array }
         var byteCountMax = Int.max
         do throws(ArrowError) {

@@ -1,5 +1,6 @@
 package import MarbleArrow
 package import MarbleFlight
+internal import MarbleQuery
 internal import NIOCore
 
 /// Reads and writes this machine's files through DuckDB, for the command line. Blocking; used by one thread.
@@ -67,7 +68,8 @@ package final class SQLRemoteRows: SQLTableSource {
     ) {
         self.observe = observe
         self.name = name
-        self.schema = schema
+        // DuckDB writes some declared types to Parquet with a loss, such as HUGEINT as DOUBLE.
+        self.schema = schema.withoutDeclaredTypes
         batches = NodeBatches(client) { () throws(FlightError) in ticket }
     }
 

@@ -15,11 +15,17 @@ final class SQLStatement {
     private var handle: duckdb_prepared_statement?
     private var result = duckdb_result()
     private var options: duckdb_arrow_options?
+    private let form: SQLResultForm
+    private var resultColumns: SQLResultColumns?
+
     /// The schema of the result, once the statement runs.
-    private(set) var resultSchema: ArrowSchema?
+    var resultSchema: ArrowSchema? { resultColumns?.schema }
 
     /// - Throws: `invalidArgument` with DuckDB's message for what isn't one statement that it understands.
-    init(_ sql: String, on connection: SQLConnection) throws(FlightError) {
+    init(
+        _ sql: String, on connection: SQLConnection, form: SQLResultForm = SQLResultForm()
+    ) throws(FlightError) {
+        self.form = form
         self.connection = connection
         var statements: duckdb_extracted_statements?
         defer { duckdb.destroy_extracted(&statements) }
@@ -84,7 +90,7 @@ final class SQLStatement {
             var type = duckdb.param_logical_type(handle, number)
             defer { duckdb.destroy_logical_type(&type) }
             let isKnown = type != nil && duckdb.get_type_id(type) != Self.unknownType
-            let field = isKnown ? try? schema([type], [name]).fields.first : nil
+            let field = isKnown ? try? columns([type], [name]).schema.fields.first : nil
             fields.append(
                 ArrowField(name.map { String(cString: $0) } ?? "", field?.type ?? .null))
         }
@@ -127,7 +133,7 @@ final class SQLStatement {
         }
         let names = (0..<count).map { duckdb.prepared_statement_column_name(handle, $0) }
         defer { for name in names { duckdb.free(UnsafeMutableRawPointer(mutating: name)) } }
-        return try schema(types, names)
+        return try columns(types, names).schema
     }
 
     func start() throws(FlightError) {
@@ -138,25 +144,19 @@ final class SQLStatement {
         let count = duckdb.column_count(&result)
         var types = (0..<count).map { duckdb.column_logical_type(&result, $0) }
         defer { for position in types.indices { duckdb.destroy_logical_type(&types[position]) } }
-        resultSchema = try schema(types, (0..<count).map { duckdb.column_name(&result, $0) })
+        resultColumns = try columns(types, (0..<count).map { duckdb.column_name(&result, $0) })
     }
 
     /// The next rows of the result; nil at its end.
     func next() throws(FlightError) -> ArrowRecordBatch? {
-        guard let resultSchema else { return nil }
+        guard let resultColumns else { return nil }
         var chunk = duckdb.fetch_chunk(result)
         defer { duckdb.destroy_data_chunk(&chunk) }
         guard chunk != nil else {
             if let message = duckdb.result_error(&result) { throw SQLFailure.error(message) }
             return nil
         }
-        let array = CArrowArray()
-        try SQLFailure.check(duckdb.data_chunk_to_arrow(options, chunk, array.address))
-        do throws(ArrowError) {
-            return try ArrowCData.importRecordBatch(from: array.address, schema: resultSchema)
-        } catch {
-            throw FlightError(.internal, error.message, cause: error)
-        }
+        return try resultColumns.batch(of: chunk, options: options)
     }
 
     /// The schema as clients know it: DuckDB's name of the zone, in which it gives all points in time, isn't the usual one, and
@@ -179,16 +179,17 @@ final class SQLStatement {
     }
 
     /// All columns may hold nulls: DuckDB says so of each.
-    private func schema(
+    private func columns(
         _ types: [duckdb_logical_type?], _ names: [UnsafePointer<CChar>?]
-    ) throws(FlightError) -> ArrowSchema {
+    ) throws(FlightError) -> SQLResultColumns {
         var (types, names) = (types, names)
         let described = CArrowSchema()
         try SQLFailure.check(
             duckdb.to_arrow_schema(
                 options, &types, &names, idx_t(types.count), described.address))
         do throws(ArrowError) {
-            return Self.adapted(try ArrowCData.importSchema(from: described.address))
+            let exported = Self.adapted(try ArrowCData.importSchema(from: described.address))
+            return SQLResultColumns(types, exported: exported, form: form)
         } catch {
             throw FlightError(
                 .invalidArgument,

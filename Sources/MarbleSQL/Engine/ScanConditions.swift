@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleJSON
+internal import MarbleQuery
 
 /// A value that a statement compares a column with.
 enum SQLConstant: Sendable, Equatable {
@@ -83,13 +84,32 @@ struct ScanComparison: Sendable, Equatable {
     /// The comparison in the syntax of a ticket's `where`; nil if it may mean another one there than to DuckDB, which casts
     /// constants to the column's type.
     func text(for field: ArrowField) -> String? {
-        guard constants.allSatisfy({ $0.isKept(by: field.type) }) else { return nil }
+        guard constants.allSatisfy({ $0.isKept(by: field.type) }), fits(field.declaredType) else {
+            return nil
+        }
         let values = constants.map(\.text)
         let name = field.name.sqlName
         return switch kind {
         case .sign(let sign): "\(name) \(sign) \(values[0])"
         case .between: "\(name) between \(values[0]) and \(values[1])"
         case .oneOf: "\(name) in (\(values.joined(separator: ", ")))"
+        }
+    }
+
+    /// Whether a scan compares the stored values of a declared type as DuckDB compares those of the type itself.
+    private func fits(_ type: DeclaredType?) -> Bool {
+        let isEquality: Bool = kind == .oneOf || kind == .sign("=")
+        switch type {
+        case nil, .hugeint: return true
+        case .enumeration, .json: return isEquality
+        case .uuid:
+            return constants.allSatisfy { constant in
+                guard case .text(let text) = constant, let uuid = UUIDText.canonical(text) else {
+                    return false
+                }
+                return isEquality || uuid == text
+            }
+        default: return false
         }
     }
 }

@@ -1,3 +1,5 @@
+internal import MarbleQuery
+
 // These work on UTF-8 bytes, as DuckDB does. `String`'s own methods compare by canonical equivalence, and don't find a quote
 // that is followed by a combining mark.
 extension String {
@@ -10,17 +12,6 @@ extension String {
     /// Equal for two identifiers exactly if DuckDB treats them as one: it ignores the case of ASCII letters only.
     package var sqlKey: [UInt8] {
         utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
-    }
-
-    private func quoted(with quote: UInt8) -> String {
-        var bytes = [quote]
-        bytes.reserveCapacity(utf8.count + 2)
-        for byte in utf8 {
-            if byte == quote { bytes.append(quote) }
-            bytes.append(byte)
-        }
-        bytes.append(quote)
-        return String(decoding: bytes, as: UTF8.self)
     }
 
     /// The content of a quoted identifier or string literal.

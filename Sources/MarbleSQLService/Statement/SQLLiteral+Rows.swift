@@ -2,10 +2,23 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
+internal import MarbleQuery
 internal import MarbleSQL
 
 // Single rows are read and written without DuckDB, which would take longer to begin than they take. Whatever its rules of
 // conversion could matter for, is left to it.
+
+/// What decides which literals a column takes.
+private struct LiteralColumn {
+    let type: ArrowType
+    let declaredType: DeclaredType?
+    let hasDeclaredTypes: Bool
+
+    init(_ field: ArrowField) {
+        (type, declaredType) = (field.type, field.declaredType)
+        hasDeclaredTypes = field.hasDeclaredTypes
+    }
+}
 
 extension SQLLiteral {
     /// The value, and the type of one that came as a parameter.
@@ -23,8 +36,23 @@ extension SQLLiteral {
         }
     }
 
-    /// The value, if a column of the type holds it as it is.
+    /// The value as a column stores it, if DuckDB's conversion is certain to be the same.
     fileprivate func value(
+        _ row: Int, of parameters: ArrowRecordBatch?, for column: LiteralColumn
+    ) -> ArrowValue? {
+        guard let value = value(row, of: parameters, for: column.type) else { return nil }
+        guard column.hasDeclaredTypes, value != .null else { return value }
+        guard case .text(let text) = value else { return nil }
+        return switch column.declaredType {
+        case .uuid: UUIDText.canonical(text).map { .text($0) }
+        case .enumeration(let labels): labels.contains(text.exact) ? value : nil
+        case .json: JSONSyntax.isValid(text) ? value : nil
+        default: nil
+        }
+    }
+
+    /// The value, if a column of the type holds it as it is.
+    private func value(
         _ row: Int, of parameters: ArrowRecordBatch?, for type: ArrowType
     ) -> ArrowValue? {
         guard let (value, given) = value(row, of: parameters) else { return nil }
@@ -42,9 +70,10 @@ extension SQLLiteral {
 
     /// The same as a condition's parameter.
     fileprivate func scanParameter(
-        _ parameters: ArrowRecordBatch?, for type: ArrowType
+        _ parameters: ArrowRecordBatch?, for field: ArrowField
     ) -> ScanParameter? {
-        switch value(0, of: parameters, for: type) {
+        let type: ArrowType = field.type
+        return switch value(0, of: parameters, for: LiteralColumn(field)) {
         case .int(let number) where type.isWholeNumber: .number(String(number))
         case .uint(let number) where type.isWholeNumber: .number(String(number))
         case .text(let text) where type == .utf8: .text(text)
@@ -97,6 +126,7 @@ extension SQLInsert {
             !isReplacing || names.count == fields.count, values.joined().takes(parameters)
         else { return nil }
         var rows = ArrowRecordBatchBuilder(schema: table.schema)
+        let types: [LiteralColumn] = fields.map(LiteralColumn.init)
         var sources = [Int?](repeating: nil, count: fields.count)
         for (source, position) in positions.enumerated() { sources[position ?? 0] = source }
         for row in 0..<(parameters?.rowCount ?? 1) {
@@ -107,7 +137,7 @@ extension SQLInsert {
                         rows.columns[column].appendNull()
                         continue
                     }
-                    let type = fields[column].type
+                    let type: LiteralColumn = types[column]
                     guard let value = literals[source].value(row, of: parameters, for: type) else {
                         return nil
                     }
@@ -174,9 +204,10 @@ extension SQLPointChange {
         _ schema: ArrowSchema, _ literals: [SQLLiteral], _ parameters: ArrowRecordBatch?
     ) -> ArrowRecordBatch? {
         var rows = ArrowRecordBatchBuilder(schema: schema)
+        let types: [LiteralColumn] = schema.fields.map(LiteralColumn.init)
         for row in 0..<(parameters?.rowCount ?? 1) {
             for (column, literal) in literals.enumerated() {
-                let type = schema.fields[column].type
+                let type: LiteralColumn = types[column]
                 guard let value = literal.value(row, of: parameters, for: type) else { return nil }
                 rows.columns[column].append(value)
             }
@@ -221,7 +252,9 @@ extension SQLPointQuery {
         guard parameters?.rowCount ?? 1 == 1, values.map(\.value).takes(parameters),
             Set(columns).count == columns.count,
             columns.allSatisfy({ name in
-                schema.fields.contains { $0.name == name && $0.type.isKept }
+                schema.fields.contains {
+                    $0.name == name && $0.type.isKept && $0.declaredType != .timeWithZone
+                }
             }),
             !table.primaryKey.isEmpty,
             table.primaryKey.allSatisfy({ key in values.contains { $0.column == key } })
@@ -231,7 +264,7 @@ extension SQLPointQuery {
         var conditions: [String] = []
         for (column, literal) in values {
             guard let position = schema.index(of: column),
-                let value = literal.scanParameter(parameters, for: schema.fields[position].type)
+                let value = literal.scanParameter(parameters, for: schema.fields[position])
             else { return nil }
             conditions.append("\(column.sqlName) = ?")
             request.parameters.append(value)

@@ -1,0 +1,63 @@
+internal import MarbleArrow
+internal import MarbleFlight
+internal import MarbleQuery
+
+/// How DuckDB gets the declared types of a table's column: as its own extension types, or by a cast of the stored values.
+struct SQLScanType {
+    static let geometryExtension: String = "geoarrow.wkb"
+
+    /// What DuckDB is told of the arrays. It has their memory layout.
+    let field: ArrowField
+    /// Makes such arrays of stored ones; nil if those have the layout.
+    let conversion: LeafConversion<FlightError>?
+
+    init(_ stored: ArrowField) {
+        conversion = LeafConversion<FlightError>(stored) { leaf in
+            guard leaf.declaredType == .unsignedHugeint else { return nil }
+            leaf.type = .fixedSizeBinary(byteWidth: 16)
+            return { value in
+                guard case .decimal(let number) = value else { return value }
+                return .bytes(withUnsafeBytes(of: number.low.littleEndian) { Array($0) })
+            }
+        }
+        field = stored.transformed { field in
+            func makeOpaque(_ name: String, _ storage: ArrowType) {
+                field.type = storage
+                field.extensionName = "arrow.opaque"
+                field.extensionMetadata = #"{"type_name":"\#(name)","vendor_name":"DuckDB"}"#
+            }
+            switch field.declaredType {
+            case .json: field.metadata = ["ARROW:extension:name": "arrow.json"]
+            case .hugeint: makeOpaque("hugeint", .fixedSizeBinary(byteWidth: 16))
+            case .unsignedHugeint: makeOpaque("uhugeint", .fixedSizeBinary(byteWidth: 16))
+            case .bignum: makeOpaque("bignum", .binary)
+            case .bit: makeOpaque("bit", .binary)
+            case .geometry where field.extensionName != Self.geometryExtension:
+                field.extensionName = Self.geometryExtension
+                field.extensionMetadata = "{}"
+            default: break
+            }
+        }
+    }
+
+    /// The select list that gives the columns of a scan the remaining declared types.
+    static func selectList(of schema: ArrowSchema) -> String {
+        guard schema.hasDeclaredTypes else { return "*" }
+        // Of names that differ only in case, SQL reaches the first.
+        var names: Set<[UInt8]> = []
+        let casts: [String] = schema.fields.compactMap { field in
+            guard names.insert(field.name.sqlKey).inserted, !field.name.isEmpty,
+                field.declaresType(where: needsCast), let type = field.sqlTypeName
+            else { return nil }
+            return "CAST(\(field.name.sqlName) AS \(type)) AS \(field.name.sqlName)"
+        }
+        return casts.isEmpty ? "*" : "* REPLACE (\(casts.joined(separator: ", ")))"
+    }
+
+    private static func needsCast(_ type: DeclaredType) -> Bool {
+        switch type {
+        case .uuid, .enumeration, .timeWithZone, .tuple: true
+        case .json, .hugeint, .unsignedHugeint, .bignum, .bit, .geometry: false
+        }
+    }
+}
