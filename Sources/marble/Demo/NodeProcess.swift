@@ -72,11 +72,6 @@ final class NodeProcess: Sendable {
         process.standardInput = input
         process.standardOutput = output
         process.standardError = log
-        output.fileHandleForReading.readabilityHandler = { [self] handle in
-            let data = handle.availableData
-            if data.isEmpty { handle.readabilityHandler = nil }
-            received(data)
-        }
         process.terminationHandler = { [self] process in
             let status = process.terminationStatus
             state.withLockedValue {
@@ -93,9 +88,25 @@ final class NodeProcess: Sendable {
             $0.processID = process.processIdentifier
             $0.input = input
         }
+        Thread.detachNewThread { [self] in readToEnd(output.fileHandleForReading) }
     }
 
-    private func received(_ data: Data) {
+    /// Blocks, because a `readabilityHandler` isn't safe on Linux: if its dispatch source is cancelled as the pipe hangs up,
+    /// libdispatch can use freed memory (swift-corelibs-libdispatch, issue 949).
+    private func readToEnd(_ output: FileHandle) {
+        var bytes = [UInt8](repeating: 0, count: 4096)
+        while true {
+            let count: Int = read(output.fileDescriptor, &bytes, bytes.count)
+            if count > 0 {
+                received(bytes[..<count])
+            } else if count == 0 || errno != EINTR {
+                try? output.close()
+                return
+            }
+        }
+    }
+
+    private func received(_ data: ArraySlice<UInt8>) {
         state.withLockedValue { state in
             guard !state.isReady else { return }
             state.output.append(contentsOf: data)
