@@ -2,8 +2,8 @@
 
 import { base, isNumber, isTime } from "./columns.js";
 import { $, draw, make } from "./dom.js";
-import { count } from "./format.js";
-import { path, plotted, seriesMax, visible } from "./series.js";
+import { count, numbers } from "./format.js";
+import { grouped, path, plotted, seriesMax, visible } from "./series.js";
 import { day, extent, numberTicks, roundStep, timeTicks, widened } from "./ticks.js";
 
 /** The result that is plotted, or null. */
@@ -13,13 +13,19 @@ let offered = null;
 
 export function showPlot(result) {
     shown = result;
-    $("plot").replaceChildren();
+    clear();
     if (!shown) return;
     const columns = JSON.stringify(shown.columns);
     if (columns !== offered) offerPlot();
     offered = columns;
     $("plot-options").hidden = shown.rows.length === 0 || !shown.columns.some(isNumber);
     plot();
+}
+
+function clear() {
+    $("plot").replaceChildren();
+    $("plot-legend").replaceChildren();
+    $("plot-note").textContent = "";
 }
 
 /** Offers the result's columns, and chooses what is likely wanted. */
@@ -33,9 +39,14 @@ function offerPlot() {
     if (across < 0 && rows.length <= 60) across = texts;
     // The first of several columns of numbers is what the others depend on, such as an ID or a year.
     if (across < 0 && figures.length > 1) across = figures[0];
-    const names = columns.map(({ name }, position) => make("option", { value: position }, name));
-    $("plot-x").replaceChildren(make("option", { value: -1 }, "the rows' order"), ...names);
+    const names = () => columns.map(({ name }, position) => make("option", { value: position }, name));
+    $("plot-x").replaceChildren(make("option", { value: -1 }, "the rows' order"), ...names());
     $("plot-x").value = across;
+    // Several rows per time usually belong to different series.
+    const isSplit = times >= 0 && texts >= 0 && grouped(rows, times).length < rows.length
+        && grouped(rows, texts).length <= seriesMax;
+    $("plot-split").replaceChildren(make("option", { value: -1 }, "nothing"), ...names());
+    $("plot-split").value = isSplit ? texts : -1;
     const candidates = figures.filter((position) => position !== across);
     const chosen = candidates.find((position) => !/(^|_)id$/i.test(columns[position].name)) ?? candidates[0];
     const boxes = figures.map((position) => {
@@ -52,18 +63,47 @@ function offerPlot() {
 /** The state of the controls. */
 function choices() {
     const chosen = [...$("plot-y").querySelectorAll("input:checked")].map((box) => Number(box.value));
-    return { kind: $("plot-kind").value, position: Number($("plot-x").value), chosen };
+    return { kind: $("plot-kind").value, position: Number($("plot-x").value), chosen, split: Number($("plot-split").value) };
+}
+
+/** Lists the series of a plot that is split by a column. */
+function showLegend(series, hasSeveralColumns) {
+    $("plot-legend").replaceChildren(...series.map(({ group, column }, number) => {
+        const value = group === "" ? "(empty)" : (group ?? "null");
+        const name = cut(value, 40) + (hasSeveralColumns ? `: ${shown.columns[column].name}` : "");
+        return make("li", {}, make("i", { class: `series-${number}` }), name);
+    }));
+}
+
+/** Shortens a label. */
+function cut(label, lengthMax) {
+    return label.length > lengthMax ? `${label.slice(0, lengthMax - 1)}…` : label;
+}
+
+/** What the plot leaves out. */
+function omissions({ series, values, groupCount }, { chosen, split }) {
+    const notes = [];
+    const shownCount = series.length / chosen.length;
+    if (shownCount < groupCount) {
+        const name = shown.columns[split].name;
+        notes.push(`Showing ${shownCount} of ${numbers.format(groupCount)} values of ${name}: those with the most rows.`);
+    }
+    const missing = series.reduce((sum, { rowCount }) => sum + rowCount, 0) - values.length;
+    if (missing) notes.push(`${count(missing, "value")} missing.`);
+    return notes.join(" ");
 }
 
 export function plot() {
     if (!shown || $("plot-view").hidden) return;
     const boxes = [...$("plot-y").querySelectorAll("input")];
     for (const box of boxes) box.nextSibling.removeAttribute("class");
-    const checked = boxes.filter((box) => box.checked).slice(0, seriesMax);
+    const choice = choices();
+    const splitting = shown.columns[choice.split];
+    // The legend has the colors of a split plot.
+    const checked = splitting ? [] : boxes.filter((box) => box.checked).slice(0, seriesMax);
     checked.forEach((box, number) => (box.nextSibling.className = `series-${number}`));
-    const what = plotted(shown, choices());
-    $("plot").replaceChildren();
-    $("plot-note").textContent = "";
+    const what = plotted(shown, choice);
+    clear();
     if (typeof what === "string") {
         $("plot-note").textContent = what;
         return;
@@ -93,15 +133,14 @@ export function plot() {
     if (!isScale) {
         const letters = Math.min(16, longest(labels.slice(0, 1000)));
         const every = Math.ceil((labels.length * (letters * 7 + 10)) / inner);
-        const cut = (label) => (label.length > 16 ? `${label.slice(0, 15)}…` : label);
-        marks = labels.flatMap((label, at) => (at % every === 0 ? [{ at, label: cut(label) }] : []));
+        marks = labels.flatMap((label, at) => (at % every === 0 ? [{ at, label: cut(label, 16) }] : []));
     } else if (isOfTimes) {
         marks = timeTicks(first, last, ticksMax, !/^time\d/.test(base(column.type)));
     } else {
         marks = numberTicks(first, last, roundStep((last - first) / ticksMax));
     }
 
-    const names = series.map((each) => shown.columns[each.column].name).join(", ");
+    const names = choice.chosen.map((each) => shown.columns[each].name).join(", ") + (splitting ? ` by ${splitting.name}` : "");
     const title = `${$("plot-kind").selectedOptions[0].text}: ${names} across ${column?.name ?? "the rows' order"}`;
     const picture = draw("svg", { viewBox: `0 0 ${width} ${height}`, height, role: "img", "aria-label": title });
     for (const { at, label } of heights) {
@@ -124,23 +163,25 @@ export function plot() {
     const mark = draw("path", { class: "mark" });
     picture.append(mark);
     $("plot").append(picture);
+    if (splitting) showLegend(series, choice.chosen.length > 1);
 
-    const missing = shown.rows.length * series.length - values.length;
-    const note = missing ? `${count(missing, "value")} missing.` : "";
+    const note = omissions(what, choice);
     $("plot-note").textContent = note;
     // Says what is at the pointer.
     picture.addEventListener("pointermove", (event) => {
         const place = picture.getBoundingClientRect();
         const scale = width / place.width;
         const [right, down] = [(event.clientX - place.left) * scale, (event.clientY - place.top) * scale];
+        // The series of a split plot have different rows, so the height selects among them.
+        const weight = splitting ? 0.25 : 0.001;
         let nearest, distance = Infinity;
         for (const point of values) {
-            const far = Math.abs(x(point.across) - right) + Math.abs(y(point.value) - down) / 1000;
+            const far = Math.abs(x(point.across) - right) + Math.abs(y(point.value) - down) * weight;
             if (far < distance) [nearest, distance] = [point, far];
         }
         mark.setAttribute("d", `M${x(nearest.across).toFixed(1)} ${edge.top}v${tall}`);
-        const parts = series.map((each) => `${shown.columns[each.column].name}: ${nearest.row[each.column] ?? "null"}`);
-        if (column) parts.unshift(`${column.name}: ${nearest.row[what.position] ?? "null"}`);
+        const named = [choice.position, choice.split, ...choice.chosen].filter((each) => each >= 0);
+        const parts = named.map((each) => `${shown.columns[each].name}: ${nearest.row[each] ?? "null"}`);
         $("plot-note").textContent = parts.join(" · ");
     });
     picture.addEventListener("pointerleave", () => {
@@ -152,6 +193,7 @@ export function plot() {
 export function setUpPlot() {
     $("plot-kind").addEventListener("change", plot);
     $("plot-x").addEventListener("change", plot);
+    $("plot-split").addEventListener("change", plot);
     let plotWidth = 0;
     new ResizeObserver(([{ contentRect }]) => {
         if (contentRect.width !== plotWidth) plot();

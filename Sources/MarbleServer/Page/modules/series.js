@@ -20,36 +20,73 @@ function figure(value, column) {
     return Number.isNaN(at) ? null : at;
 }
 
-/** What to draw: points `{across, value, row}` by series, and how they lie. Or a text: why there is nothing. */
-export function plotted({ columns, rows }, { kind, position, chosen }) {
+/** The rows' numbers for each value of a column, in the order of first appearance. Without a column, one group. */
+export function grouped(rows, position) {
+    const groups = new Map();
+    rows.forEach((row, number) => {
+        const value = row[position];
+        if (!groups.has(value)) groups.set(value, []);
+        groups.get(value).push(number);
+    });
+    return [...groups].map(([value, numbers]) => ({ value, numbers }));
+}
+
+/** The largest groups, in their order. */
+function largest(groups, countMax) {
+    const kept = new Set([...groups].sort((one, other) => other.numbers.length - one.numbers.length).slice(0, countMax));
+    return groups.filter((group) => kept.has(group));
+}
+
+/**
+ * Places rows side by side in their order: `labels` for the places, and `across` by row number. Groups share the place of a
+ * label. A label that repeats within a group gets another place, unless `isMerged`.
+ */
+function placed(groups, labelOf, isMerged) {
+    const members = groups.flatMap(({ numbers }) => {
+        const seen = new Map();
+        return numbers.map((number) => {
+            const label = labelOf(number);
+            const repetition = isMerged ? 0 : (seen.get(label) ?? 0);
+            seen.set(label, repetition + 1);
+            return { number, label, key: `${repetition} ${label}` };
+        });
+    });
+    const [places, labels, across] = [new Map(), [], []];
+    for (const { number, label, key } of members.sort((one, other) => one.number - other.number)) {
+        if (!places.has(key)) places.set(key, labels.push(label) - 1);
+        across[number] = places.get(key);
+    }
+    return { labels, across };
+}
+
+/**
+ * What to draw: points `{across, value, row}` by series, and how they lie. Or a text: why there is nothing.
+ * There is one series for each chosen column and each value of the column at `split`, up to `seriesMax`.
+ */
+export function plotted({ columns, rows }, { kind, position, chosen, split }) {
     if (rows.length === 0) return "There is nothing to plot: the result has no rows.";
     if (!columns.some(isNumber)) return "There is nothing to plot: no column has numbers.";
     if (chosen.length === 0) return "Choose a column of numbers to plot.";
     if (chosen.length > seriesMax) return `Choose at most ${seriesMax} columns.`;
     const column = columns[position];
+    const allGroups = grouped(rows, split);
+    const groups = largest(allGroups, Math.floor(seriesMax / chosen.length));
     // Bars stand side by side in the rows' order, as do texts; the same text is one place for points.
     const isScale = kind !== "bar" && (!column || isNumber(column) || isTime(column));
-    const places = new Map();
-    const labels = [];
-    const across = rows.map((row, number) => {
-        if (isScale) return column ? figure(row[position], column) : number + 1;
-        const label = column ? (row[position] ?? "null") : String(number + 1);
-        if (kind === "point" && places.has(label)) return places.get(label);
-        places.set(label, labels.length);
-        return labels.push(label) - 1;
-    });
-    const series = chosen.map((each) => {
-        const points = [];
-        rows.forEach((row, number) => {
-            const value = figure(row[each], columns[each]);
-            if (across[number] !== null) points.push({ across: across[number], value, row });
-        });
+    const labelOf = (number) => (column ? (rows[number][position] ?? "null") : String(number + 1));
+    const { labels, across } = isScale
+        ? { labels: [], across: rows.map((row, number) => (column ? figure(row[position], column) : number + 1)) }
+        : placed(groups, labelOf, kind === "point");
+    const series = groups.flatMap((group) => chosen.map((each) => {
+        const points = group.numbers
+            .filter((number) => across[number] !== null)
+            .map((number) => ({ across: across[number], value: figure(rows[number][each], columns[each]), row: rows[number] }));
         if (kind === "line") points.sort((one, other) => one.across - other.across);
-        return { column: each, points };
-    });
+        return { column: each, group: group.value, rowCount: group.numbers.length, points };
+    }));
     const values = series.flatMap(({ points }) => points.filter(({ value }) => value !== null));
     if (values.length === 0) return "There is nothing to plot: no row has values in the chosen columns.";
-    return { kind, position, column, isScale, labels, series, values };
+    return { kind, position, column, isScale, labels, series, values, groupCount: allGroups.length };
 }
 
 /** Of points that fall on the same pixels, those that can be seen. */
