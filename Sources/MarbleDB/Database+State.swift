@@ -27,12 +27,14 @@ package struct DatabaseState: Sendable {
         package var schema: ArrowSchema
         package var primaryKey: [String]
         package var rowCount: Int
+        package var options: TableOptions
 
         fileprivate init(_ captured: Captured, askedName: String) {
             self.askedName = askedName
             (name, id) = (captured.table.name, captured.table.writeID)
             (schema, primaryKey) = (captured.table.schema, captured.table.primaryKey)
             rowCount = captured.capture.rowCount
+            options = captured.table.options
         }
     }
 

@@ -21,7 +21,9 @@ extension Database {
                 hash.combine(UInt64(bytes.count))
                 hash.combine(bytes)
             }
-            if table.options.areDeclared { hash.combine(byte: 1) }
+            if table.options.areDeclared {
+                hash.combine(byte: table.options.declaresConstraints ? 2 : 1)
+            }
             for former in table.formerColumns { hash.combine(former.writeID) }
             for id in table.evolution?.writeIDs ?? [] { hash.combine(id) }
             if let partitioning = table.partitioning {

@@ -16,7 +16,9 @@ struct CatalogStateMachine: Sendable {
     ) throws(DatabaseError) -> AppliedOutcome {
         let options =
             command.hasOptions
-            ? try TableOptions(inMetadataOf: command.schemaMessage, table: command.name)
+            ? try TableOptions(
+                inMetadataOf: command.schemaMessage, table: command.name,
+                hasConstraints: command.hasConstraints)
             : TableOptions()
         let definition = try TableDefinition(
             name: command.name, schemaMessage: command.schemaMessage,

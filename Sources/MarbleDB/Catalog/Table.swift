@@ -43,7 +43,7 @@ final class Table: Sendable {
     var usesStreamFeatures: Bool { options.areDeclared || evolution != nil }
 
     /// Whether a snapshot of it requires `RaftFeatures.sqlObjects`.
-    var usesSQLObjects: Bool { QualifiedName.isTemporary(name) }
+    var usesSQLObjects: Bool { QualifiedName.isTemporary(name) || options.declaresConstraints }
 
     /// Whether a batch has the key's columns in key order, without nulls.
     func fits(keys batch: ArrowRecordBatch) -> Bool {

@@ -18,7 +18,10 @@ package struct TableCreation: Sendable {
         let code = payload.getInteger(
             at: payload.readerIndex + CommandFormat.operationOffset, as: UInt8.self)
         guard let operation = code.flatMap(CommandOperation.init(rawValue:)),
-            [.createTable, .createPartitionedTable, .createTableWithOptions].contains(operation),
+            [
+                .createTable, .createPartitionedTable, .createTableWithOptions,
+                .createTableWithConstraints,
+            ].contains(operation),
             case .createTable(let command)? = try? CommandDecoder.decode(payload),
             let (schema, _) = try? TableDefinition.decodeSchema(command.schemaMessage, subject: "")
         else { return nil }
@@ -33,6 +36,12 @@ package struct TableCreation: Sendable {
     package static func asksForOptions(_ schemaMessage: ByteBuffer) -> Bool {
         let decoded = try? TableDefinition.decodeSchema(schemaMessage, subject: "")
         return decoded.map { !TableOptions.texts(in: $0.0.metadata).isEmpty } ?? false
+    }
+
+    /// Whether a schema message declares constraints or indexes.
+    package static func asksForConstraints(_ schemaMessage: ByteBuffer) -> Bool {
+        let decoded = try? TableDefinition.decodeSchema(schemaMessage, subject: "")
+        return TableOptions.Name.constraints.contains { decoded?.0.metadata[$0.metadataKey] != nil }
     }
 
     /// Whether a schema message has the option that partitions a table.

@@ -21,6 +21,14 @@ package struct TableOptions: Sendable, Equatable {
         case keepChangesBytes = "keep_changes_bytes"
         case compression
         case addColumns = "add_columns"
+        case checks
+        case unique
+        case indexes
+
+        /// The options that make up `TableConstraints`. They require `RaftFeatures.sqlObjects`.
+        static let constraints: [Name] = [.checks, .unique, .indexes]
+
+        var isConstraint: Bool { Self.constraints.contains(self) }
 
         package var metadataKey: String { "marble." + rawValue }
 
@@ -40,21 +48,33 @@ package struct TableOptions: Sendable, Equatable {
         package var column: String
     }
 
-    /// The values as the user wrote them.
+    /// The values as the user wrote them; those of the constraints are normalized.
     package private(set) var texts: [Name: String] = [:]
     /// False for a table that has never had an option. Its metadata is left as it is.
     private(set) var areDeclared = false
+    /// False for a table that has never had a constraint or an index. That part of its metadata is left as it is.
+    private(set) var declaresConstraints = false
     package private(set) var retention: Retention?
     package private(set) var keepChanges: Duration?
     package private(set) var keepChangesByteCount: Int?
     package private(set) var compression = TableCompression.auto
     package private(set) var addsColumns = false
+    package private(set) var constraints = TableConstraints()
+
+    package var checks: [TableCheck] { constraints.checks }
+    package var unique: [TableIndex] { constraints.unique }
+    package var indexes: [TableIndex] { constraints.indexes }
 
     /// The options of a table that has none.
     init() {}
 
     /// Throws `invalidArgument` for a value that is malformed or doesn't fit the table's columns.
-    init(_ texts: [Name: String], schema: ArrowSchema, table: String) throws(DatabaseError) {
+    ///
+    /// - Parameter declaresConstraints: whether the table has had constraints, even if `texts` has none.
+    init(
+        _ texts: [Name: String], schema: ArrowSchema, table: String,
+        declaresConstraints: Bool = false
+    ) throws(DatabaseError) {
         func value<Value>(
             _ name: Name, _ parse: (String) -> Value?, expected: String
         ) throws(DatabaseError) -> Value? {
@@ -67,6 +87,11 @@ package struct TableOptions: Sendable, Equatable {
         }
         self.texts = texts
         areDeclared = true
+        self.declaresConstraints = declaresConstraints || texts.keys.contains(where: \.isConstraint)
+        if self.declaresConstraints {
+            constraints = try TableConstraints(texts, schema: schema, table: table)
+            self.texts = Self.replacingConstraints(in: texts, by: constraints)
+        }
         let interval =
             "an interval from 1 millisecond to 1000 years, such as '30 days' or '5 seconds'"
         let period = try value(.retention, OptionQuantity.duration, expected: interval)
@@ -97,11 +122,32 @@ package struct TableOptions: Sendable, Equatable {
     }
 
     /// The options in a schema's metadata.
-    init(inMetadataOf schemaMessage: ByteBuffer, table: String) throws(DatabaseError) {
+    ///
+    /// - Parameter hasConstraints: whether those of constraints and indexes take effect too.
+    init(inMetadataOf schemaMessage: ByteBuffer, table: String, hasConstraints: Bool = false)
+        throws(DatabaseError)
+    {
         let (given, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "table \"\(table)\"")
         let schema = given.withoutDictionaries
-        try self.init(Self.texts(in: schema.metadata), schema: schema, table: table)
+        try self.init(
+            Self.texts(in: schema.metadata).filter { hasConstraints || !$0.key.isConstraint },
+            schema: schema, table: table, declaresConstraints: hasConstraints)
+    }
+
+    /// The same options with other constraints and indexes. The caller answers for the rows that the table has.
+    func with(_ constraints: TableConstraints, schema: ArrowSchema, table: String)
+        throws(DatabaseError) -> TableOptions
+    {
+        try TableOptions(
+            Self.replacingConstraints(in: texts, by: constraints), schema: schema, table: table,
+            declaresConstraints: true)
+    }
+
+    private static func replacingConstraints(
+        in texts: [Name: String], by constraints: TableConstraints
+    ) -> [Name: String] {
+        texts.filter { !$0.key.isConstraint }.merging(constraints.texts) { _, new in new }
     }
 
     static func texts(in metadata: ArrowMetadata) -> [Name: String] {
@@ -117,17 +163,34 @@ package struct TableOptions: Sendable, Equatable {
         var texts = texts
         for name in change.reset + change.reset.compactMap(\.dependent) { texts[name] = nil }
         texts.merge(change.set) { _, new in new }
-        return try TableOptions(texts, schema: schema, table: table)
+        let next = try TableOptions(
+            texts, schema: schema, table: table, declaresConstraints: declaresConstraints)
+        if let added = next.checks.first(where: { !checks.contains($0) }) {
+            throw DatabaseError(
+                .unimplemented,
+                "the CHECK constraint \"\(added.name)\" can't be added to the existing table \"\(table)\"; create a table that has it, copy the rows into it, and rename it"
+            )
+        }
+        return next
     }
 
-    /// The options after a change of columns. Throws if the retention column is dropped, or no longer holds times.
+    /// The options after a change of columns. Throws if the retention column is dropped, or no longer holds times, or if a
+    /// constraint can't follow.
     ///
     /// - Parameter sources: for each new column, the position of the old one that it continues.
     func following(
         sources: [Int?], from old: ArrowSchema, to new: ArrowSchema, table: String
     ) throws(DatabaseError) -> TableOptions {
+        var texts: [Name: String] = Self.replacingConstraints(
+            in: self.texts,
+            by: try constraints.following(sources: sources, from: old, to: new, table: table))
+        func options() throws(DatabaseError) -> TableOptions {
+            try TableOptions(
+                texts, schema: declaresConstraints ? new.withoutDictionaries : new, table: table,
+                declaresConstraints: declaresConstraints)
+        }
         guard let retention else {
-            return keepChanges == nil ? self : try TableOptions(texts, schema: new, table: table)
+            return keepChanges == nil && constraints.isEmpty ? self : try options()
         }
         let position = old.index(of: retention.column).flatMap { sources.firstIndex(of: $0) }
         guard let position, new.fields.indices.contains(position),
@@ -138,9 +201,8 @@ package struct TableOptions: Sendable, Equatable {
                 "column \"\(retention.column)\" is the retention column of table \"\(table)\", so it can't be dropped and must remain a timestamp or date; reset the option retention first"
             )
         }
-        var texts = texts
         texts[.retentionColumn] = new.fields[position].name
-        return try TableOptions(texts, schema: new, table: table)
+        return try options()
     }
 
     /// Throws if a change of columns doesn't fit the options, or if the new schema's metadata asks for other options.
@@ -169,7 +231,10 @@ package struct TableOptions: Sendable, Equatable {
     private func replacingOptions(in schema: ArrowSchema, by texts: [Name: String]) -> ArrowSchema {
         guard areDeclared else { return schema }
         var metadata = schema.metadata
-        for name in Name.allCases where texts[name] != metadata[name.metadataKey] {
+        for name in Name.allCases
+        where texts[name] != metadata[name.metadataKey]
+            && (declaresConstraints || !name.isConstraint)
+        {
             metadata[name.metadataKey] = texts[name]
         }
         return ArrowSchema(schema.fields, metadata: metadata)
@@ -208,6 +273,9 @@ package struct TableOptions: Sendable, Equatable {
 package struct OptionChange: Sendable, Equatable {
     package var set: [TableOptions.Name: String] = [:]
     package var reset: [TableOptions.Name] = []
+
+    /// Whether it requires `RaftFeatures.sqlObjects`.
+    var changesConstraints: Bool { (Array(set.keys) + reset).contains(where: \.isConstraint) }
 
     /// - Parameter values: names, with or without `marble.`, each with a value, or with nil to reset it.
     /// - Throws: `invalidArgument` for an unknown or repeated name.

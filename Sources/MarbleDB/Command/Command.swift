@@ -183,4 +183,6 @@ struct CreateTableCommand {
     var partitioning: Partitioning?
     /// Whether the options in the schema's metadata take effect.
     var hasOptions = false
+    /// Whether those of constraints and indexes do too.
+    var hasConstraints = false
 }

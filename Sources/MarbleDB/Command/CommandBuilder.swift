@@ -60,9 +60,15 @@ package final class CommandBuilder: Sendable {
             of: definition, shardCount: shardCount.load(ordering: .relaxed))
         if partitioning != nil { try features.require(.shards, for: "a partitioned table") }
         var options = TableOptions()
-        if !TableOptions.texts(in: definition.schema.metadata).isEmpty {
+        let given: [TableOptions.Name: String] = TableOptions.texts(in: definition.schema.metadata)
+        if !given.isEmpty {
+            let hasConstraints: Bool = given.keys.contains(where: \.isConstraint)
+            if hasConstraints {
+                try features.require(.sqlObjects, for: "a table with constraints or indexes")
+            }
             try features.require(.streamTables, for: "a table with options")
-            options = try TableOptions(inMetadataOf: definition.schemaMessage, table: name)
+            options = try TableOptions(
+                inMetadataOf: definition.schemaMessage, table: name, hasConstraints: hasConstraints)
         }
         return try TableDefinition(
             name: name, schemaMessage: definition.schemaMessage,
@@ -186,12 +192,16 @@ package final class CommandBuilder: Sendable {
         command: ByteBuffer, options: TableOptions
     ) {
         try features.require(.streamTables, for: "changing a table's options")
+        if change.changesConstraints {
+            try features.require(.sqlObjects, for: "changing a table's constraints or indexes")
+        }
         let table = try catalog.find(name)
         let options = try table.changingOptions(by: change).options
         guard change.set.values.allSatisfy({ $0.utf8.count <= UInt16.max }) else {
             throw DatabaseError(
                 .invalidArgument,
-                "table \"\(name)\": the retention column's name is too long; rename the column")
+                "table \"\(name)\": the value of an option is limited to \(UInt16.max) bytes; use shorter names"
+            )
         }
         return (CommandEncoder.setOptions(id: table.writeID, change), options)
     }

@@ -44,7 +44,8 @@ enum CommandDecoder {
                 write.pieces = try commands(in: slice(payload, prefix.body)) + attachments
             }
             return .write(write)
-        case .createTable, .createPartitionedTable, .createTableWithOptions:
+        case .createTable, .createPartitionedTable, .createTableWithOptions,
+            .createTableWithConstraints:
             return .createTable(try createTable(prefix, payload))
         case .dropTable: return .dropTable(name: try text(bytes, prefix.text))
         case .alterTable:
@@ -236,7 +237,8 @@ enum CommandDecoder {
     ) throws(DatabaseError) -> CreateTableCommand {
         let (name, primaryKey) = try definition(slice(payload, prefix.text))
         var partitioning: Partitioning?
-        let hasOptions = prefix.operation == .createTableWithOptions
+        let hasConstraints: Bool = prefix.operation == .createTableWithConstraints
+        let hasOptions = prefix.operation == .createTableWithOptions || hasConstraints
         if prefix.operation == .createPartitionedTable || hasOptions && prefix.sequence != 0 {
             guard let keyMask = UInt16(exactly: prefix.tableID),
                 let shardCount = Int(exactly: prefix.sequence)
@@ -247,7 +249,7 @@ enum CommandDecoder {
             name: name, primaryKey: primaryKey,
             ifNotExists: prefix.layout & CommandFormat.ifNotExistsFlag != 0,
             schemaMessage: try slice(payload, prefix.header), partitioning: partitioning,
-            hasOptions: hasOptions)
+            hasOptions: hasOptions, hasConstraints: hasConstraints)
     }
 
     private static func objectChange(

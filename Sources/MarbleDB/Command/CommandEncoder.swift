@@ -60,9 +60,11 @@ enum CommandEncoder {
     static func createTable(_ definition: TableDefinition, ifNotExists: Bool) -> ByteBuffer {
         let text = text(of: definition)
         var buffer = prefix(
-            operation: definition.options.areDeclared
-                ? .createTableWithOptions
-                : definition.partitioning == nil ? .createTable : .createPartitionedTable,
+            operation: definition.options.declaresConstraints
+                ? .createTableWithConstraints
+                : definition.options.areDeclared
+                    ? .createTableWithOptions
+                    : definition.partitioning == nil ? .createTable : .createPartitionedTable,
             layout: ifNotExists ? CommandFormat.ifNotExistsFlag : 0,
             tableID: UInt64(definition.partitioning?.keyMask ?? 0),
             sequence: UInt64(definition.partitioning?.shardCount ?? 0), rowCount: 0,

@@ -131,6 +131,8 @@ enum CommandOperation: UInt8, Sendable {
     case merge = 27
     case changeColumns = 28
     case addColumns = 29
+    /// All members must have `RaftFeatures.sqlObjects`.
+    case createTableWithConstraints = 36
     // All members must have `RaftFeatures.sqlObjects`.
     case defineObject = 30
     case dropObject = 31
@@ -145,7 +147,9 @@ enum CommandOperation: UInt8, Sendable {
         case .insert: "insert"
         case .delete: "delete"
         case .merge: "merge"
-        case .createTable, .createPartitionedTable, .createTableWithOptions: "create_table"
+        case .createTable, .createPartitionedTable, .createTableWithOptions,
+            .createTableWithConstraints:
+            "create_table"
         case .dropTable: "drop_table"
         case .alterTable: "alter_table"
         case .pin: "pin"

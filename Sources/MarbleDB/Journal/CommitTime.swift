@@ -47,7 +47,7 @@ package struct CommitTime: Sendable, Comparable {
             else { return false }
             switch prefix.operation {
             // Writes that the leader proposes before it has applied one of these get its time.
-            case .setOptions, .createTableWithOptions: return true
+            case .setOptions, .createTableWithOptions, .createTableWithConstraints: return true
             case .transaction: return hasJournals
             case .pin, .unpin, .setLayout, .adoptShards: return false
             default:

@@ -27,6 +27,8 @@ enum SnapshotFormat {
         case journal = 14
         /// Follows the options of a table whose columns have changed without a rewrite.
         case columnHistory = 17
+        /// Follows the options of a table whose schema's constraints and indexes are in effect.
+        case constraints = 20
         /// A schema, view, type or session's lease.
         case object = 18
     }

@@ -225,6 +225,11 @@ struct SnapshotReader {
             try first?.finish()
             first = try next(source)
         }
+        let hasConstraints: Bool = hasOptions && first?.kind == .constraints
+        if hasConstraints {
+            try first?.finish()
+            first = try next(source)
+        }
         let history: SnapshotRecord? = first?.kind == .columnHistory ? first : nil
         if history != nil { first = try next(source) }
         var partitioning: Partitioning?
@@ -263,7 +268,9 @@ struct SnapshotReader {
             name: name, schemaMessage: schemaMessage, primaryKey: primaryKey,
             partitioning: partitioning,
             options: hasOptions
-                ? TableOptions(inMetadataOf: schemaMessage, table: name) : TableOptions())
+                ? TableOptions(
+                    inMetadataOf: schemaMessage, table: name, hasConstraints: hasConstraints)
+                : TableOptions())
         let evolution: ColumnEvolution? = try history.map {
             try ColumnHistoryRecord.decode($0, of: definition)
         }

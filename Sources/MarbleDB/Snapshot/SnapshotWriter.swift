@@ -164,6 +164,9 @@ struct DatabaseCapture: RaftSnapshotCapture {
     ) throws {
         let table = captured.table
         if table.options.areDeclared { try Self.write(.options, ByteBuffer(), to: sink) }
+        if table.options.declaresConstraints {
+            try Self.write(.constraints, ByteBuffer(), to: sink)
+        }
         if let evolution = table.evolution {
             try Self.write(.columnHistory, ColumnHistoryRecord.encode(evolution), to: sink)
         }

@@ -1,26 +1,27 @@
 internal import MarbleFlight
 
-/// Refuses the clauses of column definitions that DuckDB accepts and that a MarbleDB table wouldn't enforce.
+/// Reads what DuckDB doesn't report of column definitions, and refuses the clauses that a MarbleDB table wouldn't enforce.
 struct ColumnClauses {
     let tokens: SQLTokens
 
     /// All are reserved words, so none can be a name without quotes.
     private static let refusals: [String: (name: String, remedy: String)] = [
         "COLLATE": ("COLLATE for a column", "specify the collation where values are compared"),
-        "CHECK": ("CHECK", constraints), "UNIQUE": ("UNIQUE", constraints),
+
         "FOREIGN": ("FOREIGN KEY", constraints),
         "REFERENCES": ("FOREIGN KEY (REFERENCES)", constraints),
         "USING": ("USING for a column", "omit the clause"),
         "AS": ("a GENERATED column", "compute the value in queries"),
     ]
-    private static let constraints = "the supported constraints are NOT NULL and PRIMARY KEY"
+    private static let constraints =
+        "the supported constraints are NOT NULL, PRIMARY KEY, UNIQUE and CHECK"
 
     /// DuckDB's functions that return another value for each row.
     private static let volatileFunctions: Set = Set(
         [
-            "random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "nextval", "currval", "setval",
-            "setseed",
+            "random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "setseed",
         ].map(\.sqlKey))
+    private static let sequenceFunctions: Set = Set(["nextval", "currval", "setval"].map(\.sqlKey))
 
     /// - Parameter depth: the nesting of the definitions; deeper tokens belong to types and expressions.
     func check(_ range: Range<Int>, depth: Int) throws(FlightError) {
@@ -30,6 +31,47 @@ struct ColumnClauses {
             else { continue }
             throw .unsupported(refusal.name, refusal.remedy)
         }
+        if let name = call(of: Self.sequenceFunctions, in: range) {
+            throw .unsupported(
+                "a sequence (\(name)())", "generate the values with uuid(), or in the client")
+        }
+    }
+
+    /// The names of a kind of constraint in the definitions of a `CREATE TABLE`, in order; empty for one without a name.
+    func names(of keyword: String, in range: Range<Int>) -> [String] {
+        range.filter { tokens.tokens[$0].depth == 1 && tokens.isWord($0, keyword) }.map {
+            tokens.isWord($0 - 2, "CONSTRAINT") ? tokens.name($0 - 1) ?? "" : ""
+        }
+    }
+
+    /// The definitions in their parentheses, without the table's name before columns: DuckDB knows the table by another name.
+    func text(_ range: Range<Int>, table: String) -> String {
+        let keys: Set<[UInt8]> = [
+            table.sqlKey, String(table.split(separator: ".").last ?? "").sqlKey,
+        ]
+        let named: [Int] = range.filter { tokens.name($0).map { keys.contains($0.sqlKey) } == true }
+        // A column with the table's name may be a struct.
+        guard
+            !named.contains(where: {
+                tokens.tokens[$0].depth == 1 && !tokens.isWord($0 - 1, "CONSTRAINT")
+            })
+        else {
+            return tokens.text(range)
+        }
+        var pieces: [String] = []
+        var start: Int = range.lowerBound
+        for position in named
+        where tokens.isSymbol(position + 1, ".") && !tokens.isSymbol(position - 1, ".") {
+            pieces.append(tokens.text(start..<position))
+            start = position + 2
+        }
+        return (pieces + [tokens.text(start..<range.upperBound)]).joined(separator: " ")
+    }
+
+    /// The first of some functions that is called.
+    private func call(of functions: Set<[UInt8]>, in range: Range<Int>) -> String? {
+        range.lazy.filter { tokens.isSymbol($0 + 1, "(") }.compactMap { tokens.name($0) }
+            .first { functions.contains($0.sqlKey) }
     }
 
     /// The default of an added column is evaluated once for all existing rows.

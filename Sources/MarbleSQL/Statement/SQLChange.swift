@@ -191,4 +191,7 @@ package struct SQLCreation: Sendable, Equatable {
     package var partitionKey: SQLPartitionKey?
     /// They aren't part of `text` either.
     package var options: [SQLTableOption] = []
+    /// The names of its `CHECK` and `UNIQUE` constraints in order, which DuckDB discards; empty for one without a name.
+    package var checkNames: [String] = []
+    package var uniqueNames: [String] = []
 }

@@ -311,11 +311,15 @@ struct StatementReader {
                 "specify column definitions or AS and a query, and optionally PARTITIONED BY (…)")
         }
         if query != nil { try clauses.checkCreation(partitionKey, query: rest) }
-        let definition = [columns, rest].filter { !$0.isEmpty }.map(tokens.text)
+        let columnClauses = ColumnClauses(tokens: tokens)
+        let definition: [String] = [columnClauses.text(columns, table: table), tokens.text(rest)]
+            .filter { !$0.isEmpty }
         return SQLCreation(
             table: table, ifNotExists: ifNotExists, isReplacing: isReplacing,
             text: "CREATE TEMP TABLE \(SQLChange.target) \(definition.joined(separator: " "))",
-            reads: query, partitionKey: partitionKey, options: options)
+            reads: query, partitionKey: partitionKey, options: options,
+            checkNames: columnClauses.names(of: "CHECK", in: columns),
+            uniqueNames: columnClauses.names(of: "UNIQUE", in: columns))
     }
 
     /// The query of `CREATE TABLE … AS`, without `WITH [NO] DATA`.

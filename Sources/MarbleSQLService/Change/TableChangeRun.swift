@@ -114,7 +114,8 @@ struct TableChangeRun: Sendable {
             from: try await find("SELECT * FROM \(SQLChange.target)").schema)
         let definition = try SQLTableDefinition(try await find(SQLTableDefinition.query))
         let primaryKey = definition.primaryKey(in: columns)
-        let schema = try creation.schema(definition.schema(columns), primaryKey: primaryKey)
+        let schema = try creation.schema(
+            definition.schema(columns, of: creation), primaryKey: primaryKey)
         func change(_ name: String) -> CatalogChange {
             .create(table: name, schema: schema, primaryKey: primaryKey)
         }

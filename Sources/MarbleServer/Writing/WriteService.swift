@@ -88,7 +88,9 @@ final class WriteService: Sendable {
 
     /// Throws if a schema asks for options or partitions while the leader may be of a release that would ignore that.
     func checkForwardedCreation(schema: ByteBuffer) throws(FlightError) {
-        if !database.membersHave(.streamTables), TableCreation.asksForOptions(schema) {
+        if !database.membersHave(.streamTables) && TableCreation.asksForOptions(schema)
+            || !database.membersHave(.sqlObjects) && TableCreation.asksForConstraints(schema)
+        {
             throw FlightError(
                 .failedPrecondition,
                 "a table with options needs all nodes to run this version; upgrade the others",

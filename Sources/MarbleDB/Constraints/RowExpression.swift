@@ -1,0 +1,222 @@
+import MarbleArrow
+
+/// The tokens of a SQL expression that a table stores: a `CHECK` or a `DEFAULT`.
+///
+/// It accepts only text that stays one expression when it is put in parentheses, and that reads no table. Replicas read it when
+/// they apply a command, so a text that is accepted must keep its tokens in later releases.
+package struct RowExpression: Sendable {
+    /// Why a text isn't such an expression, as the predicate of a sentence.
+    package struct Flaw: Error {
+        package var text: String
+    }
+
+    enum Token: Sendable, Equatable {
+        /// A keyword or a name without quotes, with its ASCII letters in lowercase.
+        case word(String)
+        case quotedName(String)
+        case string(String)
+        case number(String)
+        case symbol(Character)
+    }
+
+    private let bytes: [UInt8]
+    private(set) var tokens: [Token] = []
+    private var ranges: [Range<Int>] = []
+
+    /// Words that an operand can follow. None is a column's name without quotes.
+    private static let operators: Set<String> = [
+        "and", "or", "not", "in", "between", "case", "when", "then", "else", "like", "ilike",
+        "glob", "to", "escape", "from", "for", "zone", "placing", "both", "leading", "trailing",
+        "is", "as", "distinct", "interval", "collate",
+    ]
+    /// Words that no operand follows, although they aren't one.
+    private static let beforeKeyword: Set<String> = ["is", "as", "collate"]
+    private static let constants: Set<String> = ["null", "true", "false"]
+    private static let queryWords: Set<String> = [
+        "select", "table", "pivot", "unpivot", "pivot_wider", "pivot_longer", "describe", "show",
+        "summarize",
+    ]
+
+    package init(_ text: String) throws(Flaw) {
+        bytes = Array(text.utf8)
+        var position: Int = 0
+        while position < bytes.count {
+            let start: Int = position
+            guard let token = try readToken(at: &position) else { continue }
+            tokens.append(token)
+            ranges.append(start..<position)
+        }
+        try checkShape()
+    }
+
+    /// Whether a word occurs without quotes.
+    func has(_ word: String) -> Bool { tokens.contains(.word(word)) }
+
+    /// The columns that it refers to, in the order of their first use.
+    func columns(among names: [String]) -> [String] {
+        var found: [String] = []
+        for position in tokens.indices {
+            guard let name = column(at: position, among: names), !found.contains(name) else {
+                continue
+            }
+            found.append(name)
+        }
+        return found
+    }
+
+    /// The column that a token refers to; nil for any other token.
+    func column(at position: Int, among names: [String]) -> String? {
+        guard let name = operandName(at: position) else { return nil }
+        let key: [UInt8] = Self.folded(name.utf8)
+        return names.first { $0.exact == name.exact } ?? names.first { Self.folded($0.utf8) == key }
+    }
+
+    /// The text with other names for columns.
+    ///
+    /// - Parameter names: each column that it refers to, with its new name.
+    func renaming(_ names: [(old: String, new: String)]) -> String {
+        let old: [String] = names.map(\.old)
+        var text: [UInt8] = []
+        var start: Int = 0
+        for position in tokens.indices {
+            guard let column = column(at: position, among: old),
+                let new = names.first(where: { $0.old == column })?.new, new.exact != column.exact
+            else { continue }
+            text += bytes[start..<ranges[position].lowerBound]
+            text += Self.quoted(new).utf8
+            start = ranges[position].upperBound
+        }
+        return String(decoding: text + bytes[start...], as: UTF8.self)
+    }
+
+    /// A name in double quotes.
+    static func quoted(_ name: String) -> String {
+        let quote = UInt8(ascii: "\"")
+        let content: [UInt8] = name.utf8.flatMap { $0 == quote ? [$0, $0] : [$0] }
+        return String(decoding: [quote] + content + [quote], as: UTF8.self)
+    }
+
+    /// A name as SQL compares it: only ASCII letters have a case.
+    static func folded(_ name: some Sequence<UInt8>) -> [UInt8] {
+        name.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
+    }
+
+    /// Nil beyond either end.
+    func token(_ position: Int) -> Token? {
+        tokens.indices.contains(position) ? tokens[position] : nil
+    }
+
+    /// A name that stands where a column can, unlike a function, a type, a field, an argument's name or a unit of time.
+    private func operandName(at position: Int) -> String? {
+        let name: String
+        switch token(position) {
+        case .quotedName(let quoted)?: name = quoted
+        case .word(let word)?
+        where !Self.operators.contains(word) && !Self.constants.contains(word):
+            name = word
+        default: return nil
+        }
+        switch token(position - 1) {
+        case nil: break
+        case .symbol("(")?: if token(position - 2) == .word("extract") { return nil }
+        case .symbol(":")?: if token(position - 2) == .symbol(":") { return nil }
+        case .symbol(let symbol)?: if ".)]}".contains(symbol) { return nil }
+        case .word(let word)?:
+            if !Self.operators.contains(word) || Self.beforeKeyword.contains(word) { return nil }
+        default: return nil
+        }
+        switch (token(position + 1), token(position + 2)) {
+        case (.symbol("(")?, _), (.string?, _), (.symbol(":")?, .symbol("=")?),
+            (.symbol("=")?, .symbol(">")?):
+            return nil
+        default: return name
+        }
+    }
+
+    // MARK: Reading
+
+    /// Nil for white space.
+    private func readToken(at position: inout Int) throws(Flaw) -> Token? {
+        let (start, byte): (Int, UInt8) = (position, bytes[position])
+        position += 1
+        let next: UInt8? = position < bytes.count ? bytes[position] : nil
+        switch (Unicode.Scalar(byte), next.map { Unicode.Scalar($0) }) {
+        case (" ", _), ("\t"..."\r", _): return nil
+        case ("-", "-"), ("/", "*"): throw Flaw(text: "can't contain a comment")
+        case (";", _): throw Flaw(text: "can't contain a semicolon")
+        case ("?", _), ("$", _), ("#", _):
+            throw Flaw(text: "can't contain parameters, column numbers or dollar-quoted strings")
+        case ("\"", _): return .quotedName(try text(quotedBy: byte, at: &position))
+        case ("'", _):
+            let content: String = try text(quotedBy: byte, at: &position)
+            guard
+                start == 0 || bytes[start - 1] | 0x20 != UInt8(ascii: "e")
+                    || !content.utf8.contains(UInt8(ascii: "\\"))
+            else { throw Flaw(text: "can't contain a string with backslash escapes") }
+            return .string(content)
+        case ("0"..."9", _):
+            while position < bytes.count,
+                Self.isWordByte(bytes[position]) || bytes[position] == UInt8(ascii: ".")
+            {
+                position += 1
+            }
+            return .number(String(decoding: bytes[start..<position], as: UTF8.self))
+        case _ where Self.isWordByte(byte):
+            while position < bytes.count, Self.isWordByte(bytes[position]) { position += 1 }
+            return .word(String(decoding: Self.folded(bytes[start..<position]), as: UTF8.self))
+        default: return .symbol(Character(Unicode.Scalar(byte)))
+        }
+    }
+
+    private func text(quotedBy quote: UInt8, at position: inout Int) throws(Flaw) -> String {
+        var content: [UInt8] = []
+        while position < bytes.count {
+            let byte: UInt8 = bytes[position]
+            position += 1
+            if byte == quote {
+                guard position < bytes.count, bytes[position] == quote else {
+                    return String(decoding: content, as: UTF8.self)
+                }
+                position += 1
+            }
+            content.append(byte)
+        }
+        throw Flaw(text: "has an unterminated quote")
+    }
+
+    private static func isWordByte(_ byte: UInt8) -> Bool {
+        byte >= 0x80 || byte == UInt8(ascii: "_")
+            || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
+            || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
+    }
+
+    private func checkShape() throws(Flaw) {
+        guard !tokens.isEmpty else { throw Flaw(text: "is empty") }
+        guard !bytes.contains(0) else { throw Flaw(text: "can't contain a null character") }
+        let unbalanced = Flaw(text: "has unbalanced parentheses")
+        var closers: [Character] = []
+        for (position, current) in tokens.enumerated() {
+            switch current {
+            case .symbol("("): closers.append(")")
+            case .symbol("["): closers.append("]")
+            case .symbol("{"): closers.append("}")
+            case .symbol(let symbol) where ")]}".contains(symbol):
+                guard closers.popLast() == symbol else { throw unbalanced }
+            case .symbol(",") where closers.isEmpty: throw Flaw(text: "must be one expression")
+            case .word(let word) where beginsQuery(word, at: position):
+                throw Flaw(text: "can't contain a subquery")
+            case .word("columns") where token(position + 1) == .symbol("("):
+                throw Flaw(text: "can't contain COLUMNS(…)")
+            default: break
+            }
+        }
+        guard closers.isEmpty else { throw unbalanced }
+    }
+
+    private func beginsQuery(_ word: String, at position: Int) -> Bool {
+        guard token(position - 1) ?? .symbol("(") == .symbol("(") else { return false }
+        return Self.queryWords.contains(word) || word == "with" || word == "desc"
+            || word == "from" && token(position - 2) != .word("trim")
+            || word == "values" && token(position + 1) == .symbol("(")
+    }
+}
