@@ -288,7 +288,9 @@ struct MergeScanSteps {
 
     /// The least prefix that rows can have which aren't loaded, of the sequences that have items and those that wait.
     private func fence(before bound: UInt64?) -> UInt64? {
-        (open.map(leastUnloadedPrefix) + [bound]).compactMap { $0 }.min()
+        // A single sequence is in order. Holding back its last items would keep its next chunk from going out whole.
+        guard open.count > 1 else { return bound }
+        return (open.map(leastUnloadedPrefix) + [bound]).compactMap { $0 }.min()
     }
 
     /// Of each open sequence the items whose prefixes are less than some; all for nil.
