@@ -19,14 +19,12 @@ struct ChunkKeys: Sendable {
 
     /// The keys of a batch's rows. Traps on a null: whoever lets a batch in has checked that.
     init(of batch: ArrowRecordBatch, columns positions: [Int]) {
-        if positions.count == 1, let keys = batch.columns[positions[0]].fixedWidthKeys,
-            batch.rowCount > 0
-        {
+        let columns = positions.map { batch.columns[$0] }
+        if batch.rowCount > 0, let keys = Self.fixedWidthKeys(of: columns) {
             self.init(bytes: keys.bytes, width: keys.width, ends: [], count: batch.rowCount)
             return
         }
         var builder = ChunkKeysBuilder()
-        let columns = positions.map { batch.columns[$0] }
         builder.reserve(rowCount: batch.rowCount)
         if columns.count == 1 {
             let column = columns[0]
@@ -41,6 +39,38 @@ struct ChunkKeys: Sendable {
             }
         }
         self = builder.finish()
+    }
+
+    /// Encodes keys a column at a time; nil unless all columns have a fixed width.
+    private static func fixedWidthKeys(of columns: [ArrowArray]) -> (bytes: [UInt8], width: Int)? {
+        guard columns.count > 1 else { return columns.first?.fixedWidthKeys }
+        guard columns.allSatisfy({ $0.type.byteWidth != nil }) else { return nil }
+        let parts: [(bytes: [UInt8], width: Int)] = columns.compactMap(\.fixedWidthKeys)
+        let (rowCount, width): (Int, Int) = (columns[0].length, parts.reduce(0) { $0 + $1.width })
+        guard parts.count == columns.count, width > 0 else { return nil }
+        let bytes = [UInt8](unsafeUninitializedCapacity: rowCount * width) { buffer, count in
+            guard var target = UnsafeMutableRawPointer(buffer.baseAddress) else { return }
+            for part in parts {
+                part.bytes.withUnsafeBytes { bytes in
+                    guard let source = bytes.baseAddress else { return }
+                    @inline(__always) func copy(_ byteCount: Int) {
+                        for row in 0..<rowCount {
+                            (target + row &* width).copyMemory(
+                                from: source + row &* byteCount, byteCount: byteCount)
+                        }
+                    }
+                    // A constant size makes each copy one instruction.
+                    switch part.width {
+                    case 4: copy(4)
+                    case 8: copy(8)
+                    default: copy(part.width)
+                    }
+                }
+                target += part.width
+            }
+            count = rowCount * width
+        }
+        return (bytes, width)
     }
 
     /// Keys that are given as their bytes.
