@@ -2,11 +2,11 @@ internal import MarbleDB
 internal import MarbleSQL
 
 extension SQLCatalog {
-    /// Describes everything in a state.
-    init(_ state: DatabaseState, of database: Database) throws {
+    /// Describes everything in a state that a caller may read.
+    init(_ state: DatabaseState, of database: Database, for access: TableAccess) throws {
         self.init()
         let rows = SnapshotRows(state, of: database)
-        tables = try state.outlines.map {
+        tables = try access.readableTables(of: state).map {
             Table($0, rowCount: try rows.knownRowCount(of: $0.askedName).count)
         }
     }

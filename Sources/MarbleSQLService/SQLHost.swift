@@ -8,6 +8,8 @@ internal import NIOCore
 package protocol SQLHost: Sendable {
     /// This node's replica.
     var database: Database { get }
+    /// What the caller that is being served may do.
+    var access: TableAccess { get set }
     /// The release, as drivers show it.
     var version: String { get }
     /// How many bytes of rows one statement may change.

@@ -43,6 +43,21 @@ package struct SQLService: Sendable {
         self.resources = resources
     }
 
+    /// The service with the permissions of a call's client.
+    func serving(_ context: FlightCallContext) -> SQLService {
+        var host: any SQLHost = self.host
+        host.access = TableAccess(context.identity, database)
+        host.access.isForSQL = true
+        return SQLService(host: host, resources: resources)
+    }
+
+    /// Runs a check of the caller's permissions against the current catalog.
+    func authorize(_ check: (StatementAccess) throws -> Void) async throws {
+        try await host.access.check({ try check(StatementAccess(host)) }) {
+            try await host.linearize()
+        }
+    }
+
     private var database: Database { host.database }
     private var transactions: SQLTransactions { resources.transactions }
 
@@ -58,24 +73,30 @@ package struct SQLService: Sendable {
     /// What a statement does with the tables that this node knows. Throws `notFound` if it changes rows of another one.
     private func parse(_ sql: String) throws(FlightError) -> ParsedStatement {
         let version = database.catalogVersion
-        if let known = resources.statements.find(sql, catalogVersion: version) { return known }
+        if let known = resources.statements.find(sql, for: host.access, catalogVersion: version) {
+            return known
+        }
         let statement = ParsedStatement(sql, change: try change(sql, isDescribed: false))
-        resources.statements.remember(statement, of: sql, catalogVersion: version)
+        resources.statements.remember(statement, of: sql, for: host.access, catalogVersion: version)
         return statement
     }
 
     /// What a statement does. This node may not have applied the newest change of its table yet, so a refusal is checked again.
     func statement(_ sql: String) async throws -> ParsedStatement {
         do throws(FlightError) { return try parse(sql) } catch {
-            guard error.code == .notFound || error.code == .failedPrecondition else { throw error }
+            guard [.notFound, .failedPrecondition, .permissionDenied].contains(error.code) else {
+                throw error
+            }
             try await host.linearize()
             return try parse(sql)
         }
     }
 
-    /// The table that a statement means by a name.
+    /// The table that a statement means by a name. Throws `permissionDenied` if the caller may not read it.
     func table(_ name: String) throws(FlightError) -> DatabaseState.TableOutline {
-        try withStatus { () throws(DatabaseError) in try database.outline(of: name) }
+        try StatementAccess(host).table(name) { () throws(DatabaseError) in
+            try database.outline(of: name)
+        }
     }
 
     /// The refusal of a name that SQL can't tell from an existing table's.
@@ -129,7 +150,7 @@ package struct SQLService: Sendable {
     func write(
         _ change: SQLChange, _ ticket: SQLTicket, _ context: FlightCallContext
     ) async throws -> SQLChangeResult {
-        try context.require(change.requiredRole, for: "this statement")
+        try await authorize { try $0.check(change) }
         try transactions.checkUser(of: ticket.transaction, context)
         let transaction = try ticket.transaction.map { try transactions.find($0) }
         try transaction?.checkWritable()
@@ -230,15 +251,20 @@ package struct SQLService: Sendable {
         try await read(statement, ticket, context) { try await writer.write($0, isFollowed: $1) }
     }
 
-    /// A table as a query sees it; nil if there is none, which DuckDB then reports.
+    /// A table as a query sees it; nil if there is none that the caller may read, which DuckDB then reports.
     private func captured(
         _ name: String, in scope: StatementScope?
     ) async throws -> (table: DatabaseState.TableOutline, state: DatabaseState)? {
+        let access = StatementAccess(host)
+        guard access.allows(.reader, table: name) else { return nil }
         let state =
             if let scope { try await scope.snapshot(of: [name]) } else {
                 try await host.state(of: [name]).byOwnNames
             }
-        return (try? state.outline(of: name)).map { ($0, state) }
+        let table = try? access.table(name) { () throws(DatabaseError) in
+            try state.outline(of: name)
+        }
+        return table.map { ($0, state) }
     }
 
     /// The result of a query for one row by its key; nil for any other query.
@@ -461,7 +487,7 @@ package struct SQLService: Sendable {
     func describe(_ statement: ParsedStatement, _ ticket: SQLTicket) async throws -> Description {
         let transaction = try ticket.transaction.map { try transactions.find($0) }
         func known(_ version: Int) -> Description? {
-            resources.descriptions.find(ticket.sql, catalogVersion: version)
+            resources.descriptions.find(ticket.sql, for: host.access, catalogVersion: version)
         }
         // Only the columns of a result must be current; the types of parameters are hints.
         let hasResult = statement.change == .query || statement.change.returning != nil
@@ -478,7 +504,8 @@ package struct SQLService: Sendable {
         let found = try await describe(ticket, in: nil)
         // Without columns, a result depends on the parameters' values.
         if !hasResult || ticket.parameters == nil && !found.schema.fields.isEmpty {
-            resources.descriptions.remember(found, of: ticket.sql, catalogVersion: version)
+            resources.descriptions.remember(
+                found, of: ticket.sql, for: host.access, catalogVersion: version)
         }
         return found
     }
@@ -578,7 +605,7 @@ package struct SQLService: Sendable {
         -> Int64
     {
         guard let commit = try await transaction.takeCommit() else { return 0 }
-        try context.require(.writer, for: "writing rows")
+        try StatementAccess(host).check(commit)
         return try await host.commit(commit, reservation: nil, context)
     }
 }

@@ -21,6 +21,8 @@ package final class SQLTables: FlightService {
         var lastID: UInt64 = 0
         /// The sources of the statements that are in the SQL process, by their tokens.
         var sources: [String: (source: StatementSource, host: any SQLHost)] = [:]
+        /// The refusals of names that statements have asked for, by their tokens.
+        var denials: [String: FlightError] = [:]
     }
 
     private let database: Database
@@ -32,11 +34,15 @@ package final class SQLTables: FlightService {
     func exposing<Result>(
         _ source: StatementSource, of host: any SQLHost,
         _ body: (_ token: String) async throws -> Result
-    ) async rethrows -> Result {
+    ) async throws -> Result {
         let token = "\(UInt64.random(in: .min ... .max))"
         state.withLockedValue { $0.sources[token] = (source, host) }
-        defer { state.withLockedValue { $0.sources[token] = nil } }
-        return try await body(token)
+        defer { state.withLockedValue { ($0.sources[token], $0.denials[token]) = (nil, nil) } }
+        do { return try await body(token) } catch let error as FlightError
+            where error.reason == .tableNotFound
+        {
+            throw state.withLockedValue { $0.denials[token] } ?? error
+        }
     }
 
     /// Lets go of all states: the process that asked for them has ended.
@@ -68,10 +74,28 @@ package final class SQLTables: FlightService {
         }
     }
 
+    /// The names that the caller may read.
+    ///
+    /// Another name isn't refused here, because it may be that of a common table expression or of DuckDB's catalog. DuckDB doesn't
+    /// get its table, and the refusal replaces DuckDB's error if it misses one.
+    private func readable(_ names: [String]?, of token: String, _ host: any SQLHost) -> [String]? {
+        guard !host.access.isUnrestricted else { return names }
+        let access = StatementAccess(host)
+        let denied: [String]? = names?.filter { !access.allows(.reader, table: $0) }
+        if denied?.isEmpty != true {
+            let denial: FlightError = access.denial(ofReading: denied ?? [])
+            state.withLockedValue { if $0.sources[token] != nil { $0.denials[token] = denial } }
+        }
+        let withheld = Set((denied ?? []).map(\.exact))
+        return names?.filter { !withheld.contains($0.exact) }
+    }
+
     private func open(_ request: SQLStateRequest) async throws -> SQLState {
         guard let token = request.transaction,
             let (source, host) = state.withLockedValue({ $0.sources[token] })
         else { throw Self.ended }
+        var request: SQLStateRequest = request
+        request.tables = readable(request.tables, of: token, host)
         // The catalog and the rows are of one moment.
         let names: [String]? = request.wantsCatalog ? nil : request.tables
         let captured: DatabaseState
@@ -83,6 +107,7 @@ package final class SQLTables: FlightService {
             scope = own
             captured = try await own.snapshot(of: names).only(names)
         case .endpoint(let scan):
+            try host.access.require(.reader, table: scan.table, for: "this statement")
             let table = SQLState.Table(
                 name: request.tables?.first { $0.lowercased() == scan.table.lowercased() }
                     ?? scan.table,
@@ -96,9 +121,9 @@ package final class SQLTables: FlightService {
         let snapshot: DatabaseState =
             request.wantsCatalog ? try captured.only(request.tables) : captured
         let catalog: SQLCatalog? =
-            request.wantsCatalog ? try SQLCatalog(captured, of: database) : nil
+            request.wantsCatalog ? try SQLCatalog(captured, of: database, for: host.access) : nil
         let rows = SnapshotRows(snapshot, of: database)
-        let tables = try snapshot.outlines.map { table in
+        let tables = try host.access.readableTables(of: snapshot).map { table in
             let (rowCount, isExact) = try rows.knownRowCount(of: table.askedName)
             var opened = SQLState.Table(
                 name: table.askedName,

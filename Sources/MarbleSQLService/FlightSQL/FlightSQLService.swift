@@ -13,6 +13,11 @@ package struct FlightSQLService: Sendable {
 
     package init(sql: SQLService) { self.sql = sql }
 
+    /// The service with the permissions of a call's client. Without them, it reaches no table.
+    package func serving(_ context: FlightCallContext) -> FlightSQLService {
+        FlightSQLService(sql: sql.serving(context))
+    }
+
     private var prepared: PreparedStatements { sql.resources.prepared }
     private var sessions: SQLSessions { sql.resources.sessions }
 
@@ -123,7 +128,8 @@ package struct FlightSQLService: Sendable {
                 // Drivers list the catalogs when they connect, which works without a leader.
                 if metadata != .catalogs { try await sql.host.linearize() }
                 let database: Database = sql.host.database
-                catalog = try SQLCatalog(database.state(of: nil), of: database)
+                catalog = try SQLCatalog(
+                    database.state(of: nil), of: database, for: sql.host.access)
             }
             let batch = try metadata.answer(catalog, version: sql.host.version)
             try await writer.write(contentsOf: [

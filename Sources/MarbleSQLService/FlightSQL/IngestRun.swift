@@ -13,7 +13,9 @@ struct IngestRun: Sendable {
 
     /// - Returns: how many rows were written.
     func perform(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64 {
-        try context.require(.writer, for: "writing rows")
+        try await sql.authorize {
+            try $0.require(.writer, table: ingest.table, for: "writing rows")
+        }
         guard !ingest.isTemporary else {
             throw FlightError(.unimplemented, "temporary tables aren't supported")
         }
@@ -36,7 +38,7 @@ struct IngestRun: Sendable {
                 .notFound, "there is no table \"\(ingest.table)\" to append to",
                 reason: .tableNotFound)
         case (true, .replace, _):
-            try context.require(.admin, for: "replacing a table")
+            try sql.host.access.require(.admin, table: ingest.table, for: "replacing a table")
             try await sql.commitImplicitly(transaction, context)
             let publication = TablePublication(
                 host: sql.host, name: ingest.table, isReplacing: true, context: context)

@@ -50,7 +50,7 @@ final class SQLTransactions: Sendable {
     ) throws(FlightError) -> String {
         let now = ContinuousClock.now
         let name = RandomID.make()
-        let isOfReader = identity?.role == .reader
+        let isOfReader = identity?.highestRole == .reader
         let (ended, isBegun) = entries.withLockedValue { entries in
             let count = entries.values.count { $0.isOfReader == isOfReader }
             let limit = count < Self.countMax ? Self.idleTimeMax : Self.idleTimeMin

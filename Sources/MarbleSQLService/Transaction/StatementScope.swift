@@ -51,7 +51,7 @@ final class StatementScope: Sendable {
     func table(_ name: String) throws -> DatabaseState.TableOutline {
         try state.withLockedValue { state in
             let snapshot = state.transaction?.state
-            let table = try withStatus { () throws(DatabaseError) in
+            let table = try StatementAccess(host).table(name) { () throws(DatabaseError) in
                 if let snapshot {
                     try snapshot.outline(of: name)
                 } else {

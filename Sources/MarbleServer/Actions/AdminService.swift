@@ -2,11 +2,13 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQLService
 internal import NIOCore
 
 /// Runs a node's actions, here or on the leader, and records them in the audit log.
 final class AdminService: Sendable {
     private let router: LeaderRouter
+    private let writes: WriteService
     private let callLog: CallLog
     private let backups: BackupMonitor
     private let tables: TableActions
@@ -22,10 +24,12 @@ final class AdminService: Sendable {
         callLog: CallLog
     ) {
         router = writes.router
+        self.writes = writes
         self.callLog = callLog
         self.backups = backups
         tables = TableActions(database: writes.database, barrier: writes.barrier, writes: writes)
-        pins = PinActions(database: writes.database, writes: writes)
+        pins = PinActions(
+            database: writes.database, writes: writes, owners: PinOwners(writes.database))
         members = MemberActions(router: router)
         balance = BalanceActions(router: router, observations: diagnostics.observations)
         shardMap = ShardMapAction(
@@ -39,10 +43,10 @@ final class AdminService: Sendable {
         _ action: FlightAction, _ context: FlightCallContext
     ) async throws -> [FlightResult] {
         let kind = try ServerAction(type: action.type)
-        try context.require(kind.requiredRole, for: "the action \(kind.rawValue)")
+        try await writes.access(of: context.identity).check(kind, action.body)
         guard kind.needsLeader || router.isWitness && kind.needsTables else {
             return try await callLog.auditing(kind, action.body, context) {
-                [try await perform(kind, action.body)]
+                [try await perform(kind, action.body, context)]
             }
         }
         return try await performOnLeader(kind, action, context)
@@ -52,6 +56,8 @@ final class AdminService: Sendable {
     func performOnLeader(
         _ kind: ServerAction, _ action: FlightAction, _ context: FlightCallContext
     ) async throws -> [FlightResult] {
+        let access = TableAccess(context.identity, writes.database)
+        let action: FlightAction = try pins.owners.attributing(action, kind, to: access)
         let isForwarded = context.metadata.first(Forwarding.header) != nil
         // The node that the client has asked knows who it is, and has it in its log.
         if isForwarded, context.identity?.role ?? .peer == .peer {
@@ -78,7 +84,7 @@ final class AdminService: Sendable {
             switch place {
             case .here:
                 do {
-                    return [try await perform(kind, action.body)]
+                    return [try await perform(kind, action.body, context)]
                 } catch let error as RaftError where error.isLeaderChange {
                     // Nothing happened: whoever leads now can be asked.
                 }
@@ -95,11 +101,14 @@ final class AdminService: Sendable {
         }
     }
 
-    private func perform(_ kind: ServerAction, _ body: ByteBuffer) async throws -> FlightResult {
+    private func perform(_ kind: ServerAction, _ body: ByteBuffer, _ context: FlightCallContext)
+        async throws -> FlightResult
+    {
+        let access = TableAccess(context.identity, writes.database)
         let reader = try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")
         let text: ByteBuffer =
             switch kind {
-            case .tables: try await tables.listTables(reader)
+            case .tables: try await tables.listTables(reader, for: access)
             case .createTable: try await tables.createTable(reader)
             case .dropTable: try await tables.dropTable(reader)
             case .truncateTable: try await tables.truncateTable(reader)
@@ -107,7 +116,7 @@ final class AdminService: Sendable {
             case .writeTables: try await tables.writeTables(reader)
             case .status: try await diagnostics.status(reader)
             case .health: try await diagnostics.health(reader)
-            case .metrics: try await diagnostics.metrics(reader)
+            case .metrics: try await diagnostics.metrics(reader, for: access)
             case .setLogLevel: try diagnostics.setLogLevel(reader)
             case .settings: try settings.settings(reader)
             case .changeSetting: try settings.changeSetting(reader)
@@ -134,7 +143,7 @@ final class AdminService: Sendable {
                     byteCountMax: settings.live.read { $0.archiveLogByteCountMax }
                 )
             case .compact: try await tables.compact(reader)
-            case .session: try await tables.session(reader)
+            case .session: try await tables.session(reader, of: access)
             case .cancelStatement: try diagnostics.cancelStatement(reader)
             }
         return FlightResult(body: text)

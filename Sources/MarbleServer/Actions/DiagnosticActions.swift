@@ -7,6 +7,7 @@ internal import MarbleJSON
 internal import MarbleMetrics
 internal import MarbleRaft
 internal import MarbleSQL
+internal import MarbleSQLService
 internal import NIOCore
 
 /// The actions that inspect the node that receives them, and its statements.
@@ -101,10 +102,10 @@ struct DiagnosticActions: Sendable {
     }
 
     /// `metrics`: `{"counters": {name: count}, "metrics": [{"name", "kind", "labels", "value"}]}`.
-    func metrics(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+    func metrics(_ reader: JSONObjectReader, for access: TableAccess) async throws -> ByteBuffer {
         try reader.finish()
         let counters = try router.raft().metrics.counters
-        let families = await observations.metricFamilies()
+        let families = await observations.metricFamilies(for: access)
         return JSONWriter.object { writer in
             writer.key("counters")
             writer.object { writer in

@@ -7,6 +7,7 @@ internal import NIOCore
 struct PinActions: Sendable {
     let database: Database
     let writes: WriteService
+    let owners: PinOwners
 
     /// How long a state is kept if nobody says it, and for flights with several endpoints.
     static let pinSecondsDefault: Int64 = 300
@@ -20,11 +21,13 @@ struct PinActions: Sendable {
         let seconds = try reader.count("seconds") ?? Self.pinSecondsDefault
         let extended = try reader.count("index").map(UInt64.init)
         let isFlight = try reader.bool("flight") ?? false
+        let owner: String? = try reader.string(PinOwners.key)
         try reader.finish()
         let command = try database.commands.pinCommand(
             for: .seconds(min(seconds, Int64(UInt32.max))), extending: extended,
             purpose: isFlight ? .flight : purpose)
         let result = try await writes.commit(command)
+        if let owner, extended == nil { owners.add(result.index, of: owner) }
         let end = Date(timeIntervalSinceNow: TimeInterval(seconds))
         return JSONWriter.object { writer in
             writer.member("index", extended ?? result.index)
@@ -39,8 +42,10 @@ struct PinActions: Sendable {
         var reader = reader
         let given = try reader.count("index").map(UInt64.init)
         let read = try reader.string("read").map { try ScanRequest(json: ByteBuffer(string: $0)) }
+        let owner: String? = try reader.string(PinOwners.key)
         try reader.finish()
         guard let index = given else { throw reader.missing("index") }
+        if let owner { try owners.check(index, belongsTo: owner) }
         if let read {
             if database.pins.noteRead(read, ofFlightAt: index) { releaseAfterGracePeriod(index) }
         } else {

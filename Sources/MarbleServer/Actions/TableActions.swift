@@ -5,6 +5,7 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQLService
 internal import NIOCore
 
 /// The actions that list, define and write tables.
@@ -14,11 +15,12 @@ struct TableActions: Sendable {
     let writes: WriteService
 
     /// `tables`: `{}` → `{"tables": [{"name", "rows", "bytes", "primary_key", "partition_by", "options", "columns": [{"name", "type", "nullable"}]}]}`.
-    func listTables(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+    func listTables(_ reader: JSONObjectReader, for access: TableAccess) async throws -> ByteBuffer
+    {
         try reader.finish()
         try await barrier.linearize()
         let tables = await ClusterReads(database: database, router: writes.router, barrier: barrier)
-            .counts(of: database.tables)
+            .counts(of: access.readableTables)
         return JSONWriter.object { writer in
             writer.key("tables")
             writer.array(tables) { writer, counted in
@@ -251,13 +253,14 @@ struct TableActions: Sendable {
 
     /// `session`: `{"session"}` → `{"session", "last_sequence", "index"}`, both null for a session that has written
     /// nothing.
-    func session(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+    func session(_ reader: JSONObjectReader, of access: TableAccess) async throws -> ByteBuffer {
         var reader = reader
         let givenName = try reader.string("session")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("session") }
         try await barrier.linearize()
-        let last = database.lastWrite(ofSession: name)
+        let stored: String = try BatchAccess(access)?.storedName(ofSession: name) ?? name
+        let last = database.lastWrite(ofSession: stored)
         return JSONWriter.object { writer in
             writer.member("session", name)
             writer.key("last_sequence")

@@ -4,6 +4,7 @@ internal import MarbleEnvironment
 internal import MarbleMetrics
 internal import MarbleRaft
 internal import MarbleSQL
+internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOPosix
 
@@ -22,7 +23,9 @@ struct NodeObservations: Sendable {
     private static let observedTableCountMax = 100
 
     /// All metrics of the node, including those that are only measured when somebody asks for them.
-    func metricFamilies() async -> [MetricFamily] {
+    ///
+    /// - Parameter access: selects the tables that have series; nil for all.
+    func metricFamilies(for access: TableAccess? = nil) async -> [MetricFamily] {
         let directory = router.configuration.dataDirectory
         let ofSystem = try? await NIOThreadPool.singleton.runIfActive { [backups] in
             Self.observeSystem(dataDirectory: directory) + backups.observations()
@@ -30,7 +33,8 @@ struct NodeObservations: Sendable {
         let shards = try? await shardReport()
         let paths = (try? router.raft())?.transport.paths.flatMap(\.observations) ?? []
         return metrics.families(
-            adding: (ofSystem ?? []) + observeTables() + observeStorage() + paths
+            adding: (ofSystem ?? []) + observeTables(access?.readableTables ?? database.tables)
+                + observeStorage() + paths
                 + (await observeGroup()) + (shards?.observations ?? []))
     }
 
@@ -59,8 +63,7 @@ struct NodeObservations: Sendable {
         return observations
     }
 
-    private func observeTables() -> [MetricObservation] {
-        let tables = database.tables
+    private func observeTables(_ tables: [TableDescription]) -> [MetricObservation] {
         let largest = tables.sorted { ($1.byteCount, $0.name) < ($0.byteCount, $1.name) }
             .prefix(Self.observedTableCountMax)
         return [MetricObservation("tables", Double(tables.count))]

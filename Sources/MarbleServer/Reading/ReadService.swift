@@ -35,6 +35,10 @@ final class ReadService: Sendable {
         history = HistoryService(database: database, router: router, barrier: barrier)
     }
 
+    private func access(_ context: FlightCallContext) -> CallAccess {
+        CallAccess(context.identity, database: database, router: router, barrier: barrier)
+    }
+
     // MARK: Rows
 
     func read(
@@ -42,6 +46,7 @@ final class ReadService: Sendable {
     ) async throws {
         if try await history.answer(ticket, to: writer, context) { return }
         let request = try FlightRequest(json: ticket.bytes, subject: "the ticket")
+        try await access(context).check(request)
         if router.isWitness, try await witness.isAnsweredElsewhere(request) {
             return try await witness.readAtLeader(ticket, writer)
         }
@@ -56,13 +61,14 @@ final class ReadService: Sendable {
         _ request: FlightRequest, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
     ) async throws {
         switch request {
-        case .system(let request): try await write(request, to: writer)
+        case .system(let request): try await write(request, to: writer, context)
         case .scan(let request):
             try await tables.write(request, to: writer)
             pins.reportRead(request, context)
-        case .sql(let ticket): try await flightSQL.sql.run(ticket, to: writer, context: context)
+        case .sql(let ticket):
+            try await flightSQL.serving(context).sql.run(ticket, to: writer, context: context)
         case .flightSQL(let command):
-            try await flightSQL.read(command, to: writer, context: context)
+            try await flightSQL.serving(context).read(command, to: writer, context: context)
         case .changes(let request):
             try await ChangeStream(
                 database: database, router: router, barrier: barrier, holds: history.holds
@@ -75,8 +81,11 @@ final class ReadService: Sendable {
         }
     }
 
-    private func write(_ request: SystemRequest, to writer: FlightWriter<FlightData>) async throws {
-        let rows = try SystemFlightRows(sources: system, request: request)
+    private func write(
+        _ request: SystemRequest, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
+    ) async throws {
+        let rows = try SystemFlightRows(
+            sources: system, request: request, access: access(context).tables)
         try await writer.write(FlightData(schema: rows.schema))
         let rowCount = try await rows.write { try await writer.write(FlightData(batch: $0)) }
         let index = try router.raft().appliedIndex
@@ -95,17 +104,20 @@ final class ReadService: Sendable {
         _ descriptor: FlightDescriptor, isForSchema: Bool, _ context: FlightCallContext
     ) async throws -> FlightInfo {
         let request = try FlightRequest(descriptor)
+        try await access(context).check(request)
         if router.isWitness, try await witness.isAnsweredElsewhere(request) {
             return try await witness.atLeader {
                 try await $0.getFlightInfo(descriptor, options: $1)
             }
         }
         switch request {
-        case .system(let request): return try info(request, descriptor)
+        case .system(let request): return try info(request, descriptor, context)
         case .sql(let ticket):
-            return try await flightSQL.info(ticket, descriptor, isForSchema ? nil : context)
+            return try await flightSQL.serving(context).info(
+                ticket, descriptor, isForSchema ? nil : context)
         case .flightSQL(let command):
-            return try await flightSQL.info(command, descriptor, runsChanges: !isForSchema, context)
+            return try await flightSQL.serving(context).info(
+                command, descriptor, runsChanges: !isForSchema, context)
         case .changes(let request):
             try await barrier.linearize()
             return try planner.info(request, descriptor, at: planner.locations(for: context))
@@ -127,6 +139,8 @@ final class ReadService: Sendable {
         _ criteria: FlightCriteria, to flights: FlightWriter<FlightInfo>,
         _ context: FlightCallContext
     ) async throws {
+        let access: CallAccess = self.access(context)
+        try await access.requireCatalog()
         guard !router.isWitness else {
             let reader = try await witness.atLeader {
                 try await $0.listFlights(criteria, options: $1)
@@ -137,23 +151,26 @@ final class ReadService: Sendable {
         try await barrier.linearize()
         let prefix = criteria.expression.readableBytesView
         let locations = planner.locations(for: context)
-        let tables = database.tables.filter { $0.name.utf8.starts(with: prefix) }
+        let tables = access.tables.readableTables.filter { $0.name.utf8.starts(with: prefix) }
         var infos = try await planner.cluster.counts(of: tables).map { table, uncounted in
             try planner.info(
                 ScanRequest(table: table.name), .path([table.name]), at: locations,
                 rowCount: uncounted.isEmpty ? table.rowCount : nil)
         }
         if prefix.isEmpty {
-            infos += try SystemFlight.allCases.map { try info(SystemRequest($0), $0.descriptor) }
+            infos += try SystemFlight.allCases.filter(access.shows).map {
+                try info(SystemRequest($0), $0.descriptor, context)
+            }
         }
         try await flights.write(contentsOf: infos)
     }
 
     /// A system flight is this node's view, so its ticket is for this node.
     private func info(
-        _ request: SystemRequest, _ descriptor: FlightDescriptor
+        _ request: SystemRequest, _ descriptor: FlightDescriptor, _ context: FlightCallContext
     ) throws -> FlightInfo {
-        let rows = try SystemFlightRows(sources: system, request: request)
+        let rows = try SystemFlightRows(
+            sources: system, request: request, access: access(context).tables)
         return FlightInfo(
             schema: ByteBuffer(encapsulating: rows.schema), descriptor: descriptor,
             endpoints: [FlightEndpoint(ticket: FlightTicket(request.json))], isOrdered: true)

@@ -9,8 +9,9 @@ internal import MarbleSQLService
 internal import NIOCore
 
 /// A node, as its SQL service uses it.
-final class NodeSQLHost: SQLHost {
+struct NodeSQLHost: SQLHost {
     let database: Database
+    var access: TableAccess
     private let router: CommitRouter
     private let planner: FlightPlanner
     private let settings: LiveSettings
@@ -19,6 +20,7 @@ final class NodeSQLHost: SQLHost {
 
     init(router: CommitRouter, settings: LiveSettings, sqlProcess: SQLProcess, callLog: CallLog) {
         database = router.writes.database
+        access = .denyingAll(database)
         self.router = router
         planner = FlightPlanner(
             database: database, router: router.writes.router,

@@ -102,9 +102,10 @@ struct DatabaseFlightService: FlightService {
         }
         if let result = try await services.commits.answer(action, context) { return [result] }
         if let result = try await services.pins.performStandard(action, context) { return [result] }
-        if let results = try await services.flightSQL.perform(action, context) { return results }
+        let flightSQL: FlightSQLService = services.flightSQL.serving(context)
+        if let results = try await flightSQL.perform(action, context) { return results }
         if action.type == "sql" {
-            return [try await services.flightSQL.sql.runAction(action.body, context: context)]
+            return [try await flightSQL.sql.runAction(action.body, context: context)]
         }
         return try await services.admin.perform(action, context)
     }

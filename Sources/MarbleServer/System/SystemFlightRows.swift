@@ -24,8 +24,13 @@ struct SystemFlightRows {
     let sources: SystemFlightSources
     let request: SystemRequest
     let positions: [Int]?
+    /// Selects the rows that are about tables or statements.
+    private let access: TableAccess
 
-    init(sources: SystemFlightSources, request: SystemRequest) throws(FlightError) {
+    init(sources: SystemFlightSources, request: SystemRequest, access: TableAccess)
+        throws(FlightError)
+    {
+        self.access = access
         self.sources = sources
         self.request = request
         positions = try request.positions()
@@ -93,7 +98,8 @@ struct SystemFlightRows {
 
     private func statements() throws -> ArrowRecordBatch {
         var rows = ArrowRecordBatchBuilder(schema: request.flight.schema)
-        for statement in sources.statements.summaries {
+        for statement in sources.statements.summaries
+        where access.isUnrestricted || statement.user?.exact == access.restrictedName?.exact {
             let values: [ArrowValue] = [
                 .uint(statement.id), .text(statement.sql),
                 statement.user.map { .text($0) } ?? .null,
@@ -126,7 +132,7 @@ struct SystemFlightRows {
     private func metrics() async -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.metrics.schema)
         let columns = builder.columns
-        for family in await sources.observations.metricFamilies() {
+        for family in await sources.observations.metricFamilies(for: access) {
             for sample in family.samples {
                 var labels = JSONWriter()
                 sample.writeLabels(to: &labels)
@@ -152,7 +158,7 @@ struct SystemFlightRows {
         try await sources.barrier.linearize()
         let tables = await ClusterReads(
             database: sources.database, router: sources.router, barrier: sources.barrier
-        ).descriptions(of: sources.database.tables)
+        ).descriptions(of: access.readableTables)
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.tables.schema)
         let columns = builder.columns
         for table in tables {
@@ -181,7 +187,8 @@ struct SystemFlightRows {
     private func files() -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.sstables.schema)
         let columns = builder.columns
-        for (table, file) in sources.database.storage.tableFiles {
+        for (table, file) in sources.database.storage.tableFiles
+        where access.allows(.reader, table: table) {
             columns[0].append(table)
             columns[1].append(file.name)
             columns[2].append(file.runID)
@@ -196,7 +203,8 @@ struct SystemFlightRows {
     private func compactions() -> ArrowRecordBatch {
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.compactions.schema)
         let columns = builder.columns
-        for compaction in sources.database.storage.compactions {
+        for compaction in sources.database.storage.compactions
+        where access.allows(.reader, table: compaction.table) {
             columns[0].append(compaction.table)
             columns[1].append(compaction.runID)
             columns[2].append(

@@ -53,6 +53,10 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     private var resumption: PutResumption?
     /// Selects the shard if the table is partitioned and has no key.
     private let seed: UInt64
+    /// Nil until the stream has been permitted, and for a caller without grants.
+    private var batchAccess: BatchAccess?
+    /// Why a batch wasn't permitted. The stream ends with it once the batches before it are answered.
+    private var denial: FlightError?
 
     init(_ call: FlightCall, writes: WriteService, flightSQL: FlightSQLService) {
         self.call = call
@@ -72,21 +76,28 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
             // The node that has forwarded the stream continues it with the next leader.
             var error = error
             if self.isForwarded { error.reason = .noLeader }
-            switch self.state {
-            case .leading(let put): put.end(error)
-            case .forwarding(let put): put.end(error)
-            case .partitioned(let put): put.end(error)
-            case .opening(let task) where !self.hasInputEnded:
-                task.cancel()
-                self.refuse(error)
-            case .waiting: self.refuse(error)
-            case .checking where !self.hasInputEnded: self.refuse(error)
-            case .sql, .opening, .checking, .ended: break
-            }
+            self.endInput(with: error)
+        }
+    }
+
+    private func endInput(with error: FlightError) {
+        switch state {
+        case .leading(let put): put.end(error)
+        case .forwarding(let put): put.end(error)
+        case .partitioned(let put): put.end(error)
+        case .opening(let task) where !hasInputEnded:
+            task.cancel()
+            refuse(error)
+        case .waiting: refuse(error)
+        case .checking where !hasInputEnded: refuse(error)
+        case .sql, .opening, .checking, .ended: break
         }
     }
 
     func flightStream(_ stream: FlightStream, received messages: inout [FlightData]) {
+        guard denial == nil else { return }
+        denial = batchAccess?.admit(&messages)
+        defer { if let denial { endInput(with: denial) } }
         replay?.append(messages)
         switch state {
         case .leading(let put): put.received(&messages)
@@ -105,6 +116,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     }
 
     func flightStreamInputEnded(_ stream: FlightStream) {
+        guard denial == nil else { return }
         hasInputEnded = true
         switch state {
         case .leading(let put): put.inputEnded()
@@ -170,7 +182,10 @@ extension PutStream {
             return beginSQL(command)
         }
         do throws(FlightError) {
-            try call.identity?.require(.writer, for: FlightMethod.doPut.rawValue)
+            // Grants are checked once the table is known.
+            if call.identity?.grants == nil {
+                try call.identity?.require(.writer, for: FlightMethod.doPut.rawValue)
+            }
         } catch {
             return end(error)
         }
@@ -206,9 +221,10 @@ extension PutStream {
             guard !writes.router.isWitness else {
                 throw WitnessProxy(router: writes.router).needsTables("SQL", nodes: [])
             }
+            let context = FlightCallContext(call)
             let put = SQLPut(
                 try FlightSQLCommand(decoding: command), stream: stream,
-                context: FlightCallContext(call), flightSQL: flightSQL)
+                context: context, flightSQL: flightSQL.serving(context))
             state = .sql(put)
             var messages: [FlightData] = []
             swap(&messages, &held)
@@ -225,8 +241,12 @@ extension PutStream {
         let deadline = deadline ?? writes.router.leaderDeadline
         self.deadline = deadline
         let tableID = resumption?.tableID
+        let access: CallAccess? =
+            batchAccess == nil && call.identity?.grants != nil
+            ? writes.access(of: call.identity) : nil
         let task = Task { [self] in
             do {
+                try await access?.require(.writer, table: table, for: FlightMethod.doPut.rawValue)
                 if isRetry { try await writes.router.pauseForLeader(until: deadline) }
                 let route = try await writes.route(
                     table: table, schema: schema, isValid: isValid, tableID: tableID,
@@ -247,6 +267,10 @@ extension PutStream {
 
     private func opened(_ route: PutRoute, table: String) {
         guard case .opening = state else { return }
+        if batchAccess == nil {
+            batchAccess = BatchAccess(TableAccess(call.identity, writes.database))
+            if let error = batchAccess?.admit(&held) { return end(error) }
+        }
         if case .here(let writer, _) = route, writer.preparation != nil {
             return awaitBatch(for: writer)
         }
@@ -378,6 +402,7 @@ extension PutStream {
     ///   - tableID: the write ID of the table, if the leader had accepted the stream.
     private func handOver(_ error: FlightError, table: String, tableID: UInt64?) {
         if case .ended = state { return }
+        guard denial == nil else { return end(error) }
         guard let replay else {
             stream.responseTrailers.add(Forwarding.refusedTrailer, "1")
             if let tableID { stream.responseTrailers.add(Forwarding.tableTrailer, "\(tableID)") }

@@ -1,0 +1,156 @@
+internal import MarbleArrow
+package import MarbleDB
+package import MarbleFlight
+internal import MarbleJSON
+internal import MarbleSQL
+
+/// Decides what a caller may do with schemas, tables, views and types.
+///
+/// A caller without grants has its role everywhere. The path of a grant is `[]` for all schemas, `[schema]`, or
+/// `[schema, name]`. Names of tables are compared by their bytes, after the entry point has resolved them.
+package struct TableAccess: Sendable {
+    private let identity: FlightIdentity?
+    private let database: Database
+    /// Whether temporary tables and views need no role. That holds in SQL, which resolves only those of the caller's session.
+    var isForSQL: Bool = false
+
+    /// - Parameter identity: nil where the node doesn't authenticate clients.
+    package init(_ identity: FlightIdentity?, _ database: Database) {
+        self.identity = identity
+        self.database = database
+    }
+
+    /// Access to nothing, for a service that hasn't been given its caller.
+    package static func denyingAll(_ database: Database) -> TableAccess {
+        var nobody = FlightIdentity(name: "an unknown caller", role: .reader)
+        nobody.grants = []
+        return TableAccess(nobody, database)
+    }
+
+    /// Whether the caller's role applies to the whole cluster.
+    package var isUnrestricted: Bool { identity?.grants == nil }
+
+    /// The name of a caller with grants; nil for any other caller.
+    package var restrictedName: String? { isUnrestricted ? nil : identity?.name }
+
+    /// Equal for callers that see the same tables, so that they can share what is derived from the catalog.
+    var visibility: [[ExactText]]? { identity?.grants?.map { $0.path.map(\.exact) } }
+
+    // MARK: Tables
+
+    /// The tables that the caller may read now.
+    package var readableTables: [TableDescription] {
+        isUnrestricted
+            ? database.tables : database.tables.filter { allows(.reader, table: $0.name) }
+    }
+
+    /// The tables of a state that the caller may read.
+    func readableTables(of state: DatabaseState) -> [DatabaseState.TableOutline] {
+        isUnrestricted ? state.outlines : state.outlines.filter { allows(.reader, table: $0.name) }
+    }
+
+    /// Whether the caller has a role for the table, view or type with a stored name, which needn't exist.
+    package func allows(_ role: FlightRole, table stored: String) -> Bool {
+        guard let identity else { return true }
+        guard let grants = identity.grants else {
+            return identity.role >= role || isForSQL && QualifiedName.isTemporary(stored)
+        }
+        let name: QualifiedName = database.qualifiedName(ofStored: stored)
+        guard name.session == nil else { return isForSQL }
+        return !StagingTable.isName(stored)
+            && grants.contains { $0.role >= role && covers($0.path, name) }
+    }
+
+    private func covers(_ path: [String], _ name: QualifiedName) -> Bool {
+        guard let schema = path.first else { return true }
+        guard schema.sqlKey == name.schema.sqlKey else { return false }
+        if path.count > 1 { return path[1].exact == name.name.exact }
+        guard name.schema == QualifiedName.defaultSchema,
+            name.name.utf8.contains(UInt8(ascii: "."))
+        else { return true }
+        // A name with a dot may belong to a schema that this node hasn't applied yet, or that only a snapshot still has.
+        let objects: CatalogObjects = database.catalogObjects
+        let exists: Bool =
+            database.hasTable(named: name.name) || objects.object(.view, named: name.name) != nil
+        return exists && database.qualifiedName(ofStored: name.name) == name
+    }
+
+    /// Throws `permissionDenied` unless the caller has a role for a stored name.
+    ///
+    /// - Parameter written: the name as the caller gave it, for the message, which must not reveal the table's own spelling.
+    package func require(
+        _ role: FlightRole, table stored: String, writtenAs written: String? = nil,
+        for what: String
+    ) throws(FlightError) {
+        guard !allows(role, table: stored) else { return }
+        throw denial(role, of: "table \(JSONValue.quoted(written ?? stored))", for: what)
+    }
+
+    // MARK: Schemas
+
+    /// Whether the caller has a role for a whole schema, which needn't exist.
+    package func allows(_ role: FlightRole, schema: String) -> Bool {
+        guard let identity else { return true }
+        guard let grants = identity.grants else { return identity.role >= role }
+        return grants.contains {
+            $0.role >= role && $0.path.count <= 1 && Self.isAbout(schema, $0)
+        }
+    }
+
+    /// Whether the caller may learn that a schema exists, because it has a role for the schema or for a name in it.
+    package func shows(schema: String) -> Bool {
+        identity?.grants?.contains { Self.isAbout(schema, $0) } ?? true
+    }
+
+    private static func isAbout(_ schema: String, _ grant: FlightGrant) -> Bool {
+        grant.path.first.map { $0.sqlKey == schema.sqlKey } ?? true
+    }
+
+    /// Throws `permissionDenied` unless the caller has a role for a whole schema.
+    package func require(_ role: FlightRole, schema: String, for what: String) throws(FlightError) {
+        guard !allows(role, schema: schema) else { return }
+        throw denial(role, of: "schema \(JSONValue.quoted(schema))", for: what)
+    }
+
+    // MARK: The cluster
+
+    /// Throws `permissionDenied` unless the caller has a role for the whole cluster.
+    package func requireClusterWide(_ role: FlightRole, for what: String) throws(FlightError) {
+        guard let name = restrictedName else {
+            try identity?.require(role, for: what)
+            return
+        }
+        throw FlightError(
+            .permissionDenied,
+            "\(name) is limited to some schemas and tables, and \(what) needs the role \(role.rawValue) for the whole cluster: use other credentials"
+        )
+    }
+
+    /// Runs a check, and repeats a failed one after `catchUp`, because this node may not have applied a new schema yet.
+    package func check(
+        _ body: () throws -> Void, catchingUp catchUp: () async throws -> Void
+    ) async throws {
+        do { try body() } catch let error as FlightError
+            where error.code == .permissionDenied && !isUnrestricted
+        {
+            try await catchUp()
+            try body()
+        }
+    }
+
+    /// The refusal of something for which the caller lacks a role.
+    func denial(_ role: FlightRole, of subject: String, for what: String) -> FlightError {
+        do throws(FlightError) {
+            if isUnrestricted { try identity?.require(role, for: what) }
+        } catch { return error }
+        return FlightError(
+            .permissionDenied,
+            "\(identity?.name ?? "the caller") lacks the role \(role.rawValue) for \(subject), which \(what) needs: use other credentials, or have the role granted"
+        )
+    }
+}
+
+extension FlightIdentity {
+    /// The highest role that the caller has for anything.
+    var highestRole: FlightRole { grants?.map(\.role).max() ?? role }
+}

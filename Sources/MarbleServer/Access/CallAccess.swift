@@ -1,0 +1,124 @@
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleJSON
+internal import MarbleSQLService
+internal import NIOCore
+
+/// Checks a call against the caller's permissions, on the node that the client has called. Other nodes see only that node's
+/// credentials.
+///
+/// The switches are exhaustive, so that a new kind of request must decide what a caller with grants may do.
+struct CallAccess: Sendable {
+    let tables: TableAccess
+    private let router: LeaderRouter
+    private let barrier: ReadBarrier
+
+    init(
+        _ identity: FlightIdentity?, database: Database, router: LeaderRouter, barrier: ReadBarrier
+    ) {
+        tables = TableAccess(identity, database)
+        self.router = router
+        self.barrier = barrier
+    }
+
+    /// Throws if the caller has grants and this node is a witness, which has no catalog to apply them to.
+    func requireCatalog() async throws {
+        guard !tables.isUnrestricted, router.isWitness else { return }
+        throw await WitnessProxy(router: router).needsTables(
+            "a caller that is limited to some schemas and tables")
+    }
+
+    func require(_ role: FlightRole, table: String, for what: String) async throws {
+        try await requireCatalog()
+        try await tables.check({ try tables.require(role, table: table, for: what) }) {
+            try await barrier.linearize()
+        }
+    }
+
+    // MARK: Tickets and descriptors
+
+    func check(_ request: FlightRequest) async throws {
+        guard !tables.isUnrestricted else { return }
+        switch request {
+        case .scan(let scan): try await require(.reader, table: scan.table, for: "a read")
+        case .changes(let changes):
+            try await require(.reader, table: changes.table, for: "a change subscription")
+        case .backup: try tables.requireClusterWide(.admin, for: "a backup")
+        case .system(let system): try await check(system.flight)
+        // The SQL service checks each name that it resolves.
+        case .sql, .flightSQL: break
+        }
+    }
+
+    private func check(_ flight: SystemFlight) async throws {
+        guard shows(flight) else {
+            return try tables.requireClusterWide(
+                .reader, for: "the system flight \(flight.rawValue)")
+        }
+        if flight == .tables { try await requireCatalog() }
+    }
+
+    /// Whether the caller may read a system flight.
+    func shows(_ flight: SystemFlight) -> Bool {
+        switch flight {
+        // These name no table.
+        case .members, .pins, .shards: true
+        // `SystemFlightRows` filters their rows.
+        case .compactions, .metrics, .sstables, .statements, .tables: true
+        case .log: tables.isUnrestricted
+        }
+    }
+
+    // MARK: Actions
+
+    func check(_ kind: ServerAction, _ body: ByteBuffer) async throws {
+        let (role, what): (FlightRole, String) = (kind.requiredRole, "the action \(kind.rawValue)")
+        guard !tables.isUnrestricted else { return try tables.requireClusterWide(role, for: what) }
+        func members() throws -> JSONObjectReader {
+            try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")
+        }
+        switch kind {
+        // These name no table, or filter their results. `PinOwners` protects the pins of other callers.
+        case .status, .health, .members, .balance, .metrics, .pin, .unpin: break
+        case .tables, .session: try await requireCatalog()
+        case .shardMap:
+            var reader: JSONObjectReader = try members()
+            if let table = try reader.string("table") {
+                try await require(role, table: table, for: what)
+            }
+        case .createTable, .dropTable, .truncateTable, .compact, .alterTable:
+            var reader: JSONObjectReader = try members()
+            try await require(role, table: reader.requiredString("table"), for: what)
+            if let name = try reader.string("rename_to") {
+                try await require(.writer, table: name, for: what)
+            }
+        case .writeTables: try await checkWrites(members(), for: what)
+        case .settings, .changeSetting, .reloadSettings, .setLogLevel, .cancelStatement,
+            .transferLeadership, .addMember, .promoteMember, .removeMember, .replaceMember,
+            .pauseBalance, .resumeBalance, .recoverShards, .pinBackup, .unpinBackup, .recordBackup,
+            .retainLog:
+            try tables.requireClusterWide(role, for: what)
+        }
+    }
+
+    private func checkWrites(_ body: JSONObjectReader, for what: String) async throws {
+        var reader: JSONObjectReader = body
+        guard let writes = reader.value("writes")?.arrayValue else {
+            throw reader.missing("writes")
+        }
+        for write in writes {
+            var member = try JSONObjectReader(write, subject: "an element of \"writes\"")
+            try await require(.writer, table: member.requiredString("table"), for: what)
+        }
+        for table in try reader.strings("unchanged_tables") ?? [] {
+            try await require(.reader, table: table, for: "\"unchanged_tables\"")
+        }
+    }
+}
+
+extension WriteService {
+    /// The permissions of a caller on this node.
+    func access(of identity: FlightIdentity?) -> CallAccess {
+        CallAccess(identity, database: database, router: router, barrier: barrier)
+    }
+}
