@@ -7,20 +7,23 @@ internal import MarbleJSON
 struct AccessList: Sendable {
     struct Token: Sendable {
         var name: String
-        var role: FlightRole
+        var permissions: Permissions
         var hash: TokenHash
         var expiry: Date?
     }
 
     struct User: Sendable {
-        var role: FlightRole
+        var permissions: Permissions
         var password: PasswordHash
     }
 
     struct Certificate: Sendable {
         var name: String
-        var role: FlightRole
+        var permissions: Permissions
     }
+
+    /// What the last field of a line with grants begins with.
+    static let grantsKey: String = "on="
 
     private(set) var tokens: [Token] = []
     private(set) var users: [String: User] = [:]
@@ -41,10 +44,19 @@ struct AccessList: Sendable {
         for (index, line) in text.split(
             omittingEmptySubsequences: false, whereSeparator: \.isNewline
         ).enumerated() {
-            let words = line.split(whereSeparator: SavedText.isBlank).map(String.init)
+            let words: [Substring] = line.split(whereSeparator: SavedText.isBlank)
             guard let first = words.first, first.unicodeScalars.first != "#" else { continue }
             do throws(FlightError) {
-                try add(words)
+                // The grants are the rest of the line, because a quoted name may contain blanks.
+                let start: Int? = words.indices.dropFirst(4).first {
+                    words[$0].utf8.starts(with: Self.grantsKey.utf8)
+                }
+                let grants: String? = start.map {
+                    String(
+                        decoding: line[words[$0].startIndex..<words[words.count - 1].endIndex].utf8
+                            .dropFirst(Self.grantsKey.utf8.count), as: UTF8.self)
+                }
+                try add(words[..<(start ?? words.count)].map(String.init), grants: grants)
             } catch {
                 throw FlightError(
                     .failedPrecondition, "\(path), line \(index + 1): \(error.message)",
@@ -53,7 +65,7 @@ struct AccessList: Sendable {
         }
     }
 
-    private mutating func add(_ words: [String]) throws(FlightError) {
+    private mutating func add(_ words: [String], grants: String?) throws(FlightError) {
         guard words.count >= 4 else {
             throw Self.invalid(
                 "a line must have a kind (token, user or certificate), a name, a role and a credential"
@@ -67,9 +79,11 @@ struct AccessList: Sendable {
             let known = FlightRole.allCases.map(\.rawValue).joined(separator: ", ")
             throw Self.invalid("there is no role \"\(words[2])\"; there are \(known)")
         }
+        var permissions = Permissions(role: role)
+        if let grants { permissions.grants = try GrantText.grants(grants, limit: role) }
         switch words[0] {
         case "token":
-            try addToken(name, role, words[3], options: words[4...])
+            try addToken(name, permissions, words[3], options: words[4...])
         case "user":
             guard let password = PasswordHash(words[3]), words.count == 4 else {
                 throw Self.invalid("the field after the role must be a hash from marble password")
@@ -77,12 +91,14 @@ struct AccessList: Sendable {
             guard !name.contains(":") else {
                 throw Self.invalid("a user name can't contain a colon")
             }
-            guard users.updateValue(User(role: role, password: password), forKey: name) == nil
+            guard
+                users.updateValue(User(permissions: permissions, password: password), forKey: name)
+                    == nil
             else {
                 throw Self.invalid("the user \(name) is listed twice")
             }
         case "certificate":
-            try addCertificate(name, role, words[3], hasMore: words.count > 4)
+            try addCertificate(name, permissions, words[3], hasMore: words.count > 4)
         default:
             throw Self.invalid(
                 "\"\(words[0])\" is not a valid kind; use token, user or certificate")
@@ -90,12 +106,12 @@ struct AccessList: Sendable {
     }
 
     private mutating func addToken(
-        _ name: String, _ role: FlightRole, _ hash: String, options: ArraySlice<String>
+        _ name: String, _ permissions: Permissions, _ hash: String, options: ArraySlice<String>
     ) throws(FlightError) {
         guard let hash = TokenHash(hash) else {
             throw Self.invalid("the field after the role must be sha256: and 64 hexadecimal digits")
         }
-        var token = Token(name: name, role: role, hash: hash)
+        var token = Token(name: name, permissions: permissions, hash: hash)
         for option in options {
             guard option.hasPrefix("expires="), token.expiry == nil,
                 let date = Self.date(String(option.dropFirst("expires=".count)))
@@ -113,7 +129,7 @@ struct AccessList: Sendable {
     }
 
     private mutating func addCertificate(
-        _ name: String, _ role: FlightRole, _ pattern: String, hasMore: Bool
+        _ name: String, _ permissions: Permissions, _ pattern: String, hasMore: Bool
     ) throws(FlightError) {
         let kinds = ["dns:", "cn:", "uri:"]
         guard !hasMore, let kind = kinds.first(where: { pattern.hasPrefix($0) }),
@@ -122,7 +138,7 @@ struct AccessList: Sendable {
             throw Self.invalid("the field after the role must be dns:NAME, cn:NAME or uri:URI")
         }
         let key = kind == "dns:" ? pattern.lowercased() : pattern
-        let certificate = Certificate(name: name, role: role)
+        let certificate = Certificate(name: name, permissions: permissions)
         guard certificates.updateValue(certificate, forKey: key) == nil else {
             throw Self.invalid("\(pattern) is listed twice")
         }

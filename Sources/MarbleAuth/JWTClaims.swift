@@ -2,7 +2,7 @@ internal import Foundation
 internal import JWTKit
 internal import MarbleFlight
 
-/// The claims of a token that are used (RFC 7519, 4.1, and `role` or `roles`).
+/// The claims of a token that are used (RFC 7519, 4.1, and `role`, `roles` or `marble_grants`).
 struct JWTClaims: JWTPayload {
     var sub: String?
     var iss: String?
@@ -11,11 +11,13 @@ struct JWTClaims: JWTPayload {
     var nbf: Double?
     var role: Texts?
     var roles: Texts?
+    var grants: Texts?
     /// Describes the first claim that has the wrong type. It is reported only after the signature has been verified.
     private var typeError: String?
 
     private enum CodingKeys: String, CodingKey {
         case sub, iss, aud, exp, nbf, role, roles
+        case grants = "marble_grants"
     }
 
     init(from decoder: any Decoder) throws {
@@ -35,12 +37,16 @@ struct JWTClaims: JWTPayload {
         nbf = claim(.nbf, "a number")
         role = claim(.role, strings)
         roles = claim(.roles, strings)
+        // A null must not pass for an absent claim, which would lift the limits.
+        grants = values.contains(.grants) ? claim(.grants, strings) ?? Texts(values: []) : nil
         typeError = flaw
     }
 
     /// A claim that is one string or an array of strings.
     struct Texts: Codable, Sendable {
         var values: [String]
+
+        init(values: [String]) { self.values = values }
 
         init(from decoder: any Decoder) throws {
             let container = try decoder.singleValueContainer()
@@ -78,13 +84,35 @@ struct JWTClaims: JWTPayload {
         guard let sub, !sub.isEmpty, sub.utf8.count <= 255 else {
             throw Self.refused("it has no sub of at most 255 bytes")
         }
+        return (try permissions().identity(sub), Date(timeIntervalSince1970: exp + leeway))
+    }
+
+    private func permissions() throws(FlightError) -> Permissions {
         // Only nodes are peers, and nodes are in the access list.
         let roles = ((role?.values ?? []) + (roles?.values ?? []))
             .compactMap(FlightRole.init(rawValue:)).filter { $0 != .peer }
-        guard let role = roles.max() else {
-            throw Self.refused("its role (or roles) doesn't include reader, writer or admin")
+        guard let texts = grants?.values else {
+            guard let role = roles.max() else {
+                throw Self.refused("its role (or roles) doesn't include reader, writer or admin")
+            }
+            return Permissions(role: role)
         }
-        return (FlightIdentity(name: sub, role: role), Date(timeIntervalSince1970: exp + leeway))
+        // Releases without grants ignore the claim. They refuse a token without a role, and would apply a role everywhere.
+        guard roles.isEmpty else {
+            throw Self.refused(
+                "it has both marble_grants and a role for the whole cluster; remove reader, writer and admin from its role (or roles)"
+            )
+        }
+        var all: [FlightGrant] = []
+        for text in texts {
+            do throws(FlightError) { all += try GrantText.grants(text, limit: nil) } catch {
+                throw Self.refused("its marble_grants is invalid: \(error.message)")
+            }
+        }
+        guard let highest = all.map(\.role).max() else {
+            throw Self.refused("its marble_grants is empty")
+        }
+        return Permissions(role: highest, grants: all)
     }
 
     /// Refuses a token that is meant for another recipient, also where no audience is configured (RFC 7519,

@@ -126,14 +126,13 @@ public final class MarbleAuthenticator: FlightAuthenticator {
         let now = Date()
         if let known = list?.token(TokenHash(of: token)) {
             guard let expiry = known.expiry else {
-                return FlightIdentity(name: known.name, role: known.role)
+                return known.permissions.identity(known.name)
             }
             guard now < expiry else {
                 throw FlightError(
                     .unauthenticated, "the token of \(known.name) has expired; obtain a new token")
             }
-            return FlightIdentity(
-                name: known.name, role: known.role, validUntil: .at(expiry, now: now))
+            return known.permissions.identity(known.name, validUntil: .at(expiry, now: now))
         }
         if let jwt = configuration.jwt, let jwtKeys, token.count(where: { $0 == "." }) == 2 {
             return try await identity(webToken: token, jwt, jwtKeys)
@@ -154,8 +153,7 @@ public final class MarbleAuthenticator: FlightAuthenticator {
                 "the login has expired, or was made on another node (see auth_session_key_path): log in"
                     + " again")
         }
-        return FlightIdentity(
-            name: session.user, role: user.role, validUntil: .at(session.expiry, now: now))
+        return user.permissions.identity(session.user, validUntil: .at(session.expiry, now: now))
     }
 
     private func identity(
@@ -165,21 +163,23 @@ public final class MarbleAuthenticator: FlightAuthenticator {
         guard try await passwords.isRight(password, user?.password), let user else {
             throw FlightError(.unauthenticated, "the user name or password is incorrect")
         }
-        return FlightIdentity(name: name, role: user.role)
+        return user.permissions.identity(name)
     }
 
     private func identity(certificate: [UInt8]) throws(FlightError) -> FlightIdentity {
         let names = CertificateNames(der: certificate)?.keys ?? []
         let known = list?.certificates ?? [:]
-        let found = names.compactMap { known[$0] }.max { $0.role < $1.role }
-        guard let found else {
+        let entries: [AccessList.Certificate] = names.compactMap { known[$0] }
+        guard let highest = entries.max(by: { $0.permissions.role < $1.permissions.role }),
+            let permissions = Permissions.union(entries.map(\.permissions))
+        else {
             throw FlightError(
                 .unauthenticated,
                 "the certificate (\(names.joined(separator: ", "))) isn't in the access list: add the"
                     + " line certificate NAME ROLE \(names.first ?? "cn:…"), with a name and a role of your choice, or send a token"
             )
         }
-        return FlightIdentity(name: found.name, role: found.role)
+        return permissions.identity(highest.name)
     }
 
     private func identity(

@@ -32,7 +32,7 @@ struct NodeAccess: Sendable {
     private func checkToken(
         _ token: String, _ path: String, _ listPath: String
     ) throws(FlightError) {
-        guard let known = list.token(TokenHash(of: token)), known.role == .peer else {
+        guard let known = list.token(TokenHash(of: token)), known.permissions.role == .peer else {
             throw Self.locksOut(
                 "\(listPath) has no line with the role peer for the token in \(path)",
                 "add the line that marble token NAME --role peer printed with the token")
@@ -48,7 +48,7 @@ struct NodeAccess: Sendable {
         let text = try WatchedFile.readText(path, byteCountMax: Self.certificateByteCountMax)
         // A file without a certificate is refused when TLS is set up.
         guard let names = CertificateNames(pem: text)?.keys else { return }
-        guard names.contains(where: { list.certificates[$0]?.role == .peer }) else {
+        guard names.contains(where: { list.certificates[$0]?.permissions.role == .peer }) else {
             throw Self.locksOut(
                 "\(listPath) has no line with the role peer for the certificate in \(path) ("
                     + names.joined(separator: ", ") + ")",

@@ -30,6 +30,18 @@
         )
         var clients: [String] = []
 
+        @Option(help: "Generate access list entries with this role for the clients.")
+        var role: FlightRole?
+
+        @Option(name: .customLong("on"), help: AccessListLine.grantsHelp)
+        var grants: [String] = []
+
+        @Option(
+            help: ArgumentHelp(
+                "The access list to append the clients' entries to; without it, they are printed.",
+                valueName: "file"))
+        var file: String?
+
         @Option(help: "The directory for certificates and keys.")
         var directory = "certificates"
 
@@ -42,6 +54,12 @@
         func validate() throws {
             guard !nodes.isEmpty || !clients.isEmpty || renew else {
                 throw ValidationError("specify at least one node, or a client with --client")
+            }
+            guard role != nil || grants.isEmpty && file == nil else {
+                throw ValidationError("--on and --file need --role")
+            }
+            guard role == nil || !clients.isEmpty else {
+                throw ValidationError("--role applies to clients; specify one with --client")
             }
             guard (1...3650).contains(days) else {
                 throw ValidationError("--days must be from 1 to 3650")
@@ -59,6 +77,7 @@
         private func issue() throws {
             let files = CertificateDirectory(path: directory)
             let subjects = try subjects()
+            let entries: String = try self.entries()
             let now = Date()
             let (authority, isNew) = try files.authority(now: now, mayMake: !subjects.isEmpty)
             let wanted = subjects.isEmpty ? try files.certificates(of: authority) : subjects
@@ -67,9 +86,17 @@
             for (name, subject) in wanted.sorted(by: { $0.key < $1.key }) {
                 issued.append((name, try authority.issue(to: subject, now: now, expiry: expiry)))
             }
-            try files.write(
-                (isNew ? [(CertificateDirectory.authorityName, authority.identity)] : []) + issued,
-                replaces: renew)
+            func write() throws {
+                try files.write(
+                    (isNew ? [(CertificateDirectory.authorityName, authority.identity)] : [])
+                        + issued,
+                    replaces: renew)
+            }
+            if let file {
+                try AccessListFile.add(entries, to: file, after: write)
+            } else {
+                try write()
+            }
 
             var table = TextTable(rows: [["certificate", "valid until", "for"]])
             table.rows.append([
@@ -87,6 +114,19 @@
                 ])
             }
             for line in table.lines { try StandardOutput.line(line) }
+            guard file == nil, !entries.isEmpty else { return }
+            StandardOutput.error("add to the access list of each node:\n\(entries)")
+        }
+
+        /// The lines of an access list for the clients; none without `--role`.
+        private func entries() throws -> String {
+            guard let role else { return "" }
+            let field: String = try AccessListCheck.field(ofGrants: grants, role: role)
+            let lines: String = clients.map {
+                "certificate \($0) \(role.rawValue) cn:\($0)\(field)"
+            }.joined(separator: "\n")
+            try AccessListCheck.check(lines)
+            return lines
         }
 
         /// What was asked for, by the names of the files.

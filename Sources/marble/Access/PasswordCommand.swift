@@ -31,7 +31,8 @@
             } catch {
                 throw ServerError(.configuration, error.message, cause: error)
             }
-            let text = "user \(line.name) \(line.role.rawValue) \(hash.text)"
+            let grants: String = try AccessListCheck.field(ofGrants: line.grants, role: line.role)
+            let text = "user \(line.name) \(line.role.rawValue) \(hash.text)\(grants)"
             try AccessListCheck.check(text)
             if try !line.add(text) { try StandardOutput.line(text) }
         }

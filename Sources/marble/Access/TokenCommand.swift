@@ -27,6 +27,7 @@
                 try Self.checkExpiry(expires)
                 text += " expires=\(expires)"
             }
+            text += try AccessListCheck.field(ofGrants: line.grants, role: line.role)
             try AccessListCheck.check(text)
             // The token is printed first, so that no list has the hash of a token that nobody got.
             guard try !line.add(text, after: { try StandardOutput.line(token) }) else { return }
