@@ -162,6 +162,8 @@ package struct SQLState: Codable, Sendable {
     package var tables: [Table]
     /// All that the statement's caller may see, at the same entry.
     package var catalog: SQLCatalog?
+    /// The named types that the statement uses.
+    package var types: [SQLNamedType] = []
 
     package init(id: UInt64, index: UInt64, tables: [Table]) {
         self.id = id

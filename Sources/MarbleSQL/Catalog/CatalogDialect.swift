@@ -52,7 +52,8 @@ final class CatalogDialect: Sendable {
         let source: Int64 = database.add(CatalogSource(.empty(ArrowSchema(numbered))))
         defer { database.remove(source) }
         let connection: SQLConnection = try database.connect()
-        try connection.run("CREATE TEMP VIEW types AS FROM \(SQLScanFunction.name)(\(source))")
+        try connection.run(
+            "CREATE TEMP VIEW types AS \(SQLScanFunction.query(source, ArrowSchema(numbered)))")
         return try CatalogColumn.columns(ofView: "types", on: connection).map(\.type)
     }
 

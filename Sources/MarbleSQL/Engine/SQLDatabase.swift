@@ -1,6 +1,7 @@
 internal import CMarbleDuckDB
 internal import MarbleArrow
 package import MarbleFlight
+internal import MarbleQuery
 internal import Synchronization
 
 /// The functions of DuckDB's library.
@@ -44,7 +45,7 @@ package final class SQLDatabase: @unchecked Sendable {
     private let sources = Mutex<[Int64: Source]>([:])
     let dialect = CatalogDialect()
     /// Types that tables have had; many have the same.
-    private let columnTypes = Mutex<[ArrowType: SQLColumnType]>([:])
+    private let columnTypes = Mutex<[ArrowField: SQLColumnType]>([:])
     private static let columnTypeCountMax = 10_000
     let repeatedTexts: SQLRepeatedTexts
 
@@ -106,10 +107,12 @@ package final class SQLDatabase: @unchecked Sendable {
         return SQLConnection(connection)
     }
 
-    /// How DuckDB takes columns of a type.
+    /// How DuckDB takes a column.
     func columnType(
-        _ type: ArrowType, on connection: SQLConnection
+        _ field: ArrowField, on connection: SQLConnection
     ) throws(FlightError) -> SQLColumnType {
+        let type = ArrowField(
+            "", field.type, metadata: field.hasDeclaredTypes ? field.metadata : [:])
         if let known = columnTypes.withLock({ $0[type] }) { return known }
         let made = try SQLColumnType(type, on: connection)
         columnTypes.withLock { types in

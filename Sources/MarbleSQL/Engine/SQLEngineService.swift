@@ -165,7 +165,7 @@ package final class SQLEngineService: FlightService {
                 try SQLQuery(
                     sql, change: change, tables: tables, definitions: definitions,
                     existing: existing,
-                    catalog: state.catalog, database: database)
+                    catalog: state.catalog, types: state.types, database: database)
             }
             result = .success(try await body(query, state))
         } catch {

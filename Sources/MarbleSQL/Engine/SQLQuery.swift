@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleQuery
 internal import NIOConcurrencyHelpers
 
 /// A statement over tables as they were at one moment. Blocking; used by one thread at a time, but for `cancel()`.
@@ -18,6 +19,8 @@ final class SQLQuery: @unchecked Sendable {
     private let numbers: [[Int]]?
     /// What `SQLRowChange.existing` means.
     private let existing: NodeTable?
+    /// Whether a table has an `ENUM`, whose values results have as the table's strings.
+    private let readsEnums: Bool
     /// Whether the connection has begun its read-only transaction.
     private var isReadOnly = false
     private let isCancelled = NIOLockedValueBox(false)
@@ -32,7 +35,7 @@ final class SQLQuery: @unchecked Sendable {
     /// - Throws: `invalidArgument` with DuckDB's message for a statement that it can't run.
     init(
         _ sql: String, change: SQLRowChange?, tables: [NodeTable], definitions: [SQLCatalog.Table?],
-        existing: NodeTable?, catalog: SQLCatalog?, database: SQLDatabase
+        existing: NodeTable?, catalog: SQLCatalog?, types: [SQLNamedType], database: SQLDatabase
     ) throws(FlightError) {
         self.database = database
         var catalogText: CatalogQueryText?
@@ -51,7 +54,11 @@ final class SQLQuery: @unchecked Sendable {
         self.change = change
         self.tables = tables
         self.existing = existing
+        readsEnums = tables.contains { table in
+            table.schema.fields.contains { $0.declaresType(where: \.isEnum) }
+        }
         connection = try database.connect()
+        for type in types { try connection.run(type.creation) }
         for table in tables { try Self.checkNames(sql, table) }
         for (table, definition) in zip(tables, definitions) {
             // DuckDB may refuse a default or a key that a table has; the view then still has the names and types.
@@ -70,7 +77,10 @@ final class SQLQuery: @unchecked Sendable {
                 CatalogDetails(catalog, database: database),
                 hidesShow: catalogText?.mayShowSetting != true, on: connection)
         }
-        do throws(FlightError) { statement = try SQLStatement(sql, on: connection) } catch {
+        do throws(FlightError) {
+            statement = try SQLStatement(
+                sql, on: connection, form: SQLResultForm(hasEnumStrings: readsEnums))
+        } catch {
             throw macros?.failure ?? error
         }
         let kinds = change == nil ? SQLStatement.readingKinds : SQLStatement.fillingKinds
@@ -98,7 +108,7 @@ final class SQLQuery: @unchecked Sendable {
         let source = database.add(table)
         sources.append(source)
         try connection.run(
-            "CREATE TEMP VIEW \(name.sqlName) AS SELECT * FROM \(SQLScanFunction.name)(\(source))")
+            "CREATE TEMP VIEW \(name.sqlName) AS \(SQLScanFunction.query(source, table.schema))")
     }
 
     deinit {
@@ -205,7 +215,9 @@ final class SQLQuery: @unchecked Sendable {
         for step in change.steps {
             try naming { () throws(FlightError) in try connection.run(step) }
         }
-        statement = try SQLStatement(change.result, on: connection)
+        statement = try SQLStatement(
+            change.result, on: connection,
+            form: SQLResultForm(isStored: true, hasEnumStrings: readsEnums))
         try statement.bind(0, of: resultParameters ?? ArrowRecordBatch.empty(ArrowSchema([])))
         try naming { () throws(FlightError) in try statement.start() }
     }

@@ -12,6 +12,11 @@ enum SQLScanFunction {
     /// DuckDB's columns that aren't the table's, such as the row's number, have higher numbers.
     private static let columnCountMax = 1 << 20
 
+    /// The query that reads a source, with the types that its columns declare.
+    static func query(_ source: Int64, _ schema: ArrowSchema) -> String {
+        "SELECT \(SQLScanType.selectList(of: schema)) FROM \(name)(\(source))"
+    }
+
     static func register(
         on connection: SQLConnection, for database: SQLDatabase
     ) throws(FlightError) {
@@ -78,7 +83,7 @@ enum SQLScanFunction {
         do {
             let connection = try database.connect()
             for (field, name) in zip(source.schema.fields, columnNames(of: source.schema)) {
-                let type = try database.columnType(field.type, on: connection)
+                let type = try database.columnType(field, on: connection)
                 duckdb.bind_add_result_column(info, name, type.logicalType)
             }
         } catch {
@@ -182,7 +187,7 @@ private final class SQLScan: Sendable {
         for column in columns {
             types.append(
                 try column.map { (column) throws(FlightError) in
-                    try database.columnType(source.schema.fields[column].type, on: connection)
+                    try database.columnType(source.schema.fields[column], on: connection)
                 })
         }
         self.columns = types

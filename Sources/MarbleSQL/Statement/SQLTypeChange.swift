@@ -1,0 +1,68 @@
+internal import MarbleFlight
+
+/// A `CREATE TYPE` or `DROP TYPE`.
+package struct SQLTypeChange: Sendable, Equatable {
+    package enum Action: Sendable, Equatable {
+        /// `query` gives the labels of an `ENUM`, and is a part of `definition`.
+        case create(definition: String, query: String?, isReplacing: Bool)
+        case drop(isCascading: Bool)
+    }
+
+    /// The parts of the name, without quotes.
+    package var name: [String] = []
+    package var action: Action
+    /// `IF NOT EXISTS` or `IF EXISTS`.
+    package var isConditional: Bool
+
+    /// Nil for any other statement.
+    init?(_ tokens: SQLTokens) throws(FlightError) {
+        let end: Int = tokens.tokens.count
+        var position: Int = 0
+        func skip(_ words: String...) -> Bool {
+            guard tokens.areWords(position, words) else { return false }
+            position += words.count
+            return true
+        }
+        let isDrop: Bool = skip("DROP")
+        guard isDrop || skip("CREATE") else { return nil }
+        let isReplacing: Bool = !isDrop && skip("OR", "REPLACE")
+        let isTemporary: Bool = !isDrop && (skip("TEMP") || skip("TEMPORARY"))
+        guard skip("TYPE") else { return nil }
+        guard !isTemporary else {
+            throw .unsupported(
+                "a temporary type", "create an ordinary type, and drop it afterwards")
+        }
+        isConditional = isDrop ? skip("IF", "EXISTS") : skip("IF", "NOT", "EXISTS")
+        guard !isReplacing || !isConditional else {
+            throw .syntax("OR REPLACE can't be combined with IF NOT EXISTS")
+        }
+        repeat {
+            guard let part = tokens.name(position) else {
+                throw .syntax("expected a name after TYPE")
+            }
+            name.append(part)
+            position += 2
+        } while tokens.isSymbol(position - 1, ".")
+        position -= 1
+        if isDrop {
+            action = .drop(isCascading: !skip("RESTRICT") && skip("CASCADE"))
+            guard position == end else {
+                throw .unsupported(
+                    "DROP TYPE with \(tokens.text(position..<end)) after the name",
+                    "specify one type per statement")
+            }
+            return
+        }
+        guard skip("AS"), position < end else {
+            throw .syntax("expected AS and a type after the name in CREATE TYPE")
+        }
+        try ColumnClauses(tokens: tokens).check(position..<end, depth: 0)
+        let hasQuery: Bool =
+            tokens.isWord(position, "ENUM") && tokens.isSymbol(position + 1, "(")
+            && tokens.closing(position + 1) == end - 1
+            && (tokens.beginsQuery(position + 2) || tokens.isSymbol(position + 2, "("))
+        action = .create(
+            definition: tokens.text(position..<end),
+            query: hasQuery ? tokens.text(position + 2..<end - 1) : nil, isReplacing: isReplacing)
+    }
+}
