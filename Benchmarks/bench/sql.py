@@ -1,5 +1,6 @@
 """SQL on a cluster of three nodes, against DuckDB in the client's own process over a Parquet file of the same rows."""
 
+import base64
 import json
 import os
 import statistics
@@ -9,6 +10,8 @@ import threading
 import time
 import venv
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -35,6 +38,15 @@ QUERIES = {
     "the 10 rows with the highest price": "select * from trades order by price desc, id limit 10",
     "count": "select count(*) from trades",
 }
+CATALOG_TABLES = 2000
+CATALOG_QUERIES = [
+    "show tables",
+    "select * from information_schema.tables",
+    "select * from information_schema.columns",
+    "pragma table_info('table_7')",
+    "describe table_7",
+    "select * from missing",
+]
 #: TPC-H's tables, with their primary keys.
 KEYS = {
     "customer": "c_custkey",
@@ -176,6 +188,34 @@ def single_rows(location: str) -> dict[str, float]:
     return found
 
 
+def catalog() -> dict[str, float]:
+    """Milliseconds of catalog queries, on a cluster with many tables of ten columns."""
+    types = [pa.int64(), pa.utf8(), pa.float64(), pa.timestamp("us"), pa.decimal128(12, 2)]
+    with (
+        tempfile.TemporaryDirectory(dir=ROOT / "bench-results") as directory,
+        Cluster(Path(directory)) as cluster,
+        flight.connect(cluster.leader().location) as client,
+    ):
+
+        def create(number: int) -> None:
+            schema = pa.schema((f"column_{number}_{each}", types[each % len(types)]) for each in range(10))
+            encoded = base64.b64encode(schema.serialize().to_pybytes()).decode()
+            body = {"table": f"table_{number}", "schema": encoded, "primary_key": schema.names[:1]}
+            list(client.do_action(flight.Action("create_table", json.dumps(body).encode())))
+
+        def ask(query: str) -> None:
+            try:
+                client.do_get(flight.Ticket(json.dumps({"sql": query}).encode())).read_all()
+            except KeyError:
+                if not query.endswith("missing"):
+                    raise
+
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(create, range(CATALOG_TABLES)))
+        ask("select 1")
+        return {query: timed(partial(ask, query), 9) for query in CATALOG_QUERIES}
+
+
 #: Run by the DuckDB that the extension on PyPI is for.
 GENERATOR = """
 import sys, duckdb, duckdb_extension_tpch as tpch
@@ -252,7 +292,7 @@ def measure(with_tpch: bool) -> dict[str, Any]:
 
 def run(rounds: int) -> list[dict[str, Any]]:
     """Prints the medians as Markdown tables, and returns all runs."""
-    runs = [measure(with_tpch=number == 0) for number in range(rounds)]
+    runs = [{**measure(with_tpch=number == 0), "catalog": catalog()} for number in range(rounds)]
     print("| 10 million rows, ms | MarbleDB | DuckDB over Parquet | ratio |")
     print("|---|---|---|---|")
     for part in ("analytics", "tpch"):
@@ -266,6 +306,9 @@ def run(rounds: int) -> list[dict[str, Any]]:
     for name in runs[0]["single"]:
         value = statistics.median(run["single"][name] for run in runs)
         print(f"| {name} | {value:,.2f} |" if value < 100 else f"| {name} | {value:,.0f} |")
+    print(f"\n| {CATALOG_TABLES:,} tables | ms |\n|---|---|")
+    for query in CATALOG_QUERIES:
+        print(f"| `{query}` | {statistics.median(run['catalog'][query] for run in runs):,.1f} |")
     put, ingest = (
         statistics.median(run[key] for run in runs) / 1e6
         for key in ("put_bytes_per_s", "ingest_bytes_per_s")
