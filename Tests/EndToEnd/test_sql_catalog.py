@@ -123,3 +123,146 @@ def test_the_catalog_is_that_of_duckdb_with_the_same_objects(client, reference, 
     assert found.schema.names == wanted.schema.names
     order = list if statement.startswith(("show", "describe", "pragma")) else lambda each: sorted(each, key=repr)
     assert order(tuples(found)) == order(tuples(wanted))
+
+
+def test_a_table_name_can_be_a_parameter(client):
+    assert [row[1] for row in rows(client, "from pragma_table_info(?)", "log")] == ["line", "took"]
+    assert rows(client, "select count(*) from information_schema.columns where table_name = ?", "log") == [(2,)]
+
+
+@pytest.mark.parametrize(
+    "statement",
+    ["pragma table_info('song')", "from pragma_show('main.song')", "from pragma_table_info(null)", "describe song"],
+)
+def test_a_missing_table_is_not_found_and_no_other_is_suggested(client, statement):
+    with pytest.raises(KeyError, match="does not exist") as error:
+        query(client, statement)
+    assert "songs" not in str(error.value)
+
+
+def test_the_tables_of_a_missing_schema_are_not_an_empty_list(client):
+    with pytest.raises(KeyError, match="nowhere"):
+        query(client, "show tables from nowhere")
+
+
+def test_object_ids_connect_one_statement_with_the_next(client):
+    [(oid,)] = rows(client, "select oid from pg_class where relname = 'log'")
+    assert rows(client, "select attname from pg_attribute where attrelid = ? order by attnum", oid) == [("line",), ("took",)]
+
+
+def test_a_change_can_read_the_catalog(client, table):
+    query(client, f"create table {table} as select table_name from information_schema.tables where table_name = 'log'")
+    try:
+        query(client, f"insert into {table} select table_name from duckdb_tables() where table_name similar to 'songs|marble.*'")
+        query(client, f"delete from {table} where table_name not in (from (show tables))")
+        assert rows(client, f"from {table} order by 1") == [("log",), ("songs",)]
+    finally:
+        query(client, f"drop table {table}")
+
+
+def test_a_transaction_sees_the_catalog_of_its_snapshot(client, table):
+    listed = f"select count(*) from information_schema.tables where table_name = '{table}'"
+    [(transaction,)] = rows(client, "begin")
+    assert rows(client, listed, transaction=transaction) == [(0,)]
+    query(client, f"create table {table} (a int)")
+    try:
+        assert (rows(client, listed), rows(client, listed, transaction=transaction)) == ([(1,)], [(0,)])
+    finally:
+        query(client, "rollback", transaction=transaction)
+        query(client, f"drop table {table}")
+
+
+def test_every_way_to_ask_agrees_on_a_table_of_arrow_types(node, client, table):
+    default = {"marble.default": "1), injected int default (2"}
+    fields = [("id", pa.uint16()), ("n", pa.float16()), ("N", pa.large_utf8()), ("wide", pa.decimal256(50, 2))]
+    fields += [("span", pa.duration("ns")), pa.field("odd", pa.int32(), nullable=False, metadata=default)]
+    create_table(node, table, pa.schema(fields), ["id"])
+    wanted = [("id", "USMALLINT", "NO"), ("n", "FLOAT", "YES"), ("N_1", "VARCHAR", "YES"), ("wide", "VARCHAR", "YES")]
+    wanted += [("span", "INTERVAL", "YES"), ("odd", "INTEGER", "NO")]
+    try:
+        listed = "select column_name, data_type, is_nullable from information_schema.columns where table_name = ?"
+        assert rows(client, f"{listed} order by ordinal_position", table) == wanted
+        assert [row[:3] for row in rows(client, f"describe {table}")] == wanted
+        assert [row[:3] for row in rows(client, f"from pragma_show('{table}')")] == wanted
+        with adbc.connect(node.location, autocommit=True) as connection:
+            schema = connection.adbc_get_table_schema(table)
+        assert [field.nullable for field in schema] == [nullable == "YES" for _, _, nullable in wanted]
+    finally:
+        query(client, f"drop table {table}")
+
+
+def test_the_printed_statement_creates_the_same_table(client, table):
+    printed = f"select sql from sqlite_master where name = '{table}'"
+    query(
+        client,
+        f"""create table {table} (id int, "from" timestamp not null, n int default 1 check (n > 0), primary key (id, "from"))
+            partitioned by (id) with (retention = '3 days', retention_column = 'from')""",
+    )
+    [(statement,)] = rows(client, printed)
+    query(client, f"drop table {table}")
+    query(client, statement)
+    again = rows(client, printed)
+    query(client, f"drop table {table}")
+    assert again == [(statement,)]
+    assert all(part in statement for part in ("PARTITIONED BY", "3 days", "CHECK", "DEFAULT"))
+
+
+# Flight SQL
+
+
+def metadata(client, name, **fields):
+    """The result of a command of Flight SQL, whose string fields are given as `f1`, `f2`…"""
+
+    def field(number, value):
+        return bytes([number << 3 | 2, len(value)]) + value
+
+    message = b"".join(field(int(key[1:]), value.encode()) for key, value in fields.items())
+    command = field(1, f"type.googleapis.com/arrow.flight.protocol.sql.Command{name}".encode()) + field(2, message)
+    info = client.get_flight_info(flight.FlightDescriptor.for_command(command), TIMEOUT)
+    return tuples(client.do_get(info.endpoints[0].ticket, TIMEOUT).read_all())
+
+
+def test_flight_sql_lists_what_information_schema_lists(client):
+    assert metadata(client, "GetCatalogs") == rows(client, "select current_catalog()")
+    schemas = "select catalog_name, schema_name from information_schema.schemata where catalog_name = 'memory' order by 2"
+    assert metadata(client, "GetDbSchemas") == rows(client, schemas)
+    tables = rows(
+        client, "select table_catalog, table_schema, table_name, replace(table_type, 'BASE ', '') from information_schema.tables"
+    )
+    assert sorted(metadata(client, "GetTables")) == sorted(tables)
+    keys = """select table_catalog, table_schema, table_name, column_name, constraint_name, ordinal_position
+              from information_schema.key_column_usage
+              where table_schema = ? and table_name = ? and constraint_name like '%pkey' order by ordinal_position"""
+    for catalog, schema, name, _ in tables:
+        assert metadata(client, "GetPrimaryKeys", f1=catalog, f2=schema, f3=name) == rows(client, keys, schema, name)
+
+
+def test_flight_sql_takes_empty_names_for_the_default_catalog_and_schema(client):
+    assert metadata(client, "GetTables", f1="", f2="") == metadata(client, "GetTables", f1="memory", f2="main") != []
+    assert metadata(client, "GetTables", f1="other") == metadata(client, "GetTables", f2="other") == []
+    for catalog in ("", "temp"):
+        assert [row[3] for row in metadata(client, "GetPrimaryKeys", f1=catalog, f2="", f3="songs")] == ["id"]
+
+
+# Refusals
+
+
+@pytest.mark.parametrize(
+    ("statement", "name"),
+    [
+        ("copy songs from 'a.csv'", "COPY"),
+        ("create sequence s", "CREATE SEQUENCE"),
+        ("create or replace temp macro m(x) as x", "CREATE OR REPLACE TEMP MACRO"),
+        ("create trigger t after insert on songs for each row execute function f()", "CREATE TRIGGER"),
+        ("create table c (a int references songs (id))", r"FOREIGN KEY \(REFERENCES\)"),
+        ("alter table log add foreign key (took) references songs (id)", "FOREIGN KEY.*"),
+        ("create materialized view m as select 1", "MATERIALIZED VIEW"),
+        ("grant select on songs to someone", "GRANT"),
+        ("savepoint s", "SAVEPOINT"),
+        ("attach ':memory:' as other", "ATTACH"),
+        ("pragma storage_info('songs')", "PRAGMA STORAGE_INFO"),
+    ],
+)
+def test_an_unsupported_statement_is_refused_by_its_name(client, statement, name):
+    with pytest.raises(pa.ArrowNotImplementedError, match=f"(?i){name} isn't supported"):
+        query(client, statement)
