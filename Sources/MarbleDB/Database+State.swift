@@ -2,6 +2,7 @@ package import MarbleArrow
 package import MarbleRaft
 import MarbleReplication
 import MarbleStore
+package import NIOCore
 import Synchronization
 
 /// Tables as they were between two entries of the log.
@@ -25,7 +26,11 @@ package struct DatabaseState: Sendable {
         /// Changes when the table is replaced, truncated or gets other columns.
         package var id: UInt64
         package var schema: ArrowSchema
+        /// The schema as a bare Arrow message.
+        package var schemaMessage: ByteBuffer
         package var primaryKey: [String]
+        /// The columns of the partition key; nil for an ordinary table.
+        package var partitionBy: [String]?
         package var rowCount: Int
         package var options: TableOptions
 
@@ -33,6 +38,8 @@ package struct DatabaseState: Sendable {
             self.askedName = askedName
             (name, id) = (captured.table.name, captured.table.writeID)
             (schema, primaryKey) = (captured.table.schema, captured.table.primaryKey)
+            schemaMessage = captured.table.schemaMessage
+            partitionBy = captured.table.partitioning?.hashed(captured.table.primaryKey)
             rowCount = captured.capture.rowCount
             options = captured.table.options
         }

@@ -12,7 +12,9 @@ import Testing
         var catalog = SQLCatalog()
         catalog.tables = [
             SQLCatalog.Table(
-                name: SQLCatalog.Name(name: "a_b"), schema: ArrowSchema([ArrowField("id", .int64)]),
+                name: SQLCatalog.Name(name: "a_b"),
+                schemaMessage: ByteBuffer(
+                    bytes: ArrowIPC.encodeSchema(ArrowSchema([ArrowField("id", .int64)]))),
                 primaryKey: ["id"], rowCount: 0)
         ]
         return catalog

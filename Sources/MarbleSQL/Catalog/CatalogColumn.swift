@@ -6,10 +6,10 @@ struct CatalogColumn: Sendable {
     /// DuckDB's description of a type.
     struct DataType: Sendable {
         var name: String
-        var id: ArrowValue
-        var precision: ArrowValue
-        var radix: ArrowValue
-        var scale: ArrowValue
+        var id: ArrowValue = .null
+        var precision: ArrowValue = .null
+        var radix: ArrowValue = .null
+        var scale: ArrowValue = .null
     }
 
     var name: String

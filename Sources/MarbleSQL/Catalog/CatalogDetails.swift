@@ -8,7 +8,8 @@ final class CatalogDetails: Sendable {
     let catalog: SQLCatalog
     let statements: CatalogStatements
     let database: SQLDatabase
-    private let tableColumns = NIOLockedValueBox<[[CatalogColumn]]?>(nil)
+    /// The columns of all tables, followed by those of all views.
+    private let allColumns = NIOLockedValueBox<[[CatalogColumn]]?>(nil)
 
     init(_ catalog: SQLCatalog, database: SQLDatabase) throws(FlightError) {
         self.catalog = catalog
@@ -18,14 +19,18 @@ final class CatalogDetails: Sendable {
 
     /// The columns of a relation, for a statement that goes through all relations.
     func listedColumns(of relation: SQLCatalog.Relation) throws -> [CatalogColumn] {
-        guard case .table(let position) = relation else { return try columns(of: relation) }
-        return try tableColumns.withLockedValue { known in
+        let all: [[CatalogColumn]] = try allColumns.withLockedValue { known in
+            if let known { return known }
+            let schemas: [ArrowSchema] = try catalog.tables.map { try $0.schema() }
             let all: [[CatalogColumn]] =
-                try known
-                ?? database.dialect.columns(
-                    of: catalog.tables.map { try $0.schema() }, in: database)
+                try database.dialect.columns(of: schemas, in: database)
+                + database.dialect.columns(of: catalog.views, in: database)
             known = all
-            return all[position]
+            return all
+        }
+        return switch relation {
+        case .table(let position): all[position]
+        case .view(let position): all[catalog.tables.count + position]
         }
     }
 
@@ -33,9 +38,24 @@ final class CatalogDetails: Sendable {
     func columns(of relation: SQLCatalog.Relation) throws(FlightError) -> [CatalogColumn] {
         switch relation {
         case .table(let position):
-            try database.dialect.columns(of: [catalog.tables[position].schema()], in: database)
-                .first ?? []
-        case .view: []
+            try database.dialect.columns(of: [catalog.tables[position].schema()], in: database)[0]
+        case .view(let position):
+            try database.dialect.columns(of: [catalog.views[position]], in: database)[0]
         }
+    }
+
+    /// The size, logical type, category and labels of each named type, as `duckdb_types()` has them.
+    func typeProperties() throws(FlightError) -> [[ArrowValue]] {
+        guard !catalog.types.isEmpty else { return [] }
+        let connection: SQLConnection = try database.connect()
+        for (position, type) in catalog.types.enumerated() {
+            // Another version of DuckDB may have written the definition.
+            try? connection.run("CREATE TEMP TYPE \"\(position)\" AS \(type.definition)")
+        }
+        return try connection.rows(
+            """
+            SELECT type_size, logical_type, type_category, labels FROM range(\(catalog.types.count)) \
+            LEFT JOIN duckdb_types() ON NOT internal AND type_name = range::VARCHAR ORDER BY range
+            """)
     }
 }

@@ -7,6 +7,7 @@ final class CatalogDialect: Sendable {
     private static let typeCountMax: Int = 10_000
 
     private let types = Mutex<[ArrowField: CatalogColumn.DataType]>([:])
+    private let namedTypes = Mutex<[ExactText: CatalogColumn.DataType]>([:])
     private let keywords = Mutex<SQLKeywords?>(nil)
     private let functionColumns = Mutex<[String: [String]]>([:])
 
@@ -55,6 +56,42 @@ final class CatalogDialect: Sendable {
         try connection.run(
             "CREATE TEMP VIEW types AS \(SQLScanFunction.query(source, ArrowSchema(numbered)))")
         return try CatalogColumn.columns(ofView: "types", on: connection).map(\.type)
+    }
+
+    /// The columns of views.
+    func columns(
+        of views: [SQLCatalog.View], in database: SQLDatabase
+    ) throws(FlightError) -> [[CatalogColumn]] {
+        var known: [ExactText: CatalogColumn.DataType] = namedTypes.withLock { $0 }
+        let missing = [ExactText](
+            Set(views.lazy.flatMap(\.columns).map(\.type.exact).filter { known[$0] == nil }))
+        if !missing.isEmpty {
+            // Another version of DuckDB may have written a name, and one that this version lacks fails the whole list.
+            let all: [CatalogColumn.DataType]? = try? Self.describe(names: missing, in: database)
+            for (position, name) in missing.enumerated() {
+                known[name] =
+                    all?[position] ?? (try? Self.describe(names: [name], in: database))?.first
+                    ?? CatalogColumn.DataType(name: name.text)
+            }
+            let kept = known.count <= Self.typeCountMax ? known : [:]
+            namedTypes.withLock { $0 = kept }
+        }
+        return views.map { view in
+            view.columns.compactMap { name, type in
+                known[type.exact].map { CatalogColumn(name: name, type: $0) }
+            }
+        }
+    }
+
+    private static func describe(
+        names: [ExactText], in database: SQLDatabase
+    ) throws(FlightError) -> [CatalogColumn.DataType] {
+        let values: [String] = names.enumerated().map { "CAST(NULL AS \($1.text)) AS c\($0)" }
+        let connection: SQLConnection = try database.connect()
+        try connection.run("CREATE TEMP VIEW types AS SELECT \(values.joined(separator: ", "))")
+        let columns: [CatalogColumn] = try CatalogColumn.columns(ofView: "types", on: connection)
+        guard columns.count == names.count else { throw .syntax("a type's name is invalid") }
+        return columns.map(\.type)
     }
 
     func keywords(in database: SQLDatabase) throws(FlightError) -> SQLKeywords {

@@ -18,7 +18,7 @@ struct CatalogListings: Sendable {
         [
             ("duckdb_schemas", schemas), ("duckdb_tables", tables), ("duckdb_views", views),
             ("duckdb_columns", columns), ("duckdb_constraints", constraints),
-            ("duckdb_indexes", indexes),
+            ("duckdb_indexes", indexes), ("duckdb_types", types),
         ]
     }
 
@@ -101,9 +101,7 @@ struct CatalogListings: Sendable {
     private var views: CatalogSource {
         let views: [SQLCatalog.View] = catalog.views
         let columns: [Column<Int>] = [
-            Column("column_count", .int64) {
-                Self.count(try details.listedColumns(of: .view($0)).count)
-            },
+            Column("column_count", .int64) { Self.count(views[$0].columns.count) },
             Column("sql", .utf8) { .text(details.statements.view(views[$0])) },
         ]
         return CatalogSource(
@@ -200,6 +198,19 @@ struct CatalogListings: Sendable {
             add("NOT NULL", name, [column.name], text: "NOT NULL")
         }
         return rows
+    }
+
+    private var types: CatalogSource {
+        typealias Row = (name: SQLCatalog.Name, properties: [ArrowValue])
+        let columns: [Column<Row>] = [
+            Column("type_size", .int64) { $0.properties[0] },
+            Column("logical_type", .utf8) { $0.properties[1] },
+            Column("type_category", .utf8) { $0.properties[2] },
+            Column("labels", .list(ArrowField("item", .utf8))) { $0.properties[3] },
+        ]
+        return CatalogSource(
+            naming("type") { $0.name } + columns, estimatedRowCount: catalog.types.count
+        ) { zip(catalog.types, try details.typeProperties()).map { ($0.name, $1) } }
     }
 
     private struct IndexRow {

@@ -44,6 +44,14 @@ final class CatalogMacros {
             CREATE TEMP MACRO duckdb_functions() AS TABLE FROM system.main.duckdb_functions() \
             WHERE database_name <> 'temp' AND NOT starts_with(function_name, 'marble_')
             """)
+        if !details.catalog.searchPath.isEmpty {
+            let schemas: String = details.catalog.searchPath.map(\.sqlText).joined(separator: ", ")
+            try connection.run(
+                """
+                CREATE TEMP MACRO in_search_path(d, s) AS \
+                system.main.in_search_path(d, s) OR d = \(SQLCatalog.name.sqlText) AND s IN (\(schemas))
+                """)
+        }
         for function in TablePragma.Function.allCases where hidesShow || function != .show {
             let pragma = TablePragma(function, details: details)
             let number: Int64 = database.add(lookup: pragma)

@@ -5,7 +5,7 @@ struct CatalogStatements: Sendable {
     let keywords: SQLKeywords
 
     func table(_ table: SQLCatalog.Table, _ columns: [CatalogColumn]) -> String {
-        "CREATE \(table.name.isTemporary ? "TEMP " : "")TABLE \(qualified(table.name))(\(elements(table, columns)));"
+        "CREATE \(table.name.isTemporary ? "TEMP " : "")TABLE \(qualified(table.name))(\(elements(table, columns)))\(table.clauses);"
     }
 
     /// The column definitions and constraints of a table.
@@ -58,16 +58,26 @@ extension SQLCatalog.Table {
     ) throws(FlightError) {
         let columns: [CatalogColumn] =
             try database.dialect.columns(of: [schema()], in: database).first ?? []
-        // Clients can store any text as a default.
-        for value in columns.compactMap(\.defaultValue) {
-            let tokens = SQLTokens(value)
-            guard !tokens.isUnbalanced else { throw .syntax("the default \(value) is incomplete") }
-            try SQLAllowList.checkFunctions(in: tokens)
-        }
         var table: SQLCatalog.Table = self
         table.checks = []
         let statements = CatalogStatements(keywords: try database.dialect.keywords(in: database))
-        try connection.run(
-            "CREATE TEMP TABLE \(name.sqlName) (\(statements.elements(table, columns)))")
+        func create(_ columns: [CatalogColumn]) throws(FlightError) {
+            try connection.run(
+                "CREATE TEMP TABLE \(name.sqlName) (\(statements.elements(table, columns)))")
+        }
+        do throws(FlightError) {
+            // Clients can store any text as a default.
+            for value in columns.compactMap(\.defaultValue) {
+                let tokens = SQLTokens(value)
+                guard !tokens.isUnbalanced else { throw .syntax("a default is no expression") }
+                try SQLAllowList.checkFunctions(in: tokens)
+            }
+            try create(columns)
+        } catch {
+            try create(
+                columns.map {
+                    CatalogColumn(name: $0.name, type: $0.type, isNullable: $0.isNullable)
+                })
+        }
     }
 }

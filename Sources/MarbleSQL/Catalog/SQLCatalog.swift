@@ -1,18 +1,17 @@
-internal import Foundation
-package import MarbleArrow
+internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleFlight
-internal import NIOCore
+package import NIOCore
 
 /// The objects that one caller may see. Catalog queries, `DESCRIBE` and Flight SQL's metadata are all answered from it.
-package struct SQLCatalog: Codable, Sendable {
+package struct SQLCatalog: Sendable {
     /// The catalog of all objects that aren't temporary.
     package static let name: String = "memory"
     package static let temporaryName: String = "temp"
     package static let defaultSchema: String = "main"
 
     /// An object's full name.
-    package struct Name: Codable, Sendable {
+    package struct Name: Sendable {
         package var schema: String
         package var name: String
         package var isTemporary: Bool
@@ -29,7 +28,7 @@ package struct SQLCatalog: Codable, Sendable {
         var isInDefaultSchema: Bool { schema == SQLCatalog.defaultSchema }
     }
 
-    package struct Check: Codable, Sendable {
+    package struct Check: Sendable {
         package var name: String
         package var expression: String
         package var columns: [String]
@@ -42,7 +41,7 @@ package struct SQLCatalog: Codable, Sendable {
     }
 
     /// An index, or a `UNIQUE` constraint.
-    package struct Index: Codable, Sendable {
+    package struct Index: Sendable {
         package var name: String
         package var columns: [String]
         package var isUnique: Bool
@@ -54,39 +53,43 @@ package struct SQLCatalog: Codable, Sendable {
         }
     }
 
-    package struct Table: Codable, Sendable {
+    package struct Table: Sendable {
         package var name: Name
-        /// An encapsulated Arrow schema, in which key columns aren't nullable.
-        let schemaMessage: Data
-        let primaryKey: [String]
+        /// A bare Arrow message. It stays encoded, as most statements need only names.
+        var schemaMessage: ByteBuffer
+        var primaryKey: [String]
         /// An estimate.
-        let rowCount: Int
+        var rowCount: Int
+        /// What follows the columns in its `CREATE TABLE`.
+        package var clauses: String = ""
         package var checks: [Check] = []
         /// The `UNIQUE` constraints, without the unique indexes.
         package var unique: [Index] = []
         package var indexes: [Index] = []
 
-        package init(name: Name, schema: ArrowSchema, primaryKey: [String], rowCount: Int) {
-            let keys = Set<ExactText>(primaryKey.map(\.exact))
-            let fields: [ArrowField] = schema.fields.map { field in
-                var field: ArrowField = field
-                if keys.contains(field.name.exact) { field.nullable = false }
-                return field
-            }
+        package init(name: Name, schemaMessage: ByteBuffer, primaryKey: [String], rowCount: Int) {
             self.name = name
+            self.schemaMessage = schemaMessage
             self.primaryKey = primaryKey
             self.rowCount = rowCount
-            schemaMessage = Data(
-                ArrowIPC.encodeEncapsulatedSchema(ArrowSchema(fields, metadata: schema.metadata)))
         }
 
+        /// The schema, in which key columns aren't nullable, even if the table was created with nullable fields.
         func schema() throws(FlightError) -> ArrowSchema {
+            let message: ArrowMessage
             do throws(ArrowError) {
-                return try ArrowIPC.decodeEncapsulatedSchema(
-                    ArrowBuffer(ByteBuffer(bytes: schemaMessage)))
+                message = try ArrowIPC.decodeMessage(header: ArrowBuffer(schemaMessage))
             } catch {
                 throw FlightError(.internal, error.message, cause: error)
             }
+            guard case .schema(let schema) = message else {
+                throw FlightError(.internal, "table \"\(name.name)\" has no schema")
+            }
+            var fields: [ArrowField] = schema.fields
+            for position in primaryKey.compactMap(schema.index(of:)) {
+                fields[position].nullable = false
+            }
+            return ArrowSchema(fields, metadata: schema.metadata)
         }
 
         var primaryKeyName: String { constraintName(of: primaryKey, suffix: "pkey") }
@@ -98,21 +101,30 @@ package struct SQLCatalog: Codable, Sendable {
         }
     }
 
-    package struct View: Codable, Sendable {
+    package struct View: Sendable {
         package var name: Name
         /// The names that it gives its first columns.
         package var aliases: [String]
         package var query: String
+        /// With DuckDB's names of their types.
+        package var columns: [(name: String, type: String)]
+        /// The columns as an encapsulated Arrow schema, for Flight SQL. The SQL process doesn't receive it.
+        package var schema: [UInt8]
 
-        package init(name: Name, aliases: [String], query: String) {
+        package init(
+            name: Name, aliases: [String], query: String, columns: [(name: String, type: String)],
+            schema: [UInt8] = []
+        ) {
+            self.schema = schema
             self.name = name
             self.aliases = aliases
             self.query = query
+            self.columns = columns
         }
     }
 
     /// A type of `CREATE TYPE`.
-    package struct UserType: Codable, Sendable {
+    package struct UserType: Sendable {
         package var name: Name
         /// The type that it stands for, in SQL.
         package var definition: String
@@ -128,6 +140,8 @@ package struct SQLCatalog: Codable, Sendable {
     package var tables: [Table] = []
     package var views: [View] = []
     package var types: [UserType] = []
+    /// The schemas that the caller's session searches before `main`.
+    package var searchPath: [String] = []
 
     /// Creates an empty catalog.
     package init() {}
@@ -158,24 +172,31 @@ extension SQLCatalog {
         guard let last = parts.last, parts.count <= 3 else { return nil }
         let qualifiers: [[UInt8]] = parts.dropLast().map(\.sqlKey)
         let wanted: [UInt8] = last.sqlKey
+        let searched: [[UInt8]] = qualifiers.isEmpty ? searchPath.map(\.sqlKey) : []
         let found: [Relation] = relations.filter { relation in
             let name: Name = name(of: relation)
             guard name.name.utf8.count == wanted.count, name.name.sqlKey == wanted else {
                 // The stored name of a table in a schema.
                 return qualifiers.isEmpty && !name.isInDefaultSchema
+                    && name.schema.utf8.count + 1 + name.name.utf8.count == wanted.count
                     && "\(name.schema).\(name.name)".sqlKey == wanted
             }
             let schema: [UInt8] = name.schema.sqlKey
             if qualifiers == [schema] || qualifiers == [name.catalog.sqlKey, schema] {
                 return true
             }
+            if searched.contains(schema) { return true }
             // `temp` reaches the tables of `main`, too.
             let temporary: [UInt8] = Self.temporaryName.sqlKey
             return name.isInDefaultSchema
                 && [[], [name.catalog.sqlKey], [temporary], [temporary, schema]].contains(
                     qualifiers)
         }
-        return found.first { name(of: $0).isTemporary }
-            ?? found.first { name(of: $0).name.exact == last.exact } ?? found.first
+        func rank(_ relation: Relation) -> (Int, Int) {
+            let name: Name = name(of: relation)
+            let place: Int = searched.firstIndex(of: name.schema.sqlKey) ?? searched.count
+            return (name.isTemporary ? -1 : place, name.name.exact == last.exact ? 0 : 1)
+        }
+        return found.min { rank($0) < rank($1) }
     }
 }

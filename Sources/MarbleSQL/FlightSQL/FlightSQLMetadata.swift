@@ -1,4 +1,3 @@
-internal import Foundation
 package import MarbleArrow
 package import MarbleFlight
 
@@ -84,28 +83,22 @@ package enum FlightSQLMetadata: Sendable, Equatable {
 
     /// The answer, from the objects that there are.
     ///
-    /// - Parameters:
-    ///   - viewSchemas: the columns of views, by their positions in the catalog.
-    ///   - version: the server's.
+    /// - Parameter version: the server's.
     package func answer(
-        _ catalog: SQLCatalog, viewSchemas: [Int: ArrowSchema] = [:], version: String
+        _ catalog: SQLCatalog, version: String
     ) throws(FlightError) -> ArrowRecordBatch {
-        do throws(ArrowError) {
-            return try rows(catalog, viewSchemas, version)
+        do {
+            return try rows(catalog, version)
+        } catch let error as FlightError {
+            throw error
         } catch {
-            throw FlightError(.internal, error.message, cause: error)
+            throw FlightError(.internal, "the metadata can't be listed: \(error)", cause: error)
         }
     }
 
-    /// The positions of the views whose columns the answer contains.
-    package func describedViews(in catalog: SQLCatalog) -> [Int] {
-        guard case .tables(let filter) = self, filter.wantsSchemas else { return [] }
-        return catalog.views.indices.filter { filter.accepts(catalog.views[$0].name, type: .view) }
-    }
-
     private func rows(
-        _ catalog: SQLCatalog, _ viewSchemas: [Int: ArrowSchema], _ version: String
-    ) throws(ArrowError) -> ArrowRecordBatch {
+        _ catalog: SQLCatalog, _ version: String
+    ) throws -> ArrowRecordBatch {
         var rows = ArrowRecordBatchBuilder(schema: schema)
         func add(_ values: ArrowValue...) {
             for (column, value) in zip(rows.columns, values) { column.append(value) }
@@ -136,9 +129,10 @@ package enum FlightSQLMetadata: Sendable, Equatable {
                 let schema: [UInt8] =
                     switch relation {
                     case _ where !filter.wantsSchemas: []
-                    case .table(let position): Array(catalog.tables[position].schemaMessage)
+                    case .table(let position):
+                        ArrowIPC.encodeEncapsulatedSchema(try catalog.tables[position].schema())
                     case .view(let position):
-                        ArrowIPC.encodeEncapsulatedSchema(viewSchemas[position] ?? ArrowSchema([]))
+                        catalog.views[position].schema
                     }
                 add(
                     .text(name.catalog), .text(name.schema), .text(name.name), .text(type.rawValue),
