@@ -187,7 +187,8 @@ extension Database {
         for (write, table, batch) in inserts + others {
             let changed = try rows.write(
                 batch, of: write, to: table, entry.term, version: entry.index)
-            if write.operation != .delete || !table.isDistributed { rowCount += changed }
+            let isCounted: Bool = write.operation == .delete && table.isKeyed && table.isDistributed
+            if !isCounted { rowCount += changed }
         }
         return AppliedOutcome(index: entry.index, term: entry.term, rowCount: rowCount)
     }

@@ -110,7 +110,15 @@ package final class AppendTable: ShardStore {
     package func delete(
         _ batch: ArrowRecordBatch, keyColumns: [Int], version: UInt64
     ) throws(StoreError) -> Int {
-        throw StoreError(.noKey, "rows can be deleted only from a table with a primary key")
+        try remove(RowMultiset(batch), version: version)
+    }
+
+    /// Removes the first identical row for each row of a multiset, and returns how many there were.
+    func remove(_ rows: RowMultiset, version: UInt64) throws(StoreError) -> Int {
+        var rows: RowMultiset = rows
+        let capture: TableCapture = capture()
+        return remove(
+            leaving: try rows.survivors(in: capture, at: capture.chunks.indices), version: version)
     }
 
     package func stage(_ batch: ArrowRecordBatch, for change: StagedChange) {
@@ -142,16 +150,22 @@ package final class AppendTable: ShardStore {
     }
 
     package func expire(_ expiry: RowExpiry, version: UInt64) throws(StoreError) -> Int {
-        // Small chunks are concatenated later, which assumes that all their rows are live.
+        // Chunks that wait for a merge keep their memory until then, and a table that isn't written never merges them.
         let waiting = content.withLock { Array($0.capture.chunks[$0.smallStart...]) }
         if try TableCapture(chunks: waiting).contains(expiry) { mergeSmall() }
         let survivors: [(place: Int, chunk: RowChunk)] = try capture().survivors(of: expiry)
-        guard !survivors.isEmpty else { return 0 }
-        return content.withLock { content in
+        return survivors.isEmpty ? 0 : remove(leaving: survivors, version: version)
+    }
+
+    /// Replaces chunks with those that have fewer live rows, and returns how many rows that removes.
+    private func remove(leaving survivors: [(place: Int, chunk: RowChunk)], version: UInt64) -> Int
+    {
+        content.withLock { content in
+            let full: Range<Int> = content.fullStart..<content.smallStart
             let removedCount: Int = content.capture.expire(to: survivors)
             content.capture.version = version
             content.removeChunks(
-                at: survivors.filter { $0.place >= content.fullStart && $0.chunk.liveCount == 0 }
+                at: survivors.filter { full.contains($0.place) && $0.chunk.liveCount == 0 }
                     .map(\.place))
             return removedCount
         }
@@ -197,8 +211,10 @@ package final class AppendTable: ShardStore {
     }
 
     private func merge(_ chunks: [RowChunk?], level: RowChunk.Level) -> [RowChunk?] {
+        let chunks: [RowChunk?] = chunks.filter { $0?.liveCount != 0 }
         if chunks.count > 1,
-            let batch = try? ArrowRecordBatch.concatenate(chunks.compactMap(\.?.rows.batch))
+            let batch = try? ArrowRecordBatch.concatenate(
+                chunks.compactMap { $0?.liveness == nil ? $0?.rows.batch : try $0?.liveRows() })
         {
             return [RowChunk(ChunkRows(batch: batch, keys: nil), level: level)]
         }

@@ -44,11 +44,32 @@ import Testing
         )
     }
 
-    @Test func `rows can't be deleted`() {
+    @Test(arguments: 0..<10 as Range<UInt64>)
+    func `a delete removes the first identical row for each of its rows`(seed: UInt64) throws {
+        var random = SeededGenerator(seed: seed)
         let table = AppendTable(
             schema: StoreFixtures.schema, configuration: StoreFixtures.configuration)
-        #expect(throws: StoreError.self) {
-            try table.delete(StoreFixtures.keys(["a"]), keyColumns: [0], version: 1)
+        var model: [Row] = []
+        for version in 1...200 as ClosedRange<UInt64> {
+            let count: Int = [1, 1, 2, 10, 70].randomElement(using: &random) ?? 1
+            let rows: [Row] = (0..<count).map { _ in
+                Row(
+                    key: Bool.random(using: &random) ? "a" : "b",
+                    value: Int64.random(in: 0..<20, using: &random))
+            }
+            if Bool.random(using: &random) {
+                table.upsert(StoreFixtures.batch(rows), version: version)
+                model += rows
+                continue
+            }
+            let countBefore: Int = model.count
+            for row in rows {
+                if let position = model.firstIndex(of: row) { model.remove(at: position) }
+            }
+            let removedCount: Int = try table.delete(
+                StoreFixtures.batch(rows), keyColumns: [], version: version)
+            #expect(removedCount == countBefore - model.count)
+            #expect(try StoreFixtures.rows(table.capture(), order: .stored) == model)
         }
     }
 }

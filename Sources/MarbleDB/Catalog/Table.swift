@@ -158,7 +158,7 @@ final class Table: Sendable {
     func accepts(_ operation: CommandOperation, _ layout: BatchLayout) -> Bool {
         let isPartial: Bool = if case .someColumns = layout { true } else { false }
         switch operation {
-        case .delete: return isKeyed && !isPartial
+        case .delete: return isKeyed ? !isPartial : layout == .allColumns
         case .merge: return isKeyed && isPartial
         default: return layout == .allColumns
         }

@@ -42,6 +42,8 @@ struct ChangeSelection: Sendable {
     private let testsPrevious: Bool
     /// By position in `columns`.
     private let isKey: [Bool]
+    /// Without a primary key, a delete has the whole row.
+    private let isKeyed: Bool
 
     /// - Parameter positions: of the subscribed columns; nil for all.
     init(
@@ -60,6 +62,7 @@ struct ChangeSelection: Sendable {
         selected = positions.map { table.table.select($0) } ?? table.table
         columns = read == subscribed ? selected : table.table.select(read)
         condition = try bind(to: columns)
+        isKeyed = table.isKeyed
         isKey = read.map(table.keyPositions.contains)
         testsPrevious = table.isKeyed && !tested.allSatisfy(table.keyPositions.contains)
         guard table.isKeyed || !options.includesPrevious else {
@@ -195,7 +198,7 @@ struct ChangeSelection: Sendable {
             for row in rows {
                 let bit: UInt64 = 1 << UInt64(row % 64)
                 let matched: Bool = old[row / 64] & bit != 0 && exists.bool(at: row)
-                if operation == .delete ? matched : new[row / 64] & bit != 0 {
+                if operation == .delete && isKeyed ? matched : new[row / 64] & bit != 0 {
                     gather.append(source: source, row: row)
                 } else if matched {
                     if deletes == nil { deletes = try gather.addSource(asDeletes(stored)) }

@@ -108,9 +108,9 @@ extension TableChange {
         _ batches: [ArrowRecordBatch], _ operation: CommandOperation, of table: Table,
         at index: RaftIndex
     ) {
-        // A delete may carry whole rows, but their other values are not the table's.
+        // A delete by key may carry whole rows, but their other values are not the table's.
         let rows =
-            operation != .delete
+            operation != .delete || !table.isKeyed
             ? batches
             : batches.map { $0.select(table.primaryKey.compactMap($0.schema.index(of:))) }
         self.init(

@@ -399,12 +399,14 @@ package final class CommandBuilder: Sendable {
         if let index {
             condition = WriteCondition(index: index, tableIDs: try writeIDs(of: tables))
         }
-        return try transactionCommand(writes, condition: condition, truncations: [])
+        return try transactionCommand(
+            writes, condition: condition, truncations: [], isCommit: false)
     }
 
+    /// - Parameter isCommit: whether the leader validates the reads that the writes were made of.
     private func transactionCommand(
         _ writes: [TableWrite], condition: WriteCondition?,
-        truncations: [TransactionCommand.Truncation]
+        truncations: [TransactionCommand.Truncation], isCommit: Bool
     ) throws(DatabaseError) -> ByteBuffer {
         try features.require(.transactions)
         var payloads: [ByteBuffer] = []
@@ -417,8 +419,7 @@ package final class CommandBuilder: Sendable {
                     "table \"\(write.table)\": combine all inserts into this table in one write"
                 )
             }
-            let writer = try writer(for: write)
-            guard write.rows.rowCount > 0, let payload = try writer.encode(write) else { continue }
+            guard let payload = try command(for: write, isCommit: isCommit) else { continue }
             payloads.append(payload)
             rowCount += write.rows.rowCount
             byteCount += payload.readableBytes
@@ -434,6 +435,22 @@ package final class CommandBuilder: Sendable {
             payloads, rowCount: rowCount, condition: condition, truncations: truncations)
     }
 
+    /// Nil for a write without rows.
+    private func command(for write: TableWrite, isCommit: Bool) throws(DatabaseError) -> ByteBuffer?
+    {
+        if isCommit, try isRemoval(write) {
+            try features.require(.sqlObjects, for: RowRemoval.name)
+            return try RowRemoval.command(write.rows, from: catalog.find(write.table))
+        }
+        let writer = try writer(for: write)
+        return write.rows.rowCount > 0 ? try writer.encode(write) : nil
+    }
+
+    private func isRemoval(_ write: TableWrite) throws(DatabaseError) -> Bool {
+        guard write.operation == .delete else { return false }
+        return try !catalog.find(write.table).isKeyed
+    }
+
     /// The log entries that apply a commit. They have no condition: the leader validates the commit's reads with `WriteGate`.
     ///
     /// - Parameters:
@@ -447,7 +464,9 @@ package final class CommandBuilder: Sendable {
         if let publication = commit.publication {
             return .one(try publishTableCommand(publication))
         }
-        if commit.emptiedTables.isEmpty, commit.writes.count == 1, let write = commit.writes.first {
+        if commit.emptiedTables.isEmpty, commit.writes.count == 1, let write = commit.writes.first,
+            try !isRemoval(write)
+        {
             let partsThreshold = min((configuration.entryByteCountMax ?? .max) / 2, 16 << 20)
             if write.rows.byteCount > partsThreshold, features.contains(.writeStreams),
                 let parts = try writer(for: write).parts(write, streamID: streamID)
@@ -467,7 +486,9 @@ package final class CommandBuilder: Sendable {
             truncations.append(.init(tableID: try catalog.find(name).writeID, newID: newID))
         }
         precondition(truncations.count == commit.emptiedTables.count, "too few spare indexes")
-        return .one(try transactionCommand(commit.writes, condition: nil, truncations: truncations))
+        return .one(
+            try transactionCommand(
+                commit.writes, condition: nil, truncations: truncations, isCommit: true))
     }
 
     private func writer(for write: TableWrite) throws(DatabaseError) -> TableWriter {

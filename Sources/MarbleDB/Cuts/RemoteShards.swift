@@ -12,7 +12,8 @@ package protocol RemoteShards: Sendable {
     /// The number of rows in a table's remote shards; nil if one of them is unavailable.
     func rowCount(of table: String) -> Int?
 
-    /// Calls `body` with the remote rows that meet the request's condition, one batch at a time and in any order.
+    /// Calls `body` with the remote rows that meet the request's condition, one batch at a time. They come in any order,
+    /// except that a table without a primary key is read shard by shard unless the request `isUnordered`.
     ///
     /// The batches have the requested columns. At most `limit` rows are returned; `order` and `offset` must not be set.
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws

@@ -35,7 +35,7 @@ package struct DatabaseTransaction: Sendable {
         var isEmptied = false
         /// The chunks that the table's capture has got.
         var chunks: [(place: Int, operation: RowOperation)] = []
-        /// With the columns of the key, in the key's order.
+        /// With the columns of the key, in the key's order. Without a primary key, whole rows of the snapshot.
         var deletedKeys: [ArrowRecordBatch] = []
     }
 
@@ -62,6 +62,8 @@ package struct DatabaseTransaction: Sendable {
     private var remote: MaskedShards? { didSet { state.remote = remote } }
     /// The size of the rows that it has changed.
     package private(set) var byteCount = 0
+    /// The limit of that size.
+    package var byteCountMax: Int = Self.byteCountMax
 
     /// Begins with a snapshot.
     ///
@@ -110,12 +112,12 @@ package struct DatabaseTransaction: Sendable {
         var capture = captured.capture
         let (batch, keys) = (write.rows, write.keys)
         let changedByteCount = byteCount + batch.byteCount
-        guard changedByteCount <= Self.byteCountMax else {
+        guard changedByteCount <= byteCountMax else {
             throw DatabaseError(
                 .resourceExhausted,
                 """
                 the transaction would change \(changedByteCount) bytes of rows, the limit \
-                is \(Self.byteCountMax); commit earlier, or write without a transaction
+                is \(byteCountMax); commit earlier, or write without a transaction
                 """
             )
         }
@@ -126,8 +128,10 @@ package struct DatabaseTransaction: Sendable {
         var written = ReadSet(index: snapshot.index)
         written.add(definitionOf: outline)
         if table.isKeyed, !staysInsert { written.add(keys: keys, of: outline) }
+        if !table.isKeyed, write.operation == .delete { written.add(keys: batch, of: outline) }
         try database.checkApplied(against: written)
         var rowCount = batch.rowCount
+        var remoteRows: ArrowRecordBatch?
         do throws(StoreError) {
             switch write.operation {
             case .upsert: try capture.upsert(batch, keyColumns: table.keyPositions)
@@ -137,6 +141,14 @@ package struct DatabaseTransaction: Sendable {
                     try capture.upsert(rows, keyColumns: table.keyPositions)
                 }
                 try capture.insert(batch, keyColumns: table.keyPositions)
+            case .delete where !table.isKeyed:
+                let own: [Int] = changes.chunks.map(\.place)
+                var rows = RowMultiset(batch)
+                try capture.remove(&rows, at: own)
+                let stored: ArrowRecordBatch = try rows.remainder()
+                try capture.remove(&rows, at: 0..<(own.first ?? capture.chunkCount))
+                if stored.rowCount > 0 { changes.deletedKeys.append(stored) }
+                remoteRows = try rows.remainder()
             case .delete:
                 rowCount = try capture.delete(keys, keyColumns: Array(keys.columns.indices))
                 if let rows = write.remoteRows, rows.rowCount > 0 {
@@ -154,6 +166,7 @@ package struct DatabaseTransaction: Sendable {
             try masked.hide(keys, of: table)
             remote = masked
         }
+        if let remoteRows { remote?.hide(rows: remoteRows, of: table) }
         if write.operation != .delete {
             changes.chunks.append((capture.chunkCount - 1, staysInsert ? .insert : .upsert))
         }
@@ -209,6 +222,16 @@ package struct DatabaseTransaction: Sendable {
     /// The rows as the table has them.
     private func converted(_ write: TableWrite) throws(DatabaseError) -> PreparedWrite {
         let table = try captured(write.table).table
+        if write.operation == .delete, !table.isKeyed {
+            try RowRemoval.check(write.rows, of: table)
+            do throws(ArrowError) {
+                // The schema tells the leader whether the table was partitioned.
+                let rows: ArrowRecordBatch = try write.rows.with(schema: table.schema)
+                return PreparedWrite(table: write.table, operation: .delete, rows: rows, keys: rows)
+            } catch {
+                throw DatabaseError(error, in: "table \"\(table.name)\"")
+            }
+        }
         let writer = try TableWriter(
             table: table, schema: write.rows.schema, configuration: database.configuration,
             tableIDs: { _ in [] })
@@ -228,7 +251,12 @@ package struct DatabaseTransaction: Sendable {
             guard let (table, capture) = state.tables[name] else { continue }
             do throws(StoreError) {
                 let keyColumns = Array(table.keyPositions.indices)
-                for keys in changes.deletedKeys {
+                let removesRows: Bool = !table.isKeyed && !changes.deletedKeys.isEmpty
+                if removesRows {
+                    let rows: ArrowRecordBatch = try Self.joined(changes.deletedKeys)
+                    writes.append(TableWrite(table: name, operation: .delete, rows: rows))
+                }
+                for keys in changes.deletedKeys where table.isKeyed {
                     // A row may have been written again.
                     if let rows = try capture.missing(of: keys, keyColumns: keyColumns) {
                         writes.append(TableWrite(table: name, operation: .delete, rows: rows))
@@ -237,7 +265,8 @@ package struct DatabaseTransaction: Sendable {
                 var rows: [RowOperation: [ArrowRecordBatch]] = [:]
                 for (place, operation) in changes.chunks {
                     guard let batch = try capture.rows(ofChunk: place) else { continue }
-                    rows[operation, default: []].append(batch)
+                    // Inserts are applied before deletes, which could then remove them.
+                    rows[removesRows ? .upsert : operation, default: []].append(batch)
                 }
                 for operation in [RowOperation.insert, .upsert] {
                     guard let batches = rows[operation] else { continue }
@@ -258,6 +287,16 @@ package struct DatabaseTransaction: Sendable {
         do throws(ArrowError) { return try .concatenate(batches) } catch {
             throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
         }
+    }
+}
+
+extension Database {
+    /// How many bytes of rows a commit of several writes may have.
+    package var commitByteCountMax: Int { configuration.entryByteCountMax ?? .max }
+
+    /// Throws unless all members can delete rows of a table without a primary key.
+    package func requireDeletesByValue() throws(DatabaseError) {
+        try features.require(.sqlObjects, for: RowRemoval.name)
     }
 }
 

@@ -7,6 +7,8 @@ import MarbleStore
 struct MaskedShards: RemoteShards {
     private let base: any RemoteShards
     private var writtenKeys: [String: WrittenKeys] = [:]
+    /// Of tables without a primary key.
+    private var removedRows: [String: RemovedRows] = [:]
     private var emptiedTables: Set<String> = []
 
     init(_ base: any RemoteShards) { self.base = base }
@@ -19,6 +21,12 @@ struct MaskedShards: RemoteShards {
         try writtenKeys[table.name, default: WrittenKeys(table: table)].add(keys)
     }
 
+    /// Hides one row of a table without a primary key for each of some rows.
+    mutating func hide(rows: ArrowRecordBatch, of table: Table) {
+        guard hasShards(of: table.name), rows.rowCount > 0 else { return }
+        removedRows[table.name, default: RemovedRows(schema: table.schema)].batches.append(rows)
+    }
+
     /// Hides all rows of a table.
     mutating func hideAll(of table: String) { emptiedTables.insert(table) }
 
@@ -29,12 +37,16 @@ struct MaskedShards: RemoteShards {
     /// Nil once keys are hidden, because an upsert doesn't look up whether its keys exist.
     func rowCount(of table: String) -> Int? {
         guard hasShards(of: table) else { return 0 }
-        return writtenKeys[table] == nil ? base.rowCount(of: table) : nil
+        guard writtenKeys[table] == nil else { return nil }
+        return base.rowCount(of: table).map { $0 - (removedRows[table]?.rowCount ?? 0) }
     }
 
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
     {
         guard hasShards(of: request.table) else { return }
+        if let removed = removedRows[request.table] {
+            return try await removed.scan(request, of: base, body)
+        }
         guard let written = writtenKeys[request.table] else {
             return try await base.scan(request, body)
         }
@@ -60,6 +72,31 @@ struct MaskedShards: RemoteShards {
         guard let visible = try written.rows(outside: keys, keyColumns: Array(keys.columns.indices))
         else { return .empty(written.table.schema) }
         return try await base.rows(withKeys: visible, of: table)
+    }
+}
+
+/// The rows that a transaction has deleted from the remote shards of one table without a primary key.
+private struct RemovedRows: Sendable {
+    let schema: ArrowSchema
+    var batches: [ArrowRecordBatch] = []
+
+    var rowCount: Int { batches.reduce(0) { $0 + $1.rowCount } }
+
+    /// Scans the other rows. They are compared by all columns, whichever the request selects.
+    func scan(
+        _ request: ScanRequest, of shards: any RemoteShards,
+        _ body: (ArrowRecordBatch) async throws -> Void
+    ) async throws {
+        precondition(request.limit == nil, "hidden rows would count toward a limit")
+        var hidden = RowMultiset(try .concatenate(batches))
+        let wanted: [Int] =
+            request.columns?.compactMap(schema.index(of:)) ?? Array(schema.fields.indices)
+        var whole: ScanRequest = request
+        whole.columns = nil
+        try await shards.scan(whole) { batch in
+            let visible: ArrowRecordBatch = try hidden.remove(from: batch)
+            if visible.rowCount > 0 { try await body(visible.select(wanted)) }
+        }
     }
 }
 

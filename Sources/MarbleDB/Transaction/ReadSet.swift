@@ -26,7 +26,7 @@ package struct ReadSet: Sendable {
         /// Whether every row matters.
         var isWhole = false
         var conditions: [Condition] = []
-        /// Batches with the key columns, in key order.
+        /// Batches with the key columns, in key order. For a table without a primary key, the rows that are deleted.
         var keys: [ArrowRecordBatch] = []
         var keyByteCount = 0
 
@@ -100,7 +100,7 @@ package struct ReadSet: Sendable {
 
     /// Records a lookup of keys, whether rows have them or not.
     ///
-    /// - Parameter keys: the key columns in key order, with the table's types and no nulls.
+    /// - Parameter keys: the key columns in key order, with the table's types and no nulls; whole rows if it has no primary key.
     package mutating func add(keys: ArrowRecordBatch, of table: DatabaseState.TableOutline) {
         modify(table) { $0.add(keys: keys) }
     }

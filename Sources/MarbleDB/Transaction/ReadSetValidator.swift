@@ -12,12 +12,15 @@ struct ReadSetValidator: Sendable {
         let table: Table
         var isWhole: Bool
         var keys: KeySet?
+        /// The rows that are deleted from a table without a primary key.
+        var removed: RowMultiset?
         /// Conditions on the key columns, which also apply to deleted keys.
         var keyConditions: [RowCondition] = []
         var rowConditions: [RowCondition] = []
 
         var hasRows: Bool {
-            isWhole || keys != nil || !keyConditions.isEmpty || !rowConditions.isEmpty
+            isWhole || keys != nil || removed != nil || !keyConditions.isEmpty
+                || !rowConditions.isEmpty
         }
 
         init(_ reads: ReadSet.TableReads, of table: Table) throws(DatabaseError) {
@@ -35,6 +38,10 @@ struct ReadSetValidator: Sendable {
             }
             guard !reads.keys.isEmpty else { return }
             let batch = try reads.joinedKeys()
+            if !table.isKeyed, table.fits(rows: batch) {
+                removed = RowMultiset(batch)
+                return
+            }
             guard table.fits(keys: batch) else {
                 throw DatabaseError(
                     .invalidArgument,
@@ -47,6 +54,13 @@ struct ReadSetValidator: Sendable {
         func overlaps(_ batch: ArrowRecordBatch, isDelete: Bool) -> Bool {
             guard batch.rowCount > 0 else { return false }
             if isWhole { return true }
+            guard table.isKeyed else {
+                guard batch.columns.count == table.schema.fields.count else { return true }
+                // In a partitioned table, a delete would also remove the identical rows that were added.
+                let concernsRemoved: Bool = isDelete || table.partitioned != nil
+                return concernsRemoved && removed?.intersects(batch) == true
+                    || rowConditions.contains { $0.select(in: batch).count > 0 }
+            }
             let isPartial: Bool = batch.columns.count < table.schema.fields.count
             if keys != nil || !keyConditions.isEmpty {
                 let written = batch.select(

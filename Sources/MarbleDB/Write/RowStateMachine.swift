@@ -32,6 +32,12 @@ final class RowStateMachine: Sendable {
         _ command: WriteCommand, _ term: RaftTerm, version: RaftIndex
     ) throws(DatabaseError) -> Int {
         let table = try table(for: command)
+        guard !table.isRemoval(command.operation) else {
+            throw DatabaseError(
+                .failedPrecondition,
+                "table \"\(table.name)\" has no primary key, so only SQL can delete its rows",
+                reason: .noPrimaryKey)
+        }
         if let condition = command.condition { try check(condition) }
         let earlier: [ArrowRecordBatch] = command.part?.number ?? 0 > 0 ? staged?.parts ?? [] : []
         try journal.admit(
@@ -62,7 +68,8 @@ final class RowStateMachine: Sendable {
     private func rowCount(of command: WriteCommand, in table: Table, local: Int, batchRowCount: Int)
         throws(DatabaseError) -> Int
     {
-        guard command.operation == .delete else { return batchRowCount }
+        // The rows of a delete without a key were there when its commit was validated.
+        guard command.operation == .delete, table.isKeyed else { return batchRowCount }
         return try rowCount(by: command.verdict, for: table) ?? local
     }
 
@@ -158,6 +165,7 @@ final class RowStateMachine: Sendable {
                 "table \"\(table.name)\": the batch's columns don't match its operation")
         }
         try table.checkGrowth(of: command)
+        if table.isRemoval(command.operation) { try RowRemoval.check(command, from: table) }
         return table
     }
 
@@ -404,7 +412,12 @@ final class RowStateMachine: Sendable {
                 case .transaction(let transaction)? = try? CommandDecoder.decode(entry.payload),
                 transaction.truncations.isEmpty
             else { return false }
-            for write in transaction.writes { count(write.rowCount, for: write.tableID) }
+            for write in transaction.writes {
+                // A delete without a key scans its table.
+                let table: Table? = catalog.withLock { $0.byID[write.tableID] }
+                guard table?.isRemoval(write.operation) != true else { return false }
+                count(write.rowCount, for: write.tableID)
+            }
         }
         return tableIDs.allSatisfy { id in
             catalog.withLock { $0.byID[id] }?.store.takesPromptly(

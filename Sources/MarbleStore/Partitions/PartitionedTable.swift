@@ -168,7 +168,24 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
     package func delete(
         _ batch: ArrowRecordBatch, keyColumns: [Int], version: UInt64
     ) throws(StoreError) -> Int {
-        try write(batch, as: .delete(keyColumns: keyColumns), version: version)
+        guard self.keyColumns.isEmpty else {
+            return try write(batch, as: .delete(keyColumns: keyColumns), version: version)
+        }
+        let step: ShardCopy.Step = .remove(RowMultiset(batch), version: version)
+        return try publishing(isSlow: true, version: version) { () throws(StoreError) in
+            try takeInAllShards(step)
+        }
+    }
+
+    /// Returns how many rows the step removes from this node's shards.
+    private func takeInAllShards(_ step: ShardCopy.Step) throws(StoreError) -> Int {
+        let number: UInt64 = (copies.ledger?.stepCount ?? 0) + 1
+        copies.ledger?.stepCount = number
+        var rowCount: Int = 0
+        for shard in copies.copies.indices {
+            rowCount += try copies.copies[shard].take(step, number: number)
+        }
+        return rowCount
     }
 
     package func expire(_ expiry: RowExpiry, version: UInt64) throws(StoreError) -> Int {
@@ -180,12 +197,7 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
             let hasChanged: Bool = rowCount > 0 || copies.ledger != nil
             published.withLock { publish(&$0, version: hasChanged ? version : nil) }
         }
-        let number: UInt64 = (copies.ledger?.stepCount ?? 0) + 1
-        copies.ledger?.stepCount = number
-        for shard in copies.copies.indices {
-            rowCount += try copies.copies[shard].take(
-                .expire(expiry, version: version), number: number)
-        }
+        rowCount = try takeInAllShards(.expire(expiry, version: version))
         return rowCount
     }
 
@@ -210,14 +222,11 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
             }
     }
 
-    /// Divides a batch as a write at a log index does.
+    /// Divides a batch as a write at a log index does. A delete without a key, which concerns all shards, goes where an insert would.
     package func split(
         _ batch: ArrowRecordBatch, for change: StagedChange, _ version: UInt64
     ) throws(StoreError) -> [ShardRows] {
-        if case .delete(let columns) = change {
-            guard !keyColumns.isEmpty else {
-                throw StoreError(.noKey, "rows can't be deleted from a table without a primary key")
-            }
+        if case .delete(let columns) = change, !keyColumns.isEmpty {
             return try partitioning.split(batch, keyColumns: columns)
         }
         guard keyColumns.isEmpty else {

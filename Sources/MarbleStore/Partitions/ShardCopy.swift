@@ -7,6 +7,8 @@ struct ShardCopy {
         case write(ArrowRecordBatch, StagedChange, version: UInt64)
         /// Rows that have only some columns, for a copy whose other values this node doesn't have yet.
         case merge(ArrowRecordBatch, RowMerge, version: UInt64)
+        /// A delete from a table without a key.
+        case remove(RowMultiset, version: UInt64)
         case expire(RowExpiry, version: UInt64)
         case rewrite([RunAddress])
         case seal
@@ -29,6 +31,8 @@ struct ShardCopy {
                         JoinedRows(shard: 0, rows: rows, byteCount: byteCount, version: version))
                 }
                 return batch.rowCount
+            case .remove(let rows, let version):
+                return try (store as? AppendTable)?.remove(rows, version: version) ?? 0
             case .expire(let expiry, let version): return try store.expire(expiry, version: version)
             case .rewrite(let runs): store.rewrite(runs)
             case .seal: store.seal()
@@ -67,6 +71,7 @@ struct ShardCopy {
         backlog?.steps.append((number, step))
         if case .write(let rows, _, _) = step { backlog?.byteCount += rows.byteCount + 256 }
         if case .merge(let rows, _, _) = step { backlog?.byteCount += rows.byteCount + 256 }
+        if case .remove(let rows, _) = step { backlog?.byteCount += rows.byteCount + 256 }
         if backlog?.byteCount ?? 0 > Self.backlogByteCountMax { backlog = nil }
         return 0
     }

@@ -26,8 +26,6 @@ struct CutShards: RemoteShards {
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
     {
         precondition(request.order == nil && request.offset == 0, "remote rows have no order")
-        var request = request
-        request.isUnordered = true
         guard let shards = try reads.database.demand(of: request, in: state)?.missing,
             !shards.isEmpty
         else { return }

@@ -1,0 +1,107 @@
+package import MarbleArrow
+
+/// Rows of a table without a key, each of which stands for one identical row of the table.
+///
+/// The batches and captures that it is compared with must have the same columns.
+package struct RowMultiset: Sendable {
+    private var index: RowIndex
+    /// As `RowIndex.counts`, less the rows that have been found.
+    private var counts: [Int]
+    /// How many rows have not been found yet.
+    private var openCount: Int
+
+    package init(_ rows: ArrowRecordBatch) {
+        index = RowIndex(rows)
+        counts = index.counts
+        openCount = rows.rowCount
+    }
+
+    /// The size of the rows.
+    var byteCount: Int { index.rows.byteCount }
+
+    /// Whether a batch has one of the rows.
+    package func intersects(_ batch: ArrowRecordBatch) -> Bool {
+        var index: RowIndex = index
+        return !index.matches(in: batch).isEmpty
+    }
+
+    // MARK: Removing
+
+    /// The rows that have not been found yet.
+    package func remainder() throws(StoreError) -> ArrowRecordBatch {
+        openCount == index.rows.rowCount ? index.rows : try rows(repeating: counts)
+    }
+
+    /// Returns a batch without the first rows that it has in common with the remainder.
+    package mutating func remove(from batch: ArrowRecordBatch) throws(StoreError)
+        -> ArrowRecordBatch
+    {
+        guard batch.rowCount > 0,
+            let left = try remove(from: RowChunk(ChunkRows(batch: batch, keys: nil), level: .small))
+        else { return batch }
+        return try left.liveRows() ?? batch.slice(offset: 0, length: 0)
+    }
+
+    /// The same for a chunk; nil if it is unchanged.
+    private mutating func remove(from chunk: RowChunk) throws(StoreError) -> RowChunk? {
+        guard openCount > 0, chunk.liveCount > 0 else { return nil }
+        var left: RowChunk = chunk
+        for (row, first) in try index.matches(in: chunk) where counts[first] > 0 {
+            left.kill(row)
+            counts[first] -= 1
+            openCount -= 1
+        }
+        return left.liveCount < chunk.liveCount ? left : nil
+    }
+
+    /// The same for the chunks at some places of a capture. Returns those that change, as they are afterward.
+    mutating func survivors(in capture: TableCapture, at places: some Sequence<Int>)
+        throws(StoreError) -> [(place: Int, chunk: RowChunk)]
+    {
+        var survivors: [(place: Int, chunk: RowChunk)] = []
+        for place in places {
+            guard let chunk = capture.chunks[place], let left = try remove(from: chunk) else {
+                continue
+            }
+            survivors.append((place, left))
+        }
+        return survivors
+    }
+
+    // MARK: Counting
+
+    /// Counts all identical rows of a batch as found.
+    package mutating func count(in batch: ArrowRecordBatch) {
+        for match in index.matches(in: batch) { counts[match.first] -= 1 }
+    }
+
+    /// Counts all identical rows of a capture as found.
+    package mutating func count(in capture: TableCapture) throws(StoreError) {
+        for case .some(let chunk) in capture.chunks {
+            for match in try index.matches(in: chunk) { counts[match.first] -= 1 }
+        }
+    }
+
+    /// The rows that were counted beyond the multiset's own.
+    package func surplus() throws(StoreError) -> ArrowRecordBatch {
+        try rows(repeating: counts.map { -$0 })
+    }
+
+    private func rows(repeating counts: [Int]) throws(StoreError) -> ArrowRecordBatch {
+        let rows: [Int] = counts.indices.flatMap { repeatElement($0, count: max(counts[$0], 0)) }
+        do throws(ArrowError) { return try index.rows.take(rows: rows) } catch {
+            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
+        }
+    }
+}
+
+extension TableCapture {
+    /// Removes the rows that the chunks at some places have in common with a multiset's remainder.
+    package mutating func remove(_ rows: inout RowMultiset, at places: some Sequence<Int>)
+        throws(StoreError)
+    {
+        let survivors: [(place: Int, chunk: RowChunk)] = try rows.survivors(in: self, at: places)
+        shards = nil
+        _ = expire(to: survivors)
+    }
+}
