@@ -58,6 +58,8 @@ package struct SQLRowChange: Codable, Sendable {
     package var preparations: [String]
     /// The table whose rows `steps` may read as `SQLExistingRows.view`.
     package var existing: SQLExistingRows?
+    /// The table whose rows the statement may read as `SQLNumberedRows.view`.
+    package var numberedTable: String?
     /// Statements between the one that fills the temporary table and `result`.
     package var steps: [String]
     /// Reads the rows.
@@ -91,6 +93,13 @@ package struct SQLExistingRows: Codable, Sendable {
         self.table = table
         self.keys = keys
     }
+}
+
+/// The rows of a table without a primary key, with one more column that numbers them.
+package enum SQLNumberedRows {
+    package static let view: String = "marble_numbered"
+    package static let column: String = "marble:row"
+    package static let field = ArrowField(column, .int64)
 }
 
 /// What comes with the last, empty batch of a result.
@@ -181,6 +190,8 @@ package struct SQLScanRequest: Codable, Sendable {
     package var condition: String?
     /// Whether to read the rows that are on other nodes, instead of the node's own.
     package var isRemote = false
+    /// Whether to read all rows as `SQLNumberedRows`.
+    package var isNumbered = false
 }
 
 /// Rows of a table that lie in one of its files: the SQL process reads them there, as both are on one machine. In the metadata of

@@ -221,7 +221,7 @@ package struct SQLService: Sendable {
     static func statementTooLarge(limit: String) -> FlightError {
         FlightError(
             .resourceExhausted,
-            "the statement changes more than \(limit), the limit for one statement; nothing was changed. Run it for one range of the primary key at a time, or write the rows to a new table with CREATE TABLE … AS, which has no limit"
+            "the statement changes more than \(limit), the limit for one statement; nothing was changed. Run it for one range of the primary key or of another column at a time, or write the rows to a new table with CREATE TABLE … AS, which has no limit"
         )
     }
 
@@ -523,8 +523,11 @@ package struct SQLService: Sendable {
         // The table's own columns, as they would be written.
         let table = try table(returning.table)
         let name = returning.alias ?? table.name.sqlName
-        let request = try SQLRequest(
-            sql: "SELECT \(returning.list) FROM \(table.name.sqlName) AS \(name)")
+        var source: String = "\(table.name.sqlName) AS \(name)"
+        if case .edit(let edit) = change, edit.hasMergeAction(in: table) {
+            source += ", (SELECT '' AS merge_action)"
+        }
+        let request = try SQLRequest(sql: "SELECT \(returning.list) FROM \(source)")
         return (try await describe(request, in: scope).schema, parameterSchema)
     }
 
@@ -566,6 +569,9 @@ package struct SQLService: Sendable {
             search = try SQLRowSearch(insert, of: scope?.table(insert.table) ?? table(insert.table))
         case .update(let rows), .delete(let rows):
             search = try SQLRowSearch(rows, of: scope?.table(rows.table) ?? table(rows.table))
+        case .edit(let edit):
+            search = try SQLEditSearch(edit, of: scope?.table(edit.table) ?? table(edit.table))
+                .search(rowCountMax: nil)
         default: return nil
         }
         do {
@@ -627,7 +633,7 @@ extension FlightError {
             error.message = String(message[..<text.lowerBound])
         }
         error.message.replace(" in REPLACE list", with: "")
-        for name in [SQLChange.target, "marble_rows"] {
+        for name in [SQLChange.target, "marble_rows", SQLNumberedRows.view] {
             error.message.replace(name, with: change.table ?? "")
         }
         return error

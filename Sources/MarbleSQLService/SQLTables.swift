@@ -169,7 +169,10 @@ package final class SQLTables: FlightService {
                     scope?.recordScan(
                         of: try snapshot.outline(of: request.table), condition: request.condition)
                 }
-                try await write(request, of: snapshot, to: writer)
+                guard request.isNumbered, let scope else {
+                    return try await write(request, of: snapshot, to: writer)
+                }
+                try await writeNumbered(request, of: snapshot, in: scope, to: writer)
             case .endpoint(let endpoint, let host):
                 let (scan, schema) = try Self.begin(request, in: endpoint, database.schema(of:))
                 try await writer.write(FlightData(schema: schema))
@@ -221,6 +224,33 @@ package final class SQLTables: FlightService {
             }
         }
         try await flush()
+    }
+
+    /// Sends the rows of all shards as `SQLNumberedRows`.
+    private func writeNumbered(
+        _ request: SQLScanRequest, of snapshot: DatabaseState, in scope: StatementScope,
+        to writer: FlightWriter<FlightData>
+    ) async throws {
+        var read: SQLScanRequest = request
+        read.columns.removeAll { $0 == SQLNumberedRows.column }
+        if read.columns.isEmpty {
+            read.columns = try snapshot.outline(of: request.table).schema.fields.prefix(1).map(
+                \.name)
+        }
+        let (narrowed, scan) = try Self.begin(read, in: ScanRequest(table: request.table)) {
+            (request) throws(DatabaseError) in try database.scan(request, of: snapshot)
+        }
+        let rows = try NumberedRows(
+            of: request.table, where: narrowed.condition, in: snapshot, of: database)
+        scope.noteScan(of: rows, inState: request.state)
+        let schema = ArrowSchema(scan.schema.fields + [SQLNumberedRows.field])
+        let wanted: [Int] = request.columns.compactMap(schema.index(of:))
+        try await writer.write(FlightData(schema: schema.select(wanted)))
+        try await rows.scan(columns: read.columns) { batch, numbers in
+            let numbered = try ArrowRecordBatch(
+                schema: schema, columns: batch.columns + [ArrowArray(numbers.map { Int64($0) })])
+            try await writer.write(FlightData(batch: numbered.select(wanted)))
+        }
     }
 
     /// A message costs more than DuckDB needs for a batch of numbers, so one message names several.

@@ -95,6 +95,15 @@ import Testing
         #expect(try change("delete from bare") == .truncate(table: "bare", isDelete: true))
     }
 
+    @Test(arguments: [
+        "update t set id = 1", "update bare set a = 1", "delete from bare where a = 1",
+        "merge into t using u on t.a = u.a when matched then delete",
+    ])
+    func `a change that no key describes removes rows and adds others`(sql: String) throws {
+        guard case .edit(let edit) = try change(sql) else { return #expect(Bool(false)) }
+        #expect(edit.clauses.map(\.action.removesRow) == [true])
+    }
+
     @Test func `a table is made and dropped by its name`() throws {
         #expect(
             try change("create table if not exists t (id int primary key)")
@@ -107,8 +116,6 @@ import Testing
     }
 
     @Test(arguments: [
-        ("update t set id = 1", "primary key"), ("update bare set a = 1", "no primary key"),
-        ("delete from bare where a = 1", "no primary key"),
         ("update t set (a, b) = (1, 2, 3)", "SET"),
         ("insert into t values (1) on conflict do update set id = 2", "primary key"),
         ("alter table t add column a int not null", "add column a int not null"),
@@ -116,7 +123,7 @@ import Testing
         ("alter table t add primary key (a)", "primary key"),
         ("insert or replace into t by name select 1 as id", "BY NAME"),
         ("create temp table x (a int)", "temporary"), ("insert into", "name"),
-        ("merge into t using u on t.a = u.a when matched then delete", "MERGE"),
+        ("merge into t using u on t.a = u.a when matched then delete limit 1", "LIMIT"),
     ])
     func `what can't be done is refused by its name`(sql: String, word: String) throws {
         let error = #expect(throws: FlightError.self) { try change(sql) }

@@ -57,6 +57,8 @@ final class NodeTable: SQLTableSource {
     let rowCount: Int
     let isCountedByScan: Bool
     private let hasRemoteRows: Bool
+    /// The table whose `SQLNumberedRows` these are; nil for a table's own.
+    private let numberedTable: String?
     private let stateID: UInt64
     private let condition: NIOLockedValueBox<String?>
     private let client: FlightClient
@@ -65,9 +67,10 @@ final class NodeTable: SQLTableSource {
     init(
         name: String, schema: ArrowSchema, rowCount: Int, isCountedByScan: Bool,
         hasRemoteRows: Bool,
-        stateID: UInt64, condition: String?, client: FlightClient
+        stateID: UInt64, condition: String?, client: FlightClient, numberedTable: String? = nil
     ) {
         self.name = name
+        self.numberedTable = numberedTable
         self.schema = schema
         self.rowCount = rowCount
         self.isCountedByScan = isCountedByScan
@@ -75,6 +78,15 @@ final class NodeTable: SQLTableSource {
         self.stateID = stateID
         self.condition = NIOLockedValueBox(condition)
         self.client = client
+    }
+
+    /// The same rows as `SQLNumberedRows`.
+    var numbered: NodeTable {
+        NodeTable(
+            name: SQLNumberedRows.view,
+            schema: ArrowSchema(schema.fields + [SQLNumberedRows.field], metadata: schema.metadata),
+            rowCount: rowCount, isCountedByScan: true, hasRemoteRows: false, stateID: stateID,
+            condition: scanCondition, client: client, numberedTable: name)
     }
 
     /// The condition that its scans apply.
@@ -85,8 +97,10 @@ final class NodeTable: SQLTableSource {
 
     func read(_ columns: [Int]) -> any SQLBatchSource {
         var request = SQLScanRequest(
-            state: stateID, table: name, columns: columns.map { schema.fields[$0].name },
+            state: stateID, table: numberedTable ?? name,
+            columns: columns.map { schema.fields[$0].name },
             condition: scanCondition)
+        request.isNumbered = numberedTable != nil
         let own = batches(of: request)
         guard hasRemoteRows else { return own }
         request.isRemote = true

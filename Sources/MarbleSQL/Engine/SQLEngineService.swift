@@ -154,6 +154,9 @@ package final class SQLEngineService: FlightService {
             let existing = try ordered.first {
                 $0.name.lowercased() == change?.existing?.table.lowercased()
             }.map { try node.source($0, of: state, comparisons: []) }
+            let numbered: NodeTable? = tables.first {
+                $0.name.lowercased() == change?.numberedTable?.lowercased()
+            }?.numbered
             let isLarge =
                 tables.reduce(0) { $0 + $1.rowCount } >= Self.parallelRowCountMin
                 && syntax.conditions.isEmpty
@@ -164,7 +167,7 @@ package final class SQLEngineService: FlightService {
             let query = try await threads.run {
                 try SQLQuery(
                     sql, change: change, tables: tables, definitions: definitions,
-                    existing: existing,
+                    existing: existing, numbered: numbered,
                     catalog: state.catalog, types: state.types, database: database)
             }
             result = .success(try await body(query, state))

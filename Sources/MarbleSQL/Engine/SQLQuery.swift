@@ -31,28 +31,30 @@ final class SQLQuery: @unchecked Sendable {
 
     /// - Parameters:
     ///   - definitions: for each table, its definition if the statement only describes it.
+    ///   - numbered: what `SQLRowChange.numberedTable` means.
     ///   - catalog: nil if the statement doesn't list it.
     /// - Throws: `invalidArgument` with DuckDB's message for a statement that it can't run.
     init(
         _ sql: String, change: SQLRowChange?, tables: [NodeTable], definitions: [SQLCatalog.Table?],
-        existing: NodeTable?, catalog: SQLCatalog?, types: [SQLNamedType], database: SQLDatabase
+        existing: NodeTable?, numbered: NodeTable?, catalog: SQLCatalog?, types: [SQLNamedType],
+        database: SQLDatabase
     ) throws(FlightError) {
         self.database = database
         var catalogText: CatalogQueryText?
         if let catalog { catalogText = try CatalogQueryText(sql, catalog: catalog) }
         var (sql, change) = (catalogText?.text ?? sql, change)
         let texts = change.map { [sql, $0.result] } ?? []
-        let numbered = texts.map { SQLTokens($0).numberingParameters() }
-        if numbered.contains(where: { !$0.numbers.isEmpty }) {
-            numbers = numbered.map(\.numbers)
-            sql = numbered[0].text
-            change?.result = numbered[1].text
+        let renumbered = texts.map { SQLTokens($0).numberingParameters() }
+        if renumbered.contains(where: { !$0.numbers.isEmpty }) {
+            numbers = renumbered.map(\.numbers)
+            sql = renumbered[0].text
+            change?.result = renumbered[1].text
         } else {
             numbers = nil
         }
         self.sql = sql
         self.change = change
-        self.tables = tables
+        self.tables = tables + (numbered.map { [$0] } ?? [])
         self.existing = existing
         readsEnums = tables.contains { table in
             table.schema.fields.contains { $0.declaresType(where: \.isEnum) }
@@ -71,6 +73,7 @@ final class SQLQuery: @unchecked Sendable {
             }
         }
         if let existing { try show(existing, as: SQLExistingRows.view) }
+        if let numbered { try show(numbered, as: numbered.name) }
         for preparation in change?.preparations ?? [] { try connection.run(preparation) }
         if let catalog {
             macros = try CatalogMacros(

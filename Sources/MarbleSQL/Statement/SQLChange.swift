@@ -10,6 +10,7 @@ package enum SQLChange: Sendable, Equatable {
     case update(SQLRows)
     /// Rows with these keys go.
     case delete(SQLRows)
+    case edit(SQLEdit)
     /// All rows go, by `TRUNCATE`, or by a `DELETE` without `WHERE`.
     case truncate(table: String, isDelete: Bool)
     case create(SQLCreation)
@@ -32,6 +33,7 @@ package enum SQLChange: Sendable, Equatable {
         case .alter(let alteration): alteration.table
         case .rename(let table, _, _), .partition(let table, _, _), .options(let table, _, _): table
         case .insert(let insert): insert.table
+        case .edit(let edit): edit.table
         case .update(let rows), .delete(let rows): rows.table
         case .truncate(let table, _), .drop(let table, _): table
         case .create(let creation): creation.table
@@ -44,6 +46,7 @@ package enum SQLChange: Sendable, Equatable {
         case .insert(let insert): insert.returning.map { (insert.table, insert.alias, $0) }
         case .update(let rows), .delete(let rows):
             rows.returning.map { (rows.table, rows.alias, $0) }
+        case .edit(let edit): edit.returning.map { (edit.table, edit.alias, $0) }
         default: nil
         }
     }
@@ -72,7 +75,7 @@ package enum SQLChange: Sendable, Equatable {
             tokens: tokens, position: start, isDescribed: isDescribed)
         switch tokens.tokens.indices.contains(start) ? tokens.tokens[start].kind : nil {
         case .word("INSERT"): self = .insert(try reader.insert(keys))
-        case .word("UPDATE"): self = .update(try reader.update(keys, defaults))
+        case .word("UPDATE"): self = try reader.update(keys, defaults)
         case .word("DELETE"): self = try reader.delete(keys)
         case .word("TRUNCATE"): self = .truncate(table: try reader.truncate(), isDelete: false)
         case .word("CREATE"): self = try reader.create().map { .create($0) } ?? .query
@@ -87,8 +90,10 @@ package enum SQLChange: Sendable, Equatable {
             try reader.end()
             self = tokens.isWord(0, "COMMIT", "END") ? .commit : .rollback
         case .word("MERGE"):
-            throw .unsupported(
-                "MERGE", "use INSERT … ON CONFLICT, UPDATE and DELETE, together in a transaction")
+            var reader = StatementReader(
+                tokens: MergeReader.numberingParameters(tokens), position: start,
+                isDescribed: isDescribed)
+            self = .edit(try reader.merge())
         default: self = .query
         }
         // DuckDB reports this for a query. A change is cut into pieces, which could hide it.

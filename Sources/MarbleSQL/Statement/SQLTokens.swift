@@ -51,6 +51,18 @@ struct SQLTokens {
         return String(decoding: text + bytes[start...], as: UTF8.self)
     }
 
+    /// The same, with other texts for some of the tokens.
+    func text(_ range: Range<Int>, replacing replacement: (_ position: Int) -> String?) -> String {
+        guard let first = tokens[range].first, let last = tokens[range].last else { return "" }
+        var (text, start): ([UInt8], Int) = ([], first.range.lowerBound)
+        for position in range {
+            guard let other = replacement(position) else { continue }
+            text += bytes[start..<tokens[position].range.lowerBound] + Array(other.utf8)
+            start = tokens[position].range.upperBound
+        }
+        return String(decoding: text + bytes[start..<last.range.upperBound], as: UTF8.self)
+    }
+
     /// The text once for each time that a symbol stands in it, with something else for the others.
     func alone(_ symbol: Character, others: String) -> [String] {
         let places = tokens.filter { $0.kind == .symbol(symbol) }.map(\.range)

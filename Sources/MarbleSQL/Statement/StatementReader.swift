@@ -85,7 +85,7 @@ struct StatementReader {
     }
 
     /// Refuses expressions that are only valid in a select list, and that depend on or multiply other rows.
-    private func refuseSetExpressions(_ range: Range<Int>, in clause: String) throws(FlightError) {
+    func refuseSetExpressions(_ range: Range<Int>, in clause: String) throws(FlightError) {
         func isRefused(_ position: Int) -> Bool {
             tokens.isWord(position, "OVER") && tokens.isSymbol(position - 1, ")")
                 || tokens.isWord(position, "UNNEST", "UNLIST") && tokens.isSymbol(position + 1, "(")
@@ -187,7 +187,7 @@ struct StatementReader {
     mutating func update(
         _ keys: (String) throws(FlightError) -> [String]?,
         _ defaults: (_ table: String, _ column: String) -> String?
-    ) throws(FlightError) -> SQLRows {
+    ) throws(FlightError) -> SQLChange {
         position += 1
         let nameStart = position
         let table = try name()
@@ -201,18 +201,19 @@ struct StatementReader {
         let valuesEnd = tokens.first(["FROM", "WHERE"], from: position) ?? end
         try refuseSetExpressions(position..<valuesEnd, in: "SET")
         let keys = try keys(table) ?? []
-        guard !keys.isEmpty else {
-            throw FlightError(
-                .failedPrecondition,
-                "table \"\(table)\" has no primary key, so its rows can't be updated; write them to a new table",
-                reason: .noPrimaryKey
-            )
-        }
         var replaced: [String] = []
         var assignments: [Assignment] = []
         for item in tokens.items(position..<valuesEnd) { assignments += try self.assignments(item) }
+        let keyNames = Set(keys.map(\.sqlKey))
+        if keys.isEmpty || assignments.contains(where: { keyNames.contains($0.column.name.sqlKey) })
+        {
+            let clause = SQLEdit.Clause(action: .update(values(of: assignments)))
+            return .edit(
+                try edit(
+                    table, alias: alias, source: source, filter(from: valuesEnd, joinedBy: "FROM"),
+                    [clause], body: position))
+        }
         for (column, range) in assignments {
-            try checkKey(column.name, of: table, keys)
             let isDefault = range.count == 1 && tokens.isWord(range.lowerBound, "DEFAULT")
             let value = isDefault ? defaults(table, column.name) ?? "NULL" : tokens.text(range)
             // Alone, a parameter has no type; but to give it one here would change how its value is cast.
@@ -229,11 +230,12 @@ struct StatementReader {
             from =
                 ", \(tokens.text(valuesEnd + 1..<end)) QUALIFY row_number() OVER (PARTITION BY \(key)) = 1"
         }
-        return SQLRows(
-            table: table, alias: alias, columns: nil,
-            query:
-                "\(prefix)SELECT \(alias ?? table.sqlName).* REPLACE (\(replaced.joined(separator: ", "))) FROM \(source)\(from)",
-            returning: returning)
+        return .update(
+            SQLRows(
+                table: table, alias: alias, columns: nil,
+                query:
+                    "\(prefix)SELECT \(alias ?? table.sqlName).* REPLACE (\(replaced.joined(separator: ", "))) FROM \(source)\(from)",
+                returning: returning))
     }
 
     mutating func delete(
@@ -258,11 +260,10 @@ struct StatementReader {
         let source = source(nameStart..<position, of: table, alias: alias)
         let keys = try keys(table) ?? []
         guard !keys.isEmpty else {
-            throw FlightError(
-                .failedPrecondition,
-                "table \"\(table)\" has no primary key, so individual rows can't be deleted; delete all rows, or write the rows to keep to a new table",
-                reason: .noPrimaryKey
-            )
+            return .edit(
+                try edit(
+                    table, alias: alias, source: source, filter(from: position, joinedBy: "USING"),
+                    [SQLEdit.Clause(action: .delete)], body: position))
         }
         let isJoined = skip("USING")
         // What is wanted of the rows may be in any column.
@@ -274,6 +275,49 @@ struct StatementReader {
                 query:
                     "\(prefix)SELECT \(isJoined ? "DISTINCT " : "")\(list) FROM \(source)\(isJoined ? ", " : " ")\(tokens.text(position..<end))",
                 returning: returning))
+    }
+
+    /// Its parameters must have numbers.
+    mutating func merge() throws(FlightError) -> SQLEdit {
+        position += 1
+        guard skip("INTO") else { throw .syntax("expected INTO and a table name after MERGE") }
+        let nameStart = position
+        let table = try name()
+        _ = try takeReturning()
+        let alias = try alias(before: "USING")
+        let source = source(nameStart..<position, of: table, alias: alias)
+        guard skip("USING") else {
+            throw .syntax("expected USING and a source after the table name in MERGE")
+        }
+        if let clause = tokens.first(Self.queryClauses + ["FROM", "WHERE"], from: position),
+            clause < end
+        {
+            throw .unsupported(
+                "MERGE with \(tokens.text(clause..<clause + 1).uppercased())",
+                "use a subquery as the source, or add a condition to WHEN with AND")
+        }
+        let (rows, clauses) = try MergeReader(self).read(position..<end)
+        return try edit(table, alias: alias, source: source, .merge(rows), clauses, body: position)
+    }
+
+    /// - Parameter body: where the statement continues after the table.
+    private func edit(
+        _ table: String, alias: String?, source: String, _ selection: SQLEdit.Selection,
+        _ clauses: [SQLEdit.Clause], body: Int
+    ) throws(FlightError) -> SQLEdit {
+        var edit = SQLEdit(
+            table: table, alias: alias ?? table.sqlName, target: source, prefix: prefix,
+            selection: selection, clauses: clauses)
+        let count: Int = tokens.tokens.count
+        try edit.hideRowIdentity(in: tokens, body: body..<end, list: min(end + 1, count)..<count)
+        return edit
+    }
+
+    /// The rest of an `UPDATE` or `DELETE`, in which a word may introduce further tables.
+    private func filter(from start: Int, joinedBy word: String) -> SQLEdit.Selection {
+        start < end && tokens.isWord(start, word)
+            ? .filter(", " + tokens.text(start + 1..<end), isJoined: true)
+            : .filter(tokens.text(start..<end), isJoined: false)
     }
 
     mutating func truncate() throws(FlightError) -> String {
@@ -459,30 +503,53 @@ struct StatementReader {
 
     private typealias Assignment = (column: (name: String, text: String), value: Range<Int>)
 
-    /// `a = 1`, or `(a, b) = (1, 2)`.
+    /// What follows `SET`.
+    func values(assignedIn range: Range<Int>) throws(FlightError) -> SQLEdit.Values {
+        var all: [Assignment] = []
+        for item in tokens.items(range) { all += try assignments(item) }
+        return values(of: all)
+    }
+
+    private func values(of assignments: [Assignment]) -> SQLEdit.Values {
+        .listed(
+            columns: assignments.map(\.column.name),
+            expressions: assignments.map { _, value in
+                value.count == 1 && tokens.isWord(value.lowerBound, "DEFAULT")
+                    ? nil : tokens.text(value)
+            })
+    }
+
+    /// `a = 1`, `(a, b) = (1, 2)`, or `(a, b) = 1` for the same value in each column.
     private func assignments(_ item: Range<Int>) throws(FlightError) -> [Assignment] {
         let unreadable = FlightError.syntax(
             "expected a column, = and a value in SET, but found \(tokens.text(item))")
         guard let equals = item.first(where: { isSymbol("=", at: $0) }), equals > item.lowerBound,
             equals + 1 < item.upperBound
         else { throw unreadable }
-        let (names, values) = (item.lowerBound..<equals, equals + 1..<item.upperBound)
+        let names: Range<Int> = item.lowerBound..<equals
+        var values: Range<Int> = equals + 1..<item.upperBound
         guard isSymbol("(", at: names.lowerBound) else {
             guard names.count == 1 else { throw unreadable }
             return [assignment(names.lowerBound, values)]
         }
-        guard isSymbol("(", at: values.lowerBound),
-            tokens.closing(values.lowerBound) == values.upperBound - 1,
-            tokens.closing(names.lowerBound) == names.upperBound - 1,
-            names.count > 2, values.count > 2
-        else { throw unreadable }
+        guard tokens.closing(names.lowerBound) == names.upperBound - 1, names.count > 2 else {
+            throw unreadable
+        }
+        let columns = tokens.items(names.lowerBound + 1..<names.upperBound - 1, depth: 1)
+        guard columns.allSatisfy({ $0.count == 1 }) else { throw unreadable }
+        let open: Int = values.lowerBound + (tokens.isWord(values.lowerBound, "ROW") ? 1 : 0)
+        guard tokens.isSymbol(open, "("), tokens.closing(open) == values.upperBound - 1 else {
+            // A repeated `?` would be another parameter.
+            guard !values.contains(where: { tokens.isSymbol($0, "?") }) else { throw unreadable }
+            return columns.map { assignment($0.lowerBound, values) }
+        }
+        values = open..<values.upperBound
         guard !tokens.beginsQuery(values.lowerBound + 1) else {
             throw .unsupported(
                 "SET of a column list from a subquery", "assign each column separately")
         }
-        let columns = tokens.items(names.lowerBound + 1..<names.upperBound - 1, depth: 1)
         let parts = tokens.items(values.lowerBound + 1..<values.upperBound - 1, depth: 1)
-        guard parts.count == columns.count, columns.allSatisfy({ $0.count == 1 }),
+        guard parts.count == columns.count,
             parts.allSatisfy({ !$0.isEmpty })
         else { throw unreadable }
         return zip(columns, parts).map { assignment($0.lowerBound, $1) }

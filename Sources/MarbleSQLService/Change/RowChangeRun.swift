@@ -11,7 +11,7 @@ struct SQLChangeResult: Sendable {
     var rows: ArrowRecordBatch?
 }
 
-/// One attempt of an `INSERT`, `UPDATE`, `DELETE` or `TRUNCATE`: finds the rows, and adds them to the scope's write set.
+/// One attempt of an `INSERT`, `UPDATE`, `DELETE`, `MERGE` or `TRUNCATE`: finds the rows, and adds them to the scope's write set.
 struct RowChangeRun: Sendable {
     let sql: SQLService
     let statement: ParsedStatement
@@ -24,6 +24,12 @@ struct RowChangeRun: Sendable {
         case .insert(let insert): try await perform(insert)
         case .update(let rows): try await perform(rows, .upsert)
         case .delete(let rows): try await perform(rows, .delete)
+        case .edit where hasSeveralRuns: try await performEach()
+        case .edit(let edit):
+            try await RowEditRun(
+                sql: sql, edit: edit, table: scope.table(edit.table), parameters: parameters,
+                scope: scope
+            ).perform()
         case .truncate(let name, _): try await truncate(scope.table(name))
         default: throw FlightError(.internal, "the statement changes no rows")
         }
@@ -157,8 +163,8 @@ struct RowChangeRun: Sendable {
         of rows: ArrowRecordBatch, in table: DatabaseState.TableOutline, keepsStoredValues: Bool
     ) async throws -> ArrowRecordBatch {
         guard rows.rowCount > 0 else { return rows }
-        func find(_ keys: ArrowRecordBatch) async throws -> (rows: ArrowRecordBatch, found: [Int]) {
-            try await scope.rows(withKeys: keys, of: table)
+        func find(_ rows: ArrowRecordBatch) async throws -> (rows: ArrowRecordBatch, found: [Int]) {
+            try await scope.rows(withKeys: table.keys(of: rows), of: table)
         }
         let canKeep = keepsStoredValues && !table.primaryKey.isEmpty
         let rows = try await table.withValuesOfTexts(
@@ -169,7 +175,7 @@ struct RowChangeRun: Sendable {
 
 extension DatabaseState.TableOutline {
     /// How many bytes a row with these columns takes at least; nil for all columns.
-    fileprivate func byteCountMin(of columns: [String]?) -> Int {
+    func byteCountMin(of columns: [String]?) -> Int {
         let fields = schema.fields.filter { columns?.contains($0.name) ?? true }
         return max(fields.reduce(0) { $0 + ($1.type.byteWidth ?? 0) }, 1)
     }

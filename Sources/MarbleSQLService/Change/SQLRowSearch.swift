@@ -79,6 +79,13 @@ struct SQLRowSearch {
         isDependent = true
     }
 
+    /// A search that depends on the table's rows.
+    init(text: String, change: SQLRowChange) {
+        self.text = text
+        self.change = change
+        isDependent = true
+    }
+
     /// What follows the table's own columns.
     private static func list(_ returning: String?) -> String { returning.map { ", \($0)" } ?? "" }
 

@@ -5,7 +5,7 @@ internal import MarbleFlight
 /// DuckDB sees a column of a type that it lacks, such as a decimal of more than 38 digits, as strings. This turns such strings in
 /// the rows of a change back into the table's values.
 extension DatabaseState.TableOutline {
-    /// - Parameter find: returns the stored rows with some keys, and the positions of those among the keys that exist. A string
+    /// - Parameter find: returns the stored rows that some rows replace, and the positions of those that replace one. A string
     ///   that is the stored value's stands for that value. Nil if the rows aren't made of stored ones.
     func withValuesOfTexts(
         _ rows: ArrowRecordBatch,
@@ -49,7 +49,7 @@ extension DatabaseState.TableOutline {
             try convert(position, own, stored: nil)
         }
         let stored = try await find?(
-            keys(of: ArrowRecordBatch(schema: ArrowSchema(fields), columns: columns)))
+            ArrowRecordBatch(schema: ArrowSchema(fields), columns: columns))
         for (position, own) in texts where !keyPositions.contains(own) {
             try convert(position, own, stored: stored)
         }

@@ -73,15 +73,15 @@ extension DatabaseState.TableOutline {
         }
     }
 
-    /// Rows that have the nanoseconds of stored ones with their keys, where spans are the same in microseconds.
+    /// Rows that have the nanoseconds of the stored ones that they replace, where spans are the same in microseconds.
     ///
-    /// - Parameter find: gives the stored rows with some keys, and the positions of those among the keys that there are.
+    /// - Parameter find: returns the stored rows that some rows replace, and the positions of those that replace one.
     func withNanoseconds(
         _ rows: ArrowRecordBatch,
         _ find: (ArrowRecordBatch) async throws -> (rows: ArrowRecordBatch, found: [Int])
     ) async throws -> ArrowRecordBatch {
         var byteCountMax = Int.max
-        let (stored, found) = try await find(keys(of: rows))
+        let (stored, found) = try await find(rows)
         guard !found.isEmpty else { return rows }
         var (fields, columns) = (rows.schema.fields, rows.columns)
         for (position, field) in fields.enumerated() {

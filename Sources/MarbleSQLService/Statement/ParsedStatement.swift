@@ -26,7 +26,7 @@ extension SQLChange {
     var requiredRole: FlightRole {
         switch self {
         case .query, .begin, .rollback: .reader
-        case .insert, .update, .delete, .commit: .writer
+        case .insert, .update, .delete, .edit, .commit: .writer
         case .create(let creation): creation.isReplacing ? .admin : .writer
         case .truncate(_, let isDelete): isDelete ? .writer : .admin
         case .drop, .alter, .rename, .partition, .options: .admin

@@ -16,6 +16,8 @@ final class StatementScope: Sendable {
         var scannedTables: Set<String> = []
         /// Whether writes are collected in `transaction`, where later reads see them.
         var buffersWrites: Bool
+        /// What the latest run of the statement has scanned, in which state of the SQL process.
+        var numbered: (rows: NumberedRows, stateID: UInt64)?
         /// The only write of a statement that doesn't buffer.
         var write: (rows: TableWrite, table: DatabaseState.TableOutline)?
     }
@@ -120,6 +122,15 @@ final class StatementScope: Sendable {
         record { $0.add(scanOf: table, condition: condition, parameters: parameters) }
     }
 
+    /// Keeps the rows that the SQL process reads with their numbers. A late scan of an earlier run is ignored.
+    func noteScan(of rows: NumberedRows, inState stateID: UInt64) {
+        state.withLockedValue { state in
+            if state.numbered?.stateID ?? 0 <= stateID { state.numbered = (rows, stateID) }
+        }
+    }
+
+    var numberedRows: NumberedRows? { state.withLockedValue { $0.numbered?.rows } }
+
     func hasScanned(_ table: DatabaseState.TableOutline) -> Bool {
         state.withLockedValue { $0.scannedTables.contains(table.name) }
     }
@@ -141,7 +152,14 @@ final class StatementScope: Sendable {
     // MARK: Writing
 
     /// Lets the statement write several times, and read its own writes. It may then change only as much as a transaction.
-    func bufferWrites() { state.withLockedValue { $0.buffersWrites = true } }
+    ///
+    /// - Parameter byteCountMax: another limit, for a statement outside a transaction that has taken its snapshot.
+    func bufferWrites(byteCountMax: Int? = nil) {
+        state.withLockedValue { state in
+            state.buffersWrites = true
+            if let byteCountMax, parent == nil { state.transaction?.byteCountMax = byteCountMax }
+        }
+    }
 
     /// Adds rows to the write set.
     ///
