@@ -203,7 +203,8 @@ extension Database {
         of request: ScanRequest, in table: Table
     ) throws(DatabaseError) -> RowCondition? {
         try conditions.bind(
-            request.condition, parameters: request.parameters, to: table.schema, table: table.name)
+            request.condition, parameters: request.parameters, to: table.typedSchema,
+            table: table.name)
     }
 
     static func positions(

@@ -37,7 +37,7 @@ package struct DatabaseState: Sendable {
         fileprivate init(_ captured: Captured, askedName: String) {
             self.askedName = askedName
             (name, id) = (captured.table.name, captured.table.writeID)
-            (schema, primaryKey) = (captured.table.schema, captured.table.primaryKey)
+            (schema, primaryKey) = (captured.table.typedSchema, captured.table.primaryKey)
             schemaMessage = captured.table.schemaMessage
             partitionBy = captured.table.partitioning?.hashed(captured.table.primaryKey)
             rowCount = captured.capture.rowCount

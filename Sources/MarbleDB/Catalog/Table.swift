@@ -13,6 +13,8 @@ final class Table: Sendable {
     let id: UInt64
     let name: String
     let schema: ArrowSchema
+    /// The schema without declared types that aren't in effect, for conditions and SQL.
+    let typedSchema: ArrowSchema
     let schemaMessage: ByteBuffer
     let primaryKey: [String]
     let options: TableOptions
@@ -99,6 +101,7 @@ final class Table: Sendable {
         self.evolution = evolution
         name = definition.name
         schema = definition.schema
+        typedSchema = definition.options.typed(definition.schema)
         schemaMessage = definition.schemaMessage
         primaryKey = definition.primaryKey
         options = definition.options

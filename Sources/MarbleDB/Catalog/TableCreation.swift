@@ -38,10 +38,12 @@ package struct TableCreation: Sendable {
         return decoded.map { !TableOptions.texts(in: $0.0.metadata).isEmpty } ?? false
     }
 
-    /// Whether a schema message declares constraints or indexes.
+    /// Whether a schema message declares constraints, indexes or types.
     package static func asksForConstraints(_ schemaMessage: ByteBuffer) -> Bool {
         let decoded = try? TableDefinition.decodeSchema(schemaMessage, subject: "")
-        return TableOptions.Name.constraints.contains { decoded?.0.metadata[$0.metadataKey] != nil }
+        return TableOptions.Name.allCases.contains {
+            $0.isSQLObject && decoded?.0.metadata[$0.metadataKey] != nil
+        }
     }
 
     /// Whether a schema message has the option that partitions a table.

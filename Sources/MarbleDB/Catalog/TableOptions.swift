@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleJSON
+import MarbleQuery
 import NIOCore
 
 /// How a table's files are encoded.
@@ -24,11 +25,16 @@ package struct TableOptions: Sendable, Equatable {
         case checks
         case unique
         case indexes
+        /// Puts the types that the columns declare into effect.
+        case sqlTypes = "sql_types"
 
-        /// The options that make up `TableConstraints`. They require `RaftFeatures.sqlObjects`.
+        /// The options that make up `TableConstraints`.
         static let constraints: [Name] = [.checks, .unique, .indexes]
 
         var isConstraint: Bool { Self.constraints.contains(self) }
+
+        /// Whether it requires `RaftFeatures.sqlObjects`. Such options are declared together, by `declaresConstraints`.
+        var isSQLObject: Bool { isConstraint || self == .sqlTypes }
 
         package var metadataKey: String { "marble." + rawValue }
 
@@ -59,6 +65,7 @@ package struct TableOptions: Sendable, Equatable {
     package private(set) var keepChangesByteCount: Int?
     package private(set) var compression = TableCompression.auto
     package private(set) var addsColumns = false
+    package private(set) var declaresTypes: Bool = false
     package private(set) var constraints = TableConstraints()
 
     package var checks: [TableCheck] { constraints.checks }
@@ -87,7 +94,7 @@ package struct TableOptions: Sendable, Equatable {
         }
         self.texts = texts
         areDeclared = true
-        self.declaresConstraints = declaresConstraints || texts.keys.contains(where: \.isConstraint)
+        self.declaresConstraints = declaresConstraints || texts.keys.contains(where: \.isSQLObject)
         if self.declaresConstraints {
             constraints = try TableConstraints(texts, schema: schema, table: table)
             self.texts = Self.replacingConstraints(in: texts, by: constraints)
@@ -105,6 +112,9 @@ package struct TableOptions: Sendable, Equatable {
                 expected: "auto or none") ?? .auto
         addsColumns =
             try value(.addColumns, { Bool($0.lowercased()) }, expected: "true or false") ?? false
+        declaresTypes =
+            try value(.sqlTypes, { Bool($0.lowercased()) }, expected: "true or false") ?? false
+        if declaresTypes { try TypeDeclarations.check(schema, table: table) }
         for name in Name.allCases where texts[name] == nil {
             guard let dependent = name.dependent, texts[dependent] != nil else { continue }
             throw Self.refusal(
@@ -131,7 +141,7 @@ package struct TableOptions: Sendable, Equatable {
             schemaMessage, subject: "table \"\(table)\"")
         let schema = given.withoutDictionaries
         try self.init(
-            Self.texts(in: schema.metadata).filter { hasConstraints || !$0.key.isConstraint },
+            Self.texts(in: schema.metadata).filter { hasConstraints || !$0.key.isSQLObject },
             schema: schema, table: table, declaresConstraints: hasConstraints)
     }
 
@@ -165,6 +175,12 @@ package struct TableOptions: Sendable, Equatable {
         texts.merge(change.set) { _, new in new }
         let next = try TableOptions(
             texts, schema: schema, table: table, declaresConstraints: declaresConstraints)
+        guard next.declaresTypes == declaresTypes || !schema.hasDeclaredTypes else {
+            throw Self.refusal(
+                table,
+                "sql_types can't change while a column has the metadata \(DeclaredType.metadataKey); change the column's type with ALTER TABLE"
+            )
+        }
         if let added = next.checks.first(where: { !checks.contains($0) }) {
             throw DatabaseError(
                 .unimplemented,
@@ -181,6 +197,9 @@ package struct TableOptions: Sendable, Equatable {
     func following(
         sources: [Int?], from old: ArrowSchema, to new: ArrowSchema, table: String
     ) throws(DatabaseError) -> TableOptions {
+        if declaresTypes {
+            try TypeDeclarations.check(sources: sources, from: old, to: new, table: table)
+        }
         var texts: [Name: String] = Self.replacingConstraints(
             in: self.texts,
             by: try constraints.following(sources: sources, from: old, to: new, table: table))
@@ -222,6 +241,11 @@ package struct TableOptions: Sendable, Equatable {
         }
     }
 
+    /// Columns of the table with only the declared types that are in effect.
+    func typed(_ schema: ArrowSchema) -> ArrowSchema {
+        declaresTypes ? schema : schema.withoutDeclaredTypes
+    }
+
     /// A schema whose metadata has exactly these options.
     func shown(in schema: ArrowSchema) -> ArrowSchema { replacingOptions(in: schema, by: texts) }
 
@@ -233,7 +257,7 @@ package struct TableOptions: Sendable, Equatable {
         var metadata = schema.metadata
         for name in Name.allCases
         where texts[name] != metadata[name.metadataKey]
-            && (declaresConstraints || !name.isConstraint)
+            && (declaresConstraints || !name.isSQLObject)
         {
             metadata[name.metadataKey] = texts[name]
         }
@@ -275,7 +299,7 @@ package struct OptionChange: Sendable, Equatable {
     package var reset: [TableOptions.Name] = []
 
     /// Whether it requires `RaftFeatures.sqlObjects`.
-    var changesConstraints: Bool { (Array(set.keys) + reset).contains(where: \.isConstraint) }
+    var changesConstraints: Bool { (Array(set.keys) + reset).contains(where: \.isSQLObject) }
 
     /// - Parameter values: names, with or without `marble.`, each with a value, or with nil to reset it.
     /// - Throws: `invalidArgument` for an unknown or repeated name.

@@ -48,11 +48,12 @@ struct ChangeSelection: Sendable {
     /// - Parameter positions: of the subscribed columns; nil for all.
     init(
         of table: JournalColumns, named name: String, positions: [Int]?, options: ChangeOptions,
-        conditions: ConditionCache
+        conditions: ConditionCache, tableOptions: TableOptions
     ) throws(DatabaseError) {
         func bind(to schema: ArrowSchema) throws(DatabaseError) -> RowCondition? {
             try conditions.bind(
-                options.condition, parameters: options.parameters, to: schema, table: name)
+                options.condition, parameters: options.parameters, to: tableOptions.typed(schema),
+                table: name)
         }
         let subscribed: [Int] = positions ?? Array(table.table.fields.indices)
         let tested: [Int] = try bind(to: table.table)?.columns ?? []

@@ -24,7 +24,7 @@ extension Database {
                 let selection = try ChangeSelection(
                     of: stored, named: table.name,
                     positions: Self.positions(of: columns, in: table, schema: stored.table),
-                    options: options, conditions: conditions)
+                    options: options, conditions: conditions, tableOptions: table.options)
                 if let option = selection.journalOption, table.options.keepChanges == nil {
                     throw DatabaseError(
                         .failedPrecondition,

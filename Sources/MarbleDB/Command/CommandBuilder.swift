@@ -62,9 +62,10 @@ package final class CommandBuilder: Sendable {
         var options = TableOptions()
         let given: [TableOptions.Name: String] = TableOptions.texts(in: definition.schema.metadata)
         if !given.isEmpty {
-            let hasConstraints: Bool = given.keys.contains(where: \.isConstraint)
+            let hasConstraints: Bool = given.keys.contains(where: \.isSQLObject)
             if hasConstraints {
-                try features.require(.sqlObjects, for: "a table with constraints or indexes")
+                try features.require(
+                    .sqlObjects, for: "a table with constraints, indexes or declared types")
             }
             try features.require(.streamTables, for: "a table with options")
             options = try TableOptions(
@@ -260,6 +261,10 @@ package final class CommandBuilder: Sendable {
             bytes: ArrowIPC.encodeSchema(ArrowSchema(schema.fields, metadata: metadata)))
         let definition = try TableDefinition(
             proposed: name, schemaMessage: message, primaryKey: primaryKey, hasAllKeys: true)
+        var defaults: ArrowRecordBatch? = defaults
+        if table.options.declaresTypes, let given = defaults {
+            defaults = try TypeDeclarations.normalized(given, for: definition.schema, table: name)
+        }
         let keepsRows: Bool =
             features.contains(.streamTables)
             && (try? ColumnAlteration(

@@ -132,8 +132,9 @@ package struct ReadSet: Sendable {
         for (name, reads) in tables where !reads.conditions.isEmpty {
             guard let (table, capture) = snapshot.tables[name], table.isKeyed else { continue }
             var reads = reads
-            for condition in reads.conditions where condition.bound(to: table.keySchema) == nil {
-                guard !reads.isWhole, let test = condition.bound(to: table.schema) else {
+            for condition in reads.conditions
+            where condition.bound(to: table.options.typed(table.keySchema)) == nil {
+                guard !reads.isWhole, let test = condition.bound(to: table.typedSchema) else {
                     reads.widen()
                     break
                 }
@@ -163,8 +164,8 @@ package struct ReadSet: Sendable {
             else { continue }
             var reads = reads
             do {
-                for condition in reads.conditions where condition.bound(to: table.keySchema) == nil
-                {
+                for condition in reads.conditions
+                where condition.bound(to: table.options.typed(table.keySchema)) == nil {
                     var request = ScanRequest(table: table.name)
                     request.columns = table.primaryKey
                     request.isUnordered = true

@@ -28,9 +28,11 @@ struct ReadSetValidator: Sendable {
             isWhole = reads.isWhole || reads.id != table.writeID
             guard !isWhole else { return }
             for condition in reads.conditions {
-                if table.isKeyed, let test = condition.bound(to: table.keySchema) {
+                if table.isKeyed,
+                    let test = condition.bound(to: table.options.typed(table.keySchema))
+                {
                     keyConditions.append(test)
-                } else if let test = condition.bound(to: table.schema) {
+                } else if let test = condition.bound(to: table.typedSchema) {
                     rowConditions.append(test)
                 } else {
                     isWhole = true

@@ -67,8 +67,12 @@ public final class TableWriter: Sendable {
         try PartitionKey.check(schema, agreesWith: table)
         groupsBatches = try StreamDivider.groupsBatches(stream: schema, table: table)
         hasMissingTypes = table.schema.typed(as: schema) != nil
-        binaryUUIDs = BinaryUUIDs(schema, for: table.schema)
-        declaredValues = table.schema.fields.reduce(into: [:]) { values, field in
+        // The outline of former columns has no options.
+        let typed: ArrowSchema =
+            table.options.areDeclared
+            ? table.typedSchema : (currentTable(table.writeID) ?? table).options.typed(table.schema)
+        binaryUUIDs = BinaryUUIDs(schema, for: typed)
+        declaredValues = typed.fields.reduce(into: [:]) { values, field in
             if let declared = DeclaredValues(field) { values[field.name.exact] = declared }
         }
         columns = try StreamColumns(
