@@ -23,6 +23,10 @@ package struct SQLRequest: Codable, Sendable {
     package var transaction: String?
     /// In a client's ticket for one endpoint of a divided query, the table ticket that selects the endpoint's shards.
     package var endpoint: String?
+    /// In a client's ticket, the token of the session whose temporary tables and default schema it sees.
+    package var session: String?
+    /// For the SQL process; nil if the statement reads no view, and its session has no default schema.
+    package var names: SQLRequestNames?
 
     package init(
         sql: String, change: SQLRowChange? = nil, parameters: ArrowRecordBatch? = nil,

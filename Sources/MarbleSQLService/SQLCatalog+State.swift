@@ -5,20 +5,14 @@ internal import MarbleSQL
 
 extension SQLCatalog {
     /// Describes everything in a state that a caller may read.
-    ///
-    /// - Parameter session: the ID of the session whose temporary tables and views are included.
-    init(
-        _ state: DatabaseState, of database: Database, for access: TableAccess,
-        session: String? = nil
-    ) throws {
+    init(_ state: DatabaseState, of database: Database, for access: TableAccess) throws {
         self.init()
+        searchPath = access.session?.schemas ?? []
         let objects: CatalogObjects = state.objects
         /// Nil for an object that the caller doesn't see.
         func visibleName(_ stored: String) -> Name? {
-            let name: QualifiedName = objects.qualifiedName(ofStored: stored)
-            let isVisible: Bool =
-                name.session.map { $0 == session } ?? access.allows(.reader, table: stored)
-            return isVisible ? Name(name) : nil
+            access.allows(.reader, table: stored)
+                ? Name(objects.qualifiedName(ofStored: stored)) : nil
         }
         schemas = objects.all(.schema).map(\.name).filter(access.shows(schema:))
         let rows = SnapshotRows(state, of: database)

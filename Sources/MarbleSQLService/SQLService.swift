@@ -14,16 +14,21 @@ package final class SQLResources: Sendable {
     package let running: RunningStatements
     let transactions: SQLTransactions
     let sessions: SQLSessions
+    package let nameSessions: NameSessions
     let prepared = PreparedStatements()
     let returnedRows = ReturnedRows()
     let statements = StatementCache<ParsedStatement>()
     let descriptions = StatementCache<SQLService.Description>()
 
-    package init(_ database: Database, running: RunningStatements) {
+    package init(
+        _ database: Database, running: RunningStatements, nodeID: @escaping @Sendable () -> UInt64
+    ) {
         self.running = running
         tables = SQLTables(database)
         transactions = SQLTransactions(database)
-        sessions = SQLSessions(transactions)
+        let holds = ConnectionHolds()
+        sessions = SQLSessions(transactions, holds: holds)
+        nameSessions = NameSessions(nodeID: nodeID, holds: holds)
     }
 
     /// Rolls back abandoned transactions, whose snapshots keep obsolete files. To be called regularly.
@@ -35,20 +40,80 @@ package struct SQLService: Sendable {
     /// The columns of a statement's result, and its parameters.
     typealias Description = (schema: ArrowSchema, parameterSchema: ArrowSchema)
 
-    let host: any SQLHost
+    private(set) var host: any SQLHost
     let resources: SQLResources
+    /// The session of the client that is being served.
+    private(set) var sessionLookup: NameSessions.Lookup = .none {
+        didSet { host.access.session = session }
+    }
+    /// Those of the statement that is being run.
+    private var names = StatementNames()
 
     package init(host: any SQLHost, resources: SQLResources) {
         self.host = host
         self.resources = resources
     }
 
-    /// The service with the permissions of a call's client.
+    /// The service with the permissions and the session of a call's client.
     func serving(_ context: FlightCallContext) -> SQLService {
-        var host: any SQLHost = self.host
-        host.access = TableAccess(context.identity, database)
-        host.access.isForSQL = true
-        return SQLService(host: host, resources: resources)
+        var sql: SQLService = self
+        sql.host.access = TableAccess(context.identity, database)
+        sql.host.access.isForSQL = true
+        sql.sessionLookup = resources.nameSessions.find(context)
+        return sql
+    }
+
+    var session: NameSession? {
+        if case .found(let session) = sessionLookup { session } else { nil }
+    }
+
+    var resolver: NameResolver { NameResolver(database, session: session) }
+
+    /// The service with the client's session, which is opened if it has none.
+    func withSession(_ context: FlightCallContext) throws(FlightError) -> SQLService {
+        var sql: SQLService = self
+        if session == nil { sql.sessionLookup = .found(try resources.nameSessions.open(context)) }
+        return sql
+    }
+
+    /// The service with the session that a ticket names, instead of the call's.
+    func inSession(_ token: String?, _ context: FlightCallContext) throws(FlightError) -> SQLService
+    {
+        var sql: SQLService = self
+        sql.sessionLookup = .none
+        if let token {
+            sql.sessionLookup = .found(try resources.nameSessions.find(token: token, context))
+        }
+        return sql
+    }
+
+    /// Throws if the client has yet to learn that its session is gone.
+    func checkSession(_ context: FlightCallContext) throws(FlightError) {
+        guard case .lost(let token) = sessionLookup else { return }
+        throw resources.nameSessions.report(lost: token, context)
+    }
+
+    /// The service for one statement. Throws `permissionDenied` if the caller may not read one of its views.
+    func bound(to names: StatementNames) throws(FlightError) -> SQLService {
+        for view in names.views { try StatementAccess(host).require(.reader, table: view.name) }
+        var sql: SQLService = self
+        sql.names = names
+        return sql
+    }
+
+    /// Runs `body`, and has its error name tables as the client does.
+    func showingOwnNames<Result>(_ body: () async throws -> Result) async throws -> Result {
+        guard session != nil || names.isRewritten else { return try await body() }
+        do { return try await body() } catch {
+            guard var named = error as? FlightError ?? (error as? DatabaseError)?.status else {
+                throw error
+            }
+            if names.isRewritten { named = named.withoutExcerpt }
+            if let session {
+                named.message.replace(QualifiedName.prefix(ofSession: session.id), with: "")
+            }
+            throw named
+        }
     }
 
     /// Runs a check of the caller's permissions against the current catalog.
@@ -61,13 +126,21 @@ package struct SQLService: Sendable {
     private var database: Database { host.database }
     private var transactions: SQLTransactions { resources.transactions }
 
-    private func change(_ sql: String, isDescribed: Bool) throws(FlightError) -> SQLChange {
-        try SQLChange(
-            sql, isDescribed: isDescribed,
+    /// Resolves a statement's names, and reads what it does.
+    private func resolve(
+        _ sql: String, by resolver: NameResolver, catalogVersion: Int?, isDescribed: Bool = false
+    ) throws(FlightError) -> ParsedStatement {
+        let path: SQLSearchPath = resolver.path
+        let text = try SQLResolvedText(sql, path: path)
+        let change = try SQLChange(
+            text, path: path, isDescribed: isDescribed,
             defaults: { name, column in
                 (try? table(name))?.schema.fields.first { $0.name.sqlKey == column.sqlKey }?
                     .sqlDefault
             }, keys: { name throws(FlightError) in try table(name).primaryKey })
+        return ParsedStatement(
+            text.text, change: change, names: try resolver.names(of: text),
+            catalogVersion: catalogVersion)
     }
 
     /// What a statement does with the tables that this node knows. Throws `notFound` if it changes rows of another one.
@@ -76,15 +149,43 @@ package struct SQLService: Sendable {
         if let known = resources.statements.find(sql, for: host.access, catalogVersion: version) {
             return known
         }
-        let statement = ParsedStatement(sql, change: try change(sql, isDescribed: false))
+        let statement: ParsedStatement = try resolve(sql, by: resolver, catalogVersion: version)
         resources.statements.remember(statement, of: sql, for: host.access, catalogVersion: version)
         return statement
     }
 
+    /// The resolver for a transaction whose snapshot may have other names than the catalog; nil for any other scope.
+    private func olderResolver(of scope: StatementScope?) -> NameResolver? {
+        guard let snapshot = scope?.olderSnapshot,
+            session != nil || !snapshot.objects.isEmpty || !database.catalogObjects.isEmpty
+        else { return nil }
+        return NameResolver(snapshot, session: session)
+    }
+
+    /// A statement with the names that its scope sees. It may have been parsed before this node had caught up.
+    func current(_ statement: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?)
+        throws(FlightError) -> ParsedStatement
+    {
+        if let older = olderResolver(of: scope) {
+            return try resolve(ticket.sql, by: older, catalogVersion: nil)
+        }
+        return statement.catalogVersion == database.catalogVersion
+            ? statement : try parse(ticket.sql)
+    }
+
     /// What a statement does. This node may not have applied the newest change of its table yet, so a refusal is checked again.
-    func statement(_ sql: String) async throws -> ParsedStatement {
+    func statement(_ sql: String, _ context: FlightCallContext?) async throws -> ParsedStatement {
+        if case .lost = sessionLookup, let context,
+            (try? parse(sql))?.change.controlsTransaction != true
+        {
+            try checkSession(context)
+        }
+        return try await showingOwnNames { try await statement(sql) }
+    }
+
+    private func statement(_ sql: String) async throws -> ParsedStatement {
         do throws(FlightError) { return try parse(sql) } catch {
-            guard [.notFound, .failedPrecondition, .permissionDenied].contains(error.code) else {
+            guard error.reason != .syntaxError, error.code != .unimplemented else {
                 throw error
             }
             try await host.linearize()
@@ -121,8 +222,9 @@ package struct SQLService: Sendable {
 
     /// What a statement gives that is no query: the rows that it asks for, or how many it has changed.
     private func perform(
-        _ change: SQLChange, _ ticket: SQLTicket, _ context: FlightCallContext
+        _ statement: ParsedStatement, _ ticket: SQLTicket, _ context: FlightCallContext
     ) async throws -> ArrowRecordBatch {
+        let change: SQLChange = statement.change
         switch change {
         case .begin:
             guard ticket.transaction == nil else {
@@ -141,30 +243,55 @@ package struct SQLService: Sendable {
             let rowCount = try await end(transaction, commits: change == .commit, context)
             return try Self.row(Self.changeSchema, .int(rowCount))
         default:
-            let result = try await write(change, ticket, context)
+            let result = try await write(statement, ticket, context)
             return try result.rows ?? Self.row(Self.changeSchema, .int(result.rowCount ?? 0))
         }
     }
 
     /// Runs a statement that changes rows or tables.
     func write(
-        _ change: SQLChange, _ ticket: SQLTicket, _ context: FlightCallContext
+        _ statement: ParsedStatement, _ ticket: SQLTicket, _ context: FlightCallContext
     ) async throws -> SQLChangeResult {
-        try await authorize { try $0.check(change) }
+        guard session != nil || !statement.change.createsTemporary else {
+            let sql: SQLService = try withSession(context)
+            return try await sql.write(sql.parse(ticket.sql), ticket, context)
+        }
+        return try await showingOwnNames { try await change(by: statement, ticket, context) }
+    }
+
+    /// A change with the names that a scope sees, and the service that runs it. Its target may now be another table.
+    private func rebind(
+        _ first: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?
+    ) throws(FlightError) -> (sql: SQLService, statement: ParsedStatement) {
+        let statement: ParsedStatement = try current(first, ticket, in: scope)
+        if !host.access.isUnrestricted || statement.change.table != first.change.table {
+            try StatementAccess(host).check(statement.change)
+        }
+        return (try bound(to: statement.names), statement)
+    }
+
+    private func change(
+        by statement: ParsedStatement, _ ticket: SQLTicket, _ context: FlightCallContext
+    ) async throws -> SQLChangeResult {
+        let change: SQLChange = statement.change
+        try await authorize { try $0.check(current(statement, ticket, in: nil).change) }
         try transactions.checkUser(of: ticket.transaction, context)
         let transaction = try ticket.transaction.map { try transactions.find($0) }
-        try transaction?.checkWritable()
+        if case .object(.use) = change {} else { try transaction?.checkWritable() }
         do {
             switch change {
-            case .create, .drop, .alter, .rename, .partition, .options:
+            case .object, .create, .drop, .alter, .rename, .partition, .options:
+                try await host.linearize()
+                let (sql, statement) = try rebind(statement, ticket, in: nil)
                 let run = TableChangeRun(
-                    sql: self, parameters: ticket.parameters, transaction: transaction,
+                    sql: sql, parameters: ticket.parameters, transaction: transaction,
                     context: context)
-                return SQLChangeResult(rowCount: try await run.perform(change))
+                return SQLChangeResult(rowCount: try await run.perform(statement.change))
             default:
                 return try await write(in: ticket.transaction, context) { scope in
-                    try await RowChangeRun(
-                        sql: self, statement: parse(ticket.sql), parameters: ticket.parameters,
+                    let (sql, statement) = try rebind(statement, ticket, in: scope)
+                    return try await RowChangeRun(
+                        sql: sql, statement: statement, parameters: ticket.parameters,
                         scope: scope, context: context
                     ).perform()
                 }
@@ -244,9 +371,9 @@ package struct SQLService: Sendable {
             try await read(request, from: .endpoint(endpoint)) { try await writer.write($0) }
             return host.reportRead(ofEndpoint: endpoint, context)
         }
-        let statement = try await statement(ticket.sql)
+        let statement = try await statement(ticket.sql, context)
         guard statement.change == .query else {
-            return try await writer.write(result: perform(statement.change, ticket, context))
+            return try await writer.write(result: perform(statement, ticket, context))
         }
         try await read(statement, ticket, context) { try await writer.write($0, isFollowed: $1) }
     }
@@ -358,7 +485,7 @@ package struct SQLService: Sendable {
                 )
             }
         }
-        let statement = try await statement(ticket.sql)
+        let statement = try await statement(ticket.sql, context)
         if statement.change == .query {
             var decoder = FlightBatchDecoder(validation: .structure)
             do {
@@ -371,7 +498,7 @@ package struct SQLService: Sendable {
                 }
             } catch is CancellationError where isCut {}
         } else {
-            let batch = try await perform(statement.change, ticket, context)
+            let batch = try await perform(statement, ticket, context)
             schema = batch.schema
             try add(batch)
         }
@@ -444,6 +571,7 @@ package struct SQLService: Sendable {
         _ statement: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?,
         _ take: (FlightData, _ isFollowed: Bool) async throws -> Void
     ) async throws {
+        let statement: ParsedStatement = try current(statement, ticket, in: scope)
         if let (schema, batches) = try await pointRead(statement, ticket.parameters, in: scope) {
             try await take(FlightData(schema: schema.withoutGuarantees), true)
             for batch in batches { try await take(FlightData(batch: batch), true) }
@@ -453,8 +581,10 @@ package struct SQLService: Sendable {
             try await take(FlightData(schema: count.schema), true)
             return try await take(FlightData(batch: count), true)
         }
-        let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
-        try await read(request, from: StatementSource(scope)) { try await take($0, false) }
+        let request = try SQLRequest(sql: statement.text, parameters: ticket.parameters)
+        try await bound(to: statement.names).read(request, from: StatementSource(scope)) {
+            try await take($0, false)
+        }
     }
 
     /// Has the SQL process run a statement, and takes the messages of its result.
@@ -463,8 +593,10 @@ package struct SQLService: Sendable {
         _ take: (FlightData) async throws -> Void
     ) async throws {
         try await callEngine(request, from: source) { client, request in
+            var isFirst: Bool = true
             for try await data in try await client.doGet(FlightTicket(request)) {
-                try await take(data)
+                try await take(isFirst ? names.respelled(schemaMessage: data) : data)
+                isFirst = false
             }
         }
     }
@@ -476,8 +608,13 @@ package struct SQLService: Sendable {
         try await resources.tables.exposing(source, of: host) { token in
             var request = request
             request.transaction = token
+            if !names.views.isEmpty || session?.schemas.isEmpty == false {
+                request.names = SQLRequestNames(views: names.views, schemas: session?.schemas ?? [])
+            }
             let bytes = try ByteBuffer(json: request)
-            return try await host.callEngine { try await body($0, bytes) }
+            return try await showingOwnNames {
+                try await host.callEngine { try await body($0, bytes) }
+            }
         }
     }
 
@@ -513,10 +650,21 @@ package struct SQLService: Sendable {
     private func describe(_ ticket: SQLTicket, in scope: StatementScope?) async throws
         -> Description
     {
-        let change = try change(ticket.sql, isDescribed: true)
+        let statement: ParsedStatement = try resolve(
+            ticket.sql, by: olderResolver(of: scope) ?? resolver, catalogVersion: nil,
+            isDescribed: true)
+        return try await bound(to: statement.names).describe(
+            statement, parameters: ticket.parameters, in: scope)
+    }
+
+    private func describe(
+        _ statement: ParsedStatement, parameters values: ArrowRecordBatch?,
+        in scope: StatementScope?
+    ) async throws -> Description {
+        let change: SQLChange = statement.change
         guard change != .query else {
             return try await describe(
-                SQLRequest(sql: ticket.sql, parameters: ticket.parameters), in: scope)
+                SQLRequest(sql: statement.text, parameters: values), in: scope)
         }
         let parameterSchema = try await parameters(of: change, in: scope) ?? ArrowSchema([])
         guard let returning = change.returning else { return (ArrowSchema([]), parameterSchema) }
@@ -552,8 +700,9 @@ package struct SQLService: Sendable {
         }
         let description = try (results.first?.body ?? ByteBuffer()).decoded(SQLDescription.self)
         return (
-            schema: try ArrowIPC.decodeEncapsulatedSchema(
-                ArrowBuffer(ByteBuffer(bytes: description.schema))),
+            schema: names.respelled(
+                try ArrowIPC.decodeEncapsulatedSchema(
+                    ArrowBuffer(ByteBuffer(bytes: description.schema)))),
             parameterSchema: try ArrowIPC.decodeEncapsulatedSchema(
                 ArrowBuffer(ByteBuffer(bytes: description.parameterSchema)))
         )
@@ -612,7 +761,9 @@ package struct SQLService: Sendable {
     {
         guard let commit = try await transaction.takeCommit() else { return 0 }
         try StatementAccess(host).check(commit)
-        return try await host.commit(commit, reservation: nil, context)
+        return try await showingOwnNames {
+            try await host.commit(commit, reservation: nil, context)
+        }
     }
 }
 
@@ -626,12 +777,18 @@ extension FlightError {
         return error
     }
 
-    /// What DuckDB says of the statement that finds a change's rows, without that statement's text.
-    fileprivate func about(_ change: SQLChange) -> FlightError {
+    /// DuckDB's error without its excerpt of the statement.
+    fileprivate var withoutExcerpt: FlightError {
         var error = self
         if let text = message.range(of: "\n\nLINE ") {
             error.message = String(message[..<text.lowerBound])
         }
+        return error
+    }
+
+    /// What DuckDB says of the statement that finds a change's rows, without that statement's text.
+    fileprivate func about(_ change: SQLChange) -> FlightError {
+        var error: FlightError = withoutExcerpt
         error.message.replace(" in REPLACE list", with: "")
         for name in [SQLChange.target, "marble_rows", SQLNumberedRows.view] {
             error.message.replace(name, with: change.table ?? "")

@@ -134,7 +134,8 @@ package final class SQLEngineService: FlightService {
     ) async throws -> Result {
         let change = request.change
         let (sql, syntax) = try await parser.check(request, parameters: Self.constants(parameters))
-        let names = syntax.tables + (change?.tables ?? [])
+        let views = Set<[UInt8]>(request.names?.views.map(\.name.sqlKey) ?? [])
+        let names = syntax.tables.filter { !views.contains($0.sqlKey) } + (change?.tables ?? [])
         let described: Set<[UInt8]> = syntax.catalogUse.describedTables
             .subtracting((change?.tables ?? []).map(\.sqlKey))
         let state = try await node.open(
@@ -168,7 +169,8 @@ package final class SQLEngineService: FlightService {
                 try SQLQuery(
                     sql, change: change, tables: tables, definitions: definitions,
                     existing: existing, numbered: numbered,
-                    catalog: state.catalog, types: state.types, database: database)
+                    catalog: state.catalog, names: request.names, types: state.types,
+                    database: database)
             }
             result = .success(try await body(query, state))
         } catch {

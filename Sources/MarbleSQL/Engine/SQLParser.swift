@@ -22,13 +22,17 @@ final class SQLParser: Sendable {
     func check(
         _ request: SQLRequest, parameters: [SQLConstant?]
     ) async throws -> (sql: String, syntax: SQLSyntax) {
+        var views: [[SQLSyntaxTree]] = []
+        for view in request.names?.views ?? [] {
+            views.append(try await requiredTrees(of: view.query))
+        }
         guard let change = request.change else {
             let reading = try SQLAllowList.Reading(request.sql)
             guard let query = reading.query else { return (reading.text, .pragma) }
             guard let trees = try await trees(of: query) else {
                 throw UnsupportedStatement.error(request.sql)
             }
-            return (reading.text, SQLSyntax(trees, parameters: parameters))
+            return (reading.text, SQLSyntax(trees, views: views, parameters: parameters))
         }
         // DuckDB serializes only queries. Outside the main one, a client's SQL can read only in subqueries, as of RETURNING.
         let texts =
@@ -42,7 +46,7 @@ final class SQLParser: Sendable {
         if let reads = change.reads { main = try await requiredTrees(of: reads) }
         var others: [SQLSyntaxTree] = []
         for query in subqueries { others += try await requiredTrees(of: query) }
-        return (request.sql, SQLSyntax(main, others: others, parameters: parameters))
+        return (request.sql, SQLSyntax(main, others: others, views: views, parameters: parameters))
     }
 
     /// The checked tree of a query; nil for any other statement, such as `EXPLAIN`.

@@ -36,7 +36,8 @@ final class SQLQuery: @unchecked Sendable {
     /// - Throws: `invalidArgument` with DuckDB's message for a statement that it can't run.
     init(
         _ sql: String, change: SQLRowChange?, tables: [NodeTable], definitions: [SQLCatalog.Table?],
-        existing: NodeTable?, numbered: NodeTable?, catalog: SQLCatalog?, types: [SQLNamedType],
+        existing: NodeTable?, numbered: NodeTable?, catalog: SQLCatalog?, names: SQLRequestNames?,
+        types: [SQLNamedType],
         database: SQLDatabase
     ) throws(FlightError) {
         self.database = database
@@ -61,7 +62,9 @@ final class SQLQuery: @unchecked Sendable {
         }
         connection = try database.connect()
         for type in types { try connection.run(type.creation) }
-        for table in tables { try Self.checkNames(sql, table) }
+        for text in [sql] + (names?.views.map(\.query) ?? []) {
+            for table in tables { try Self.checkNames(text, table) }
+        }
         for (table, definition) in zip(tables, definitions) {
             // DuckDB may refuse a default or a key that a table has; the view then still has the names and types.
             let created: Void? = try? definition?.createEmpty(
@@ -81,6 +84,8 @@ final class SQLQuery: @unchecked Sendable {
                 hidesShow: catalogText?.mayShowSetting != true, on: connection)
         }
         do throws(FlightError) {
+            try names?.defineCurrentSchema(for: sql, on: connection)
+            try names?.defineViews(catalog: catalog, on: connection)
             statement = try SQLStatement(
                 sql, on: connection, form: SQLResultForm(hasEnumStrings: readsEnums))
         } catch {

@@ -22,8 +22,12 @@ struct SQLSyntax: Sendable {
     /// - Parameters:
     ///   - trees: the main query, followed by the queries that it runs indirectly.
     ///   - others: further queries that run against the same tables.
-    init(_ trees: [SQLSyntaxTree], others: [SQLSyntaxTree] = [], parameters: [SQLConstant?]) {
-        let all = trees + others
+    ///   - views: for each view that they read, its trees in the same order as `trees`.
+    init(
+        _ trees: [SQLSyntaxTree], others: [SQLSyntaxTree] = [], views: [[SQLSyntaxTree]] = [],
+        parameters: [SQLConstant?]
+    ) {
+        let all: [SQLSyntaxTree] = trees + others + views.joined()
         let names = all.flatMap(\.tables)
         tables = Set(names.map(\.exact)).map(\.text)
         readsAnyTable = all.contains(where: Self.mayReadAnyTable)
@@ -33,7 +37,7 @@ struct SQLSyntax: Sendable {
         // resemble each other count as one, which errs on the safe side.
         let uses = Dictionary(grouping: names) { $0.lowercased() }
         var conditions: [String: [ScanComparison]] = [:]
-        trees.first?.root?.forEachObject { node in
+        JSONValue.array(([trees] + views).compactMap { $0.first?.root }).forEachObject { node in
             guard node["type"]?.stringValue == "SELECT_NODE", node["sample"] == .null,
                 let from = node["from_table"], let condition = node["where_clause"]
             else { return }

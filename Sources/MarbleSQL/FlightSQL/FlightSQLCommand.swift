@@ -149,6 +149,8 @@ package struct FlightSQLIngest: Sendable, Equatable {
     package enum IfThere: UInt64, Sendable { case unspecified, fail, append, replace }
 
     package var table: String
+    /// Its catalog and its schema, as far as they are given.
+    package var qualifiers: [String]
     package var ifMissing = IfMissing.unspecified
     package var ifThere = IfThere.unspecified
     package var isTemporary: Bool
@@ -158,16 +160,7 @@ package struct FlightSQLIngest: Sendable, Equatable {
         table = try fields.text(2)
         isTemporary = fields.numbers[5, default: 0] != 0
         transaction = try fields.optionalText(6)
-        guard
-            ["", SQLCatalog.name, SQLCatalog.temporaryName].contains(
-                try fields.text(4).lowercased()),
-            ["", SQLCatalog.defaultSchema].contains(try fields.text(3).lowercased())
-        else {
-            let names = [try fields.text(4), try fields.text(3)].filter { !$0.isEmpty }
-            throw FlightError(
-                .notFound,
-                "there is no schema \"\(names.joined(separator: "."))\": all tables are in main")
-        }
+        qualifiers = [try fields.text(4), try fields.text(3)].filter { !$0.isEmpty }
         // A map's entries are messages with a key and a value.
         if let option = try fields.messages(1000).first {
             throw FlightError(
@@ -193,8 +186,7 @@ package enum FlightSQLAction: Sendable, Equatable {
     case closePreparedStatement(handle: ByteBuffer)
     case beginTransaction
     case endTransaction(String, commits: Bool)
-    /// The names of options that a client sets for its session.
-    case setSessionOptions([String])
+    case setSessionOptions([String: FlightSessionValue])
     case getSessionOptions
     case closeSession
     /// One that this version doesn't have.
@@ -218,13 +210,14 @@ package enum FlightSQLAction: Sendable, Equatable {
             description: "Flight SQL: commits a transaction, or rolls it back."),
         FlightActionType(
             type: "SetSessionOptions",
-            description: "Flight: rejects every option, because no session options are supported."),
+            description: "Flight: sets the session option schema, the default schema."),
         FlightActionType(
             type: "GetSessionOptions",
-            description: "Flight: returns the session options, which are always empty."),
+            description: "Flight: returns the session options catalog and schema."),
         FlightActionType(
             type: "CloseSession",
-            description: "Flight: rolls back the transactions that the connection started."),
+            description:
+                "Flight: rolls back the session's transactions, and drops its temporary tables."),
     ]
 
     private static let others: Set = [
@@ -248,11 +241,10 @@ package enum FlightSQLAction: Sendable, Equatable {
             }
             self = .endTransaction(try fields.text(1), commits: action == commit)
         case "SetSessionOptions":
-            // A map's entries are messages with a key and a value.
-            self = .setSessionOptions(
-                try FlightSQLFields(action.body).messages(1).map { (entry) throws(FlightError) in
-                    try entry.text(1)
-                })
+            guard case .setSessionOptions(let options)? = try FlightStandardAction(action) else {
+                return nil
+            }
+            self = .setSessionOptions(options)
         case "GetSessionOptions": self = .getSessionOptions
         case "CloseSession": self = .closeSession
         case "ClosePreparedStatement":
@@ -291,20 +283,6 @@ package enum FlightSQLResult {
         writer.string(1, name)
         return FlightResult(
             body: FlightSQLCommand.encode("ActionBeginTransactionResult", writer.buffer))
-    }
-
-    /// Answers `SetSessionOptions`: none of them is known.
-    package static func unknownSessionOptions(_ names: [String]) -> FlightResult {
-        let invalidName: UInt64 = 1
-        var answer = ProtobufWriter()
-        for name in names {
-            var (error, entry) = (ProtobufWriter(), ProtobufWriter())
-            error.unsigned(1, invalidName)
-            entry.string(1, name)
-            entry.bytes(2, error.buffer)
-            answer.bytes(1, entry.buffer)
-        }
-        return FlightResult(body: answer.buffer)
     }
 
     /// Answers `CloseSession`.

@@ -21,12 +21,13 @@ package enum SQLChange: Sendable, Equatable {
     case partition(table: String, by: SQLPartitionKey, ifExists: Bool)
     /// Options are set or reset.
     case options(table: String, [SQLTableOption], ifExists: Bool)
+    case object(SQLObjectChange)
     /// ``SQLTransactionMode`` has its options.
     case begin
     case commit
     case rollback
 
-    /// The table that changes; nil for a query.
+    /// The table or view that changes; nil if the statement changes none.
     package var table: String? {
         switch self {
         case .query, .begin, .commit, .rollback: nil
@@ -37,6 +38,7 @@ package enum SQLChange: Sendable, Equatable {
         case .update(let rows), .delete(let rows): rows.table
         case .truncate(let table, _), .drop(let table, _): table
         case .create(let creation): creation.table
+        case .object(let change): change.view
         }
     }
 
@@ -55,24 +57,32 @@ package enum SQLChange: Sendable, Equatable {
     package static let target = "marble_target"
 
     /// - Parameters:
+    ///   - path: resolves the names that `text` hasn't: those of DDL.
     ///   - isDescribed: whether only the parameters' types are wanted.
     ///   - defaults: the expression of a column's default; nil where it is null.
     ///   - keys: the primary key's columns of a table; nil where there is no such table.
     /// - Throws: `unimplemented` for what can't be done, with what can.
     package init(
-        _ sql: String, isDescribed: Bool = false,
+        _ text: SQLResolvedText, path: SQLSearchPath, isDescribed: Bool = false,
         defaults: (_ table: String, _ column: String) -> String? = { _, _ in nil },
         keys: (String) throws(FlightError) -> [String]?
     ) throws(FlightError) {
-        let tokens = SQLTokens(sql)
+        let tokens: SQLTokens = text.tokens
         try Self.checkShape(tokens)
+        var objects = ObjectStatementReader(tokens, path: path)
+        if !tokens.isUnbalanced, let change = try objects.read() {
+            self = .object(change)
+            return
+        }
         var start = 0
         if tokens.isWord(0, "WITH") {
             let words = ["SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "FROM", "VALUES"]
             start = tokens.first(words, from: 1) ?? 0
         }
         var reader = StatementReader(
-            tokens: tokens, position: start, isDescribed: isDescribed)
+            tokens: tokens, position: start, isDescribed: isDescribed,
+            path: tokens.isWord(start, "CREATE", "DROP", "ALTER", "TRUNCATE")
+                ? path : SQLSearchPath())
         switch tokens.tokens.indices.contains(start) ? tokens.tokens[start].kind : nil {
         case .word("INSERT"): self = .insert(try reader.insert(keys))
         case .word("UPDATE"): self = try reader.update(keys, defaults)

@@ -30,7 +30,7 @@ package struct SQLPointQuery: Sendable, Equatable {
             } while reader.take(",")
             columns = names
         }
-        guard reader.take("FROM"), let table = reader.takeName(), reader.take("WHERE") else {
+        guard reader.take("FROM"), let table = reader.takeTable(), reader.take("WHERE") else {
             return nil
         }
         self.table = table
@@ -47,7 +47,9 @@ package struct SQLPointQuery: Sendable, Equatable {
             guard let name = reader.takeName() else { return nil }
             column = name
         }
-        guard reader.take("FROM"), let table = reader.takeName(), reader.isAtEnd else { return nil }
+        guard reader.take("FROM"), let table = reader.takeTable(), reader.isAtEnd else {
+            return nil
+        }
         return (table, column)
     }
 
@@ -78,10 +80,10 @@ package struct SQLPointChange: Sendable {
     package init?(_ sql: String) {
         var reader = SQLLiteralReader(SQLTokens(sql))
         if reader.take("DELETE") {
-            guard reader.take("FROM"), let table = reader.takeName() else { return nil }
+            guard reader.take("FROM"), let table = reader.takeTable() else { return nil }
             self.table = table
         } else {
-            guard reader.take("UPDATE"), let table = reader.takeName(), reader.take("SET"),
+            guard reader.take("UPDATE"), let table = reader.takeTable(), reader.take("SET"),
                 let assignments = reader.takeAssignments()
             else { return nil }
             (self.table, self.assignments) = (table, assignments)
@@ -137,6 +139,15 @@ struct SQLLiteralReader {
             return tokens.text(position - 1..<position)
         default: return nil
         }
+    }
+
+    /// A table's name, and steps over the alias that `SQLResolvedText` gives it.
+    mutating func takeTable() -> String? {
+        guard let table = takeName() else { return nil }
+        guard take("AS") else { return table }
+        guard case .name? = kind else { return nil }
+        position += 1
+        return table
     }
 
     mutating func takeLiteral() -> SQLLiteral? {

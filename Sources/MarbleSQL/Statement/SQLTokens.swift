@@ -191,7 +191,7 @@ struct SQLTokens {
     }
 
     /// Whether a word is a name by its place, even if it is reserved: `t.order`, `1 AS limit`.
-    private func isLabel(_ position: Int) -> Bool {
+    func isLabel(_ position: Int) -> Bool {
         guard isSymbol(position - 1, ".") else { return isWord(position - 1, "AS") }
         // `1. FROM t` ends a number.
         guard position >= 2, case .word(let word) = tokens[position - 2].kind else { return true }

@@ -6,11 +6,14 @@ struct StatementReader {
     var position: Int
     /// Whether only the parameters' types are wanted.
     private let isDescribed: Bool
+    private let path: SQLSearchPath
     private let start: Int
     /// Where the statement ends, as far as it isn't taken yet.
     private var end: Int
 
-    init(tokens: SQLTokens, position: Int, isDescribed: Bool) {
+    init(tokens: SQLTokens, position: Int, isDescribed: Bool, path: SQLSearchPath = SQLSearchPath())
+    {
+        self.path = path
         self.isDescribed = isDescribed
         self.tokens = tokens
         self.position = position
@@ -27,42 +30,20 @@ struct StatementReader {
         return true
     }
 
-    /// The schemas by which queries find tables.
-    private static let schemas = [[], ["main"], ["temp"], ["temp", "main"]]
-
-    /// A table's name, without its schema.
-    ///
-    /// - Parameter isNew: whether a table gets this name, for which the schema `temp` would mean a temporary table.
-    private mutating func name(isNew: Bool = false) throws(FlightError) -> String {
-        var (schema, name) = ([String](), "")
-        while position < end {
-            switch tokens.tokens[position].kind {
-            case .word: name = tokens.text(position..<position + 1)
-            case .name(let quoted): name = quoted
-            case .text, .symbol:
-                throw .syntax("expected a table name at \(tokens.text(position..<position + 1))")
-            }
-            position += 1
-            guard position < end, tokens.tokens[position].kind == .symbol(".") else {
-                guard Self.schemas.contains(schema.map { $0.lowercased() }) else {
-                    throw FlightError(
-                        .notFound,
-                        "there is no schema \"\(schema.joined(separator: "."))\": all tables are in main"
-                    )
-                }
-                guard !isNew || schema.first?.lowercased() != "temp" else {
-                    throw Self.temporaryTable
-                }
-                return name
-            }
-            schema.append(name)
-            position += 1
-        }
-        throw .syntax("the statement ends before the table name")
+    /// The stored name of an existing table.
+    private mutating func name() throws(FlightError) -> String {
+        let parts: [String] = try nameParts()
+        return try path.existing(parts)
     }
 
-    private static var temporaryTable: FlightError {
-        .unsupported("a temporary table", "use WITH for intermediate results")
+    private mutating func nameParts() throws(FlightError) -> [String] {
+        guard position < end else { throw .syntax("the statement ends before the table name") }
+        guard let (parts, next) = tokens.dottedName(at: position), !tokens.isSymbol(next, ".")
+        else {
+            throw .syntax("expected a table name at \(tokens.text(position..<position + 1))")
+        }
+        position = next
+        return parts
     }
 
     /// Clauses that only queries have. A change is run as a query, where they would silently take effect.
@@ -332,13 +313,14 @@ struct StatementReader {
     mutating func create() throws(FlightError) -> SQLCreation? {
         position += 1
         let isReplacing = skip("OR", "REPLACE")
-        guard !skip("TEMP", "TABLE"), !skip("TEMPORARY", "TABLE") else { throw Self.temporaryTable }
+        let isTemporary: Bool = tokens.takeTemporary(at: &position)
         guard skip("TABLE") else { return nil }
         let ifNotExists = skip("IF", "NOT", "EXISTS")
         guard !isReplacing || !ifNotExists else {
             throw .syntax("OR REPLACE can't be combined with IF NOT EXISTS")
         }
-        let table = try name(isNew: true)
+        let parts: [String] = try nameParts()
+        let table: String = try path.created(parts, isTemporary: isTemporary)
         let columnsStart = position
         if tokens.isSymbol(position, "("), let close = tokens.closing(position) {
             try ColumnClauses(tokens: tokens).check(position + 1..<close, depth: 1)
@@ -399,7 +381,8 @@ struct StatementReader {
         let table = try name()
         let action = position
         if skip("RENAME", "TO") {
-            let other = try name(isNew: true)
+            let parts: [String] = try nameParts()
+            let other: String = try path.renamed(table, to: parts)
             try expectEnd(of: "ALTER TABLE … RENAME TO")
             return .rename(table: table, to: other, ifExists: ifExists)
         }

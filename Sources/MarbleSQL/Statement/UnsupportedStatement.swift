@@ -3,8 +3,8 @@ package import MarbleFlight
 /// Refuses the statements that MarbleDB doesn't have, by their names.
 package enum UnsupportedStatement {
     private static let supported: String = """
-        the statements are SELECT, INSERT, UPDATE, DELETE, TRUNCATE, CREATE TABLE, ALTER TABLE, DROP TABLE, BEGIN, COMMIT, \
-        ROLLBACK, and EXPLAIN of a query
+        the statements are SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, CREATE, ALTER and DROP of tables, views, \
+        schemas, indexes and types, USE, BEGIN, COMMIT, ROLLBACK, and EXPLAIN of a query
         """
 
     /// What to do instead, by a statement's first word.
@@ -12,8 +12,10 @@ package enum UnsupportedStatement {
         (["COPY"], "load files with marble import, and write them with marble export"),
         (["EXPORT", "IMPORT"], "use marble backup and marble restore"),
         (["ATTACH", "DETACH"], oneCatalog),
-        (["USE"], "qualify names with their schema"),
-        (["SET", "RESET"], "statements can't change settings or variables"),
+        (
+            ["SET", "RESET"],
+            "statements can't change variables, or settings other than schema and search_path"
+        ),
         (["INSTALL", "LOAD"], "statements can't load extensions"),
         (["CHECKPOINT", "VACUUM", "ANALYZE"], "nodes maintain their files automatically"),
         (["SAVEPOINT", "RELEASE"], "roll back the whole transaction instead"),

@@ -46,11 +46,18 @@ struct StatementAccess: Sendable {
 
     /// Throws unless the caller may make a change. The tables that the statement reads are checked when they are opened.
     func check(_ change: SQLChange) throws(FlightError) {
+        switch change {
+        case .object(.use): return
+        case .object(.createSchema(let name, _)), .object(.dropSchema(let name, _, _)):
+            return try access.require(change.requiredRole, schema: name, for: Self.subject)
+        default: break
+        }
         guard let table = change.table else {
             return try access.requireClusterWide(change.requiredRole, for: Self.subject)
         }
         try require(change.requiredRole, table: table)
         if case .rename(_, let name, _) = change { try require(.writer, table: name) }
+        if case .object(.renameView(_, let name, _)) = change { try require(.writer, table: name) }
     }
 
     /// Throws unless the caller may write all tables of a transaction. Its credentials may have changed since the statements.

@@ -11,8 +11,10 @@ internal import MarbleSQL
 package struct TableAccess: Sendable {
     private let identity: FlightIdentity?
     private let database: Database
-    /// Whether temporary tables and views need no role. That holds in SQL, which resolves only those of the caller's session.
+    /// Whether the caller runs SQL, the only way to read temporary tables.
     var isForSQL: Bool = false
+    /// The caller's session, whose temporary tables and views need no role.
+    var session: NameSession?
 
     /// - Parameter identity: nil where the node doesn't authenticate clients.
     package init(_ identity: FlightIdentity?, _ database: Database) {
@@ -46,17 +48,18 @@ package struct TableAccess: Sendable {
 
     /// The tables of a state that the caller may read.
     func readableTables(of state: DatabaseState) -> [DatabaseState.TableOutline] {
-        isUnrestricted ? state.outlines : state.outlines.filter { allows(.reader, table: $0.name) }
+        state.outlines.filter { allows(.reader, table: $0.name) }
     }
 
     /// Whether the caller has a role for the table, view or type with a stored name, which needn't exist.
     package func allows(_ role: FlightRole, table stored: String) -> Bool {
-        guard let identity else { return true }
-        guard let grants = identity.grants else {
-            return identity.role >= role || isForSQL && QualifiedName.isTemporary(stored)
+        if let owner = QualifiedName(temporary: stored)?.session {
+            // Outside SQL, a node writes the rows of an ingestion, and an administrator may drop the table.
+            guard !isForSQL, isUnrestricted, role > .reader else { return owner == session?.id }
         }
+        guard let identity else { return true }
+        guard let grants = identity.grants else { return identity.role >= role }
         let name: QualifiedName = database.qualifiedName(ofStored: stored)
-        guard name.session == nil else { return isForSQL }
         return !StagingTable.isName(stored)
             && grants.contains { $0.role >= role && covers($0.path, name) }
     }

@@ -17,11 +17,16 @@ struct TableChangeRun: Sendable {
 
     private var host: any SQLHost { sql.host }
 
+    /// The caller has linearized.
+    ///
     /// - Returns: how many rows a `CREATE TABLE … AS` has written, or a shorter retention period removes.
     func perform(_ change: SQLChange) async throws -> Int64 {
-        try await host.linearize()
         switch change {
         case .create(let creation): return try await perform(creation)
+        case .object(let change): try await perform(change)
+        case .rename(let name, let other, let ifExists)
+        where host.database.catalogObjects.object(.view, named: name) != nil:
+            try await perform(SQLObjectChange.renameView(name, to: other, ifExists: ifExists))
         case .drop(let name, let ifExists):
             try await ifThere(ifExists) { try await apply(.drop(table: sql.table(name).name)) }
         case .rename(let name, let other, let ifExists):
@@ -51,6 +56,16 @@ struct TableChangeRun: Sendable {
         return 0
     }
 
+    private func perform(_ change: SQLObjectChange) async throws {
+        guard parameters == nil else {
+            throw FlightError(
+                .invalidArgument,
+                "the statement can't have parameters; write the values in its text")
+        }
+        try await ObjectChangeRun(sql: sql, transaction: transaction, context: context).perform(
+            change)
+    }
+
     private func ifThere(_ isOptional: Bool, _ body: () async throws -> Void) async throws {
         do { try await body() } catch let error as FlightError
             where isOptional && error.code == .notFound && error.reason != .transactionNotFound
@@ -74,7 +89,15 @@ struct TableChangeRun: Sendable {
 
     private func perform(_ creation: SQLCreation) async throws -> Int64 {
         let old = try? sql.table(creation.table)
-        if creation.ifNotExists, old != nil { return 0 }
+        let isView: Bool = host.database.catalogObjects.object(.view, named: creation.table) != nil
+        if creation.ifNotExists, old != nil || isView { return 0 }
+        guard !isView else {
+            throw FlightError(
+                .alreadyExists,
+                "view \"\(creation.table)\" exists already; drop it first, or choose another name",
+                reason: .objectExists)
+        }
+        if old == nil { try TemporaryLimits.checkRoom(for: creation.table, in: host.database) }
         if let old, !creation.isReplacing {
             throw SQLService.tableExists(old.name, wanted: creation.table)
         }
@@ -136,8 +159,7 @@ struct TableChangeRun: Sendable {
     ) async throws -> Int64 {
         if transaction != nil, let query = creation.reads {
             // A query that can't be bound leaves the transaction as it is.
-            let ticket = SQLTicket(sql: query)
-            _ = try await sql.describe(sql.statement(query), ticket)
+            _ = try await sql.describe(SQLRequest(sql: query), from: .definitions)
         }
         try await sql.commitImplicitly(transaction, context)
         let search = search(creation, result: "SELECT * FROM \(SQLChange.target)")

@@ -48,7 +48,7 @@ package struct FlightSQLService: Sendable {
             }
             // A query is run when it is read. A statement that changes rows is run now, as some drivers send each one as a
             // query, and don't read its result.
-            let statement = try await sql.statement(ticket.sql)
+            let statement = try await sql.statement(ticket.sql, context)
             guard statement.change == .query || statement.change.returning != nil else {
                 let result = runsChanges ? try await update(ticket, caller, context) : -1
                 return FlightInfo(
@@ -57,7 +57,7 @@ package struct FlightSQLService: Sendable {
             }
             if statement.change != .query, runsChanges {
                 let result = try await sql.resources.running.track(ticket.sql, context) {
-                    try await write(statement.change, ticket, context)
+                    try await write(statement, ticket, context)
                 }
                 let rows: ArrowRecordBatch =
                     if let rows = result.rows { rows } else {
@@ -77,8 +77,9 @@ package struct FlightSQLService: Sendable {
                 return divided
             }
             // The ticket has all of the statement, so that any node can read it.
-            let request = try SQLRequest(
+            var request = try SQLRequest(
                 sql: ticket.sql, parameters: ticket.parameters, transaction: ticket.transaction)
+            request.session = sql.session?.token
             return Self.info(
                 schema: ByteBuffer(encapsulating: try await sql.describe(statement, ticket).schema),
                 descriptor, FlightSQLCommand.ticket(handle: try ByteBuffer(json: request)))
@@ -94,7 +95,7 @@ package struct FlightSQLService: Sendable {
         guard case .command(let json) = descriptor else {
             throw FlightError(.internal, "a statement comes as a command")
         }
-        let statement = try await sql.statement(ticket.sql)
+        let statement = try await sql.statement(ticket.sql, context)
         if let context,
             let divided = try await QueryEndpoints(sql: sql)
                 .info(statement, ticket, descriptor, context)
@@ -147,13 +148,14 @@ package struct FlightSQLService: Sendable {
                 sql: request.sql, parameters: try request.parameterRows(),
                 transaction: request.transaction)
             ticket.endpoint = try request.endpointScan()
-            try await sql.run(ticket, to: writer, context: context)
+            try await sql.inSession(request.session, context).run(
+                ticket, to: writer, context: context)
         default:
             let caller = Caller(context)
             guard let ticket = try query(command, caller) else {
                 throw FlightError(.invalidArgument, "this Flight SQL message isn't a ticket")
             }
-            guard try await sql.statement(ticket.sql).change.controlsTransaction else {
+            guard try await sql.statement(ticket.sql, context).change.controlsTransaction else {
                 return try await sql.run(ticket, to: writer, context: context)
             }
             _ = try await inSession(context) { try await update(ticket, $0, context) }
@@ -202,7 +204,7 @@ package struct FlightSQLService: Sendable {
     ) async throws -> [FlightResult] {
         switch action {
         case .createPreparedStatement(let text, let transaction):
-            let statement = try await sql.statement(text)
+            let statement = try await sql.statement(text, context)
             let change = statement.change
             // ROLLBACK must work when the transaction is no longer open.
             let description =
@@ -226,10 +228,12 @@ package struct FlightSQLService: Sendable {
         case .endTransaction(let transaction, let commits):
             _ = try await sql.end(transaction, commits: commits, context)
             return []
-        case .setSessionOptions(let names): return [FlightSQLResult.unknownSessionOptions(names)]
-        case .getSessionOptions: return [FlightResult(body: ByteBuffer())]
+        case .setSessionOptions(let options):
+            return [try await SessionOptions(sql: sql, context: context).set(options)]
+        case .getSessionOptions: return [SessionOptions(sql: sql, context: context).current]
         case .closeSession:
             sessions.close(caller)
+            sql.resources.nameSessions.close(sql.sessionLookup, context)
             return [FlightSQLResult.sessionClosed]
         case .other(let type): throw FlightError(.unimplemented, "\(type) isn't supported")
         }
@@ -248,16 +252,17 @@ package struct FlightSQLService: Sendable {
 
     /// Runs a change once for each row of parameters.
     private func write(
-        _ change: SQLChange, _ ticket: SQLTicket, _ context: FlightCallContext
+        _ statement: ParsedStatement, _ ticket: SQLTicket, _ context: FlightCallContext
     ) async throws -> SQLChangeResult {
         guard ticket.parameters?.rowCount != 0 else { return SQLChangeResult() }
-        return try await sql.write(change, ticket, context)
+        return try await sql.write(statement, ticket, context)
     }
 
     private func performUpdate(
         _ ticket: SQLTicket, _ caller: Caller, _ context: FlightCallContext
     ) async throws -> Int64 {
-        let change = try await sql.statement(ticket.sql).change
+        let statement: ParsedStatement = try await sql.statement(ticket.sql, context)
+        let change: SQLChange = statement.change
         guard change != .query else {
             try UnsupportedStatement.check(ticket.sql)
             throw FlightError(
@@ -266,7 +271,7 @@ package struct FlightSQLService: Sendable {
             )
         }
         guard change.controlsTransaction else {
-            return try await write(change, ticket, context).rowCount ?? 0
+            return try await write(statement, ticket, context).rowCount ?? 0
         }
         let session = sessions.transaction(of: caller)
         guard ticket.transaction == session else {
@@ -319,7 +324,7 @@ package struct FlightSQLService: Sendable {
                 return FlightSQLResult.bound(handle: handle)
             case .statementIngest(var ingest):
                 ingest.transaction = ingest.transaction ?? sessions.transaction(of: caller)
-                let run = IngestRun(
+                let run = try await IngestRun(
                     sql: sql, ingest: ingest,
                     unnamedTransaction: sessions.driverTransaction(of: caller), context: context)
                 return FlightSQLResult.updated(rowCount: try await run.perform(messages))

@@ -6,23 +6,50 @@ internal import MarbleSQL
 /// Flight SQL's bulk ingestion: creates a table from an Arrow stream, appends the stream to a table, or replaces a table by it.
 struct IngestRun: Sendable {
     let sql: SQLService
+    /// Has the table's stored name.
     let ingest: FlightSQLIngest
     /// The transaction that ADBC's driver has open, and doesn't name in an ingestion.
     let unnamedTransaction: SQLTransaction?
     let context: FlightCallContext
 
+    /// Finds the table that an ingestion names. Only a temporary ingestion, or the catalog `temp`, reaches a temporary table.
+    init(
+        sql: SQLService, ingest: FlightSQLIngest, unnamedTransaction: SQLTransaction?,
+        context: FlightCallContext
+    ) async throws {
+        try sql.checkSession(context)
+        try await sql.host.linearize()
+        let sql: SQLService = ingest.isTemporary ? try sql.withSession(context) : sql
+        let path: SQLSearchPath = sql.resolver.path
+        let parts: [String] = ingest.qualifiers + [ingest.table]
+        var resolved: FlightSQLIngest = ingest
+        resolved.table =
+            if !ingest.isTemporary,
+                ingest.qualifiers.first?.sqlKey == SQLCatalog.temporaryName.sqlKey
+            {
+                try path.existing(parts)
+            } else {
+                try path.created(parts, isTemporary: ingest.isTemporary, acceptsStored: true)
+            }
+        self.sql = sql
+        self.ingest = resolved
+        self.unnamedTransaction = unnamedTransaction
+        self.context = context
+    }
+
     /// - Returns: how many rows were written.
     func perform(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64 {
+        try await sql.showingOwnNames { try await write(messages) }
+    }
+
+    private func write(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64
+    {
         try await sql.authorize {
             try $0.require(.writer, table: ingest.table, for: "writing rows")
-        }
-        guard !ingest.isTemporary else {
-            throw FlightError(.unimplemented, "temporary tables aren't supported")
         }
         try sql.resources.transactions.checkUser(of: ingest.transaction, context)
         let transaction = try ingest.transaction.map { try sql.resources.transactions.find($0) }
         try transaction?.checkWritable()
-        try await sql.host.linearize()
         let isThere = (try? sql.host.database.table(named: ingest.table)) != nil
         if !isThere, let other = try? sql.table(ingest.table) {
             throw SQLService.tableExists(other.name, wanted: ingest.table)
@@ -65,6 +92,7 @@ struct IngestRun: Sendable {
             return try await append(
                 messages, in: unnamed, mayCommitAlone: !unnamed.depends(on: ingest.table))
         case (false, _, _):
+            try TemporaryLimits.checkRoom(for: ingest.table, in: sql.host.database)
             // Creating the table is DDL.
             try await sql.commitImplicitly(transaction, context)
             return try await load(messages, into: ingest.table)

@@ -21,13 +21,15 @@ struct QueryEndpoints: Sendable {
         _ context: FlightCallContext
     ) async throws -> FlightInfo? {
         let countMax = try ticket.endpointCountMax ?? Self.endpointCountMax(in: context.metadata)
-        // A transaction's changes are only on this node.
+        // A transaction's changes and a session's names are only on this node.
         guard countMax > 1, statement.change == .query, ticket.transaction == nil,
-            ticket.parameters?.rowCount ?? 1 == 1, sql.host.database.isDistributed
+            ticket.parameters?.rowCount ?? 1 == 1, sql.host.database.isDistributed,
+            sql.session == nil
         else { return nil }
         try await sql.host.linearize()
-        var request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
-        guard var scan = try await scan(for: request),
+        let statement: ParsedStatement = try sql.current(statement, ticket, in: nil)
+        var request = try SQLRequest(sql: statement.text, parameters: ticket.parameters)
+        guard statement.names.views.isEmpty, var scan = try await scan(for: request),
             !isPointRead(statement, ticket, of: scan.table)
         else { return nil }
         // A statement that DuckDB refuses must not leave a pin behind.

@@ -38,11 +38,8 @@ final class SQLSessions: Sendable {
 
         /// The session's ID, followed by its transaction's name if it has one.
         private static func cookie(in metadata: FlightMetadata) -> [String]? {
-            let prefix = SQLSessions.cookieName + "="
-            for pair in metadata.values("cookie").flatMap({ $0.split(separator: ";") }) {
-                let pair = pair.drop { $0 == " " }
-                guard pair.hasPrefix(prefix) else { continue }
-                let parts = pair.dropFirst(prefix.count).split(separator: ".").map(String.init)
+            for value in metadata.cookies(named: SQLSessions.cookieName) {
+                let parts = value.split(separator: ".").map(String.init)
                 if (1...2).contains(parts.count), parts.allSatisfy({ UUID(uuidString: $0) != nil })
                 {
                     return parts
@@ -74,15 +71,21 @@ final class SQLSessions: Sendable {
     private static let cookieName = "arrow_flight_session_id"
     /// By default, Envoy adds only `x-forwarded-proto`.
     private static let proxyHeaders = ["forwarded", "x-forwarded-for", "x-forwarded-proto", "via"]
+    /// A connection has one transaction at a time.
+    private static let holder: String = "transaction"
     private static let endedCountMax = 10_000
     private static let failedCommitCountMax = 256
-    private static let cookieRemedy =
+    static let cookieRemedy =
         "enable cookies in the driver (ADBC: adbc.flight.sql.rpc.with_cookie_middleware=true)"
 
     private let transactions: SQLTransactions
+    private let holds: ConnectionHolds
     private let state = NIOLockedValueBox(State())
 
-    init(_ transactions: SQLTransactions) { self.transactions = transactions }
+    init(_ transactions: SQLTransactions, holds: ConnectionHolds) {
+        self.transactions = transactions
+        self.holds = holds
+    }
 
     /// The transaction that the caller has begun with `BEGIN` and hasn't ended. It may no longer be open.
     func transaction(of caller: Caller) -> String? {
@@ -136,10 +139,11 @@ final class SQLSessions: Sendable {
         let isKnown = state.withLockedValue {
             $0.connections.updateValue(name, forKey: connection) != nil
         }
-        connection.setKeptOpen(true)
+        holds.hold(connection, for: Self.holder)
         guard !isKnown else { return }
         connection.whenClosed { [self] in
             _ = state.withLockedValue { $0.connections.removeValue(forKey: connection) }
+            holds.release(connection, for: Self.holder)
         }
     }
 
@@ -182,7 +186,7 @@ final class SQLSessions: Sendable {
             state.connections.updateValue(nil, forKey: connection)
             return true
         }
-        if wasBound { connection.setKeptOpen(false) }
+        if wasBound { holds.release(connection, for: Self.holder) }
     }
 
     /// The transaction of a statement that was prepared in the driver's transaction `name`. Drivers reuse such a statement in

@@ -1,18 +1,27 @@
+internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
 
 /// What a statement does, and the ways in which it may run without the SQL process.
 struct ParsedStatement: Sendable {
+    /// With stored names.
+    let text: String
+    let names: StatementNames
+    /// The version of the catalog in which the names were resolved; nil for that of a snapshot.
+    let catalogVersion: Int?
     let change: SQLChange
     private(set) var pointChange: SQLPointChange?
     private(set) var pointQuery: SQLPointQuery?
     private(set) var countedTable: (table: String, column: String)?
 
-    init(_ sql: String, change: SQLChange) {
+    init(_ sql: String, change: SQLChange, names: StatementNames, catalogVersion: Int?) {
+        text = sql
+        self.names = names
+        self.catalogVersion = catalogVersion
         self.change = change
         switch change {
         case .update, .delete: pointChange = SQLPointChange(sql)
-        case .query:
+        case .query where names.views.isEmpty:
             pointQuery = SQLPointQuery(sql)
             guard pointQuery == nil else { return }
             countedTable = SQLPointQuery.countedTable(sql)
@@ -25,11 +34,22 @@ extension SQLChange {
     /// The role that a caller needs, where nodes ask for credentials.
     var requiredRole: FlightRole {
         switch self {
-        case .query, .begin, .rollback: .reader
+        case .query, .begin, .rollback, .object(.use): .reader
+        case .object(.createSchema(_, let ifExists)), .object(.createView(_, let ifExists)):
+            ifExists == .replace ? .admin : .writer
+        case .object(.dropSchema), .object(.dropView), .object(.renameView): .admin
         case .insert, .update, .delete, .edit, .commit: .writer
         case .create(let creation): creation.isReplacing ? .admin : .writer
         case .truncate(_, let isDelete): isDelete ? .writer : .admin
         case .drop, .alter, .rename, .partition, .options: .admin
+        }
+    }
+
+    /// Whether it creates a temporary table or view.
+    var createsTemporary: Bool {
+        switch self {
+        case .create, .object(.createView): table.map(QualifiedName.isTemporary) ?? false
+        default: false
         }
     }
 

@@ -8,6 +8,7 @@ final class StatementCache<Value: Sendable>: Sendable {
     private struct Key: Hashable {
         var sql: ExactText
         var visibility: [[ExactText]]?
+        var session: NameSession?
     }
 
     private struct Known {
@@ -22,7 +23,7 @@ final class StatementCache<Value: Sendable>: Sendable {
 
     /// - Parameter catalogVersion: as long as it is the same, so are the tables' columns.
     func find(_ sql: String, for access: TableAccess, catalogVersion: Int) -> Value? {
-        let key = Key(sql: sql.exact, visibility: access.visibility)
+        let key = Key(sql: sql.exact, visibility: access.visibility, session: access.session)
         return known.withLockedValue { $0.catalogVersion == catalogVersion ? $0.values[key] : nil }
     }
 
@@ -32,7 +33,8 @@ final class StatementCache<Value: Sendable>: Sendable {
             if known.catalogVersion != catalogVersion || known.values.count >= Self.countMax {
                 known = Known(catalogVersion: catalogVersion)
             }
-            known.values[Key(sql: sql.exact, visibility: access.visibility)] = value
+            known.values[
+                Key(sql: sql.exact, visibility: access.visibility, session: access.session)] = value
         }
     }
 }

@@ -44,6 +44,11 @@ final class StatementScope: Sendable {
 
     var isInTransaction: Bool { parent != nil }
 
+    /// The snapshot of the statement's transaction, if the catalog has changed since.
+    var olderSnapshot: DatabaseState? {
+        parent.flatMap { $0.transaction.hasOlderCatalog ? $0.copy.transaction.state : nil }
+    }
+
     /// Whether reads are validated.
     var recordsReads: Bool { parent?.transaction.validatesReads ?? true }
 

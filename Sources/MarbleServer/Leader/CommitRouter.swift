@@ -40,6 +40,19 @@ struct CommitRouter: Sendable {
         return Int64(clamping: rowCount)
     }
 
+    /// Has the leader change a catalog object.
+    func change(_ change: ObjectChange) async throws {
+        var commit = Commit(reads: ReadSet(index: 0))
+        commit.objectChange = change
+        guard writes.database.membersHave(.sqlObjects), try await call(.commit, 0, commit) != nil
+        else {
+            throw FlightError(
+                .failedPrecondition,
+                "a \(change.subject.kind) needs all nodes to run this version; upgrade the others",
+                reason: .upgradeRequired)
+        }
+    }
+
     /// Nil if the leader runs a release without reservations.
     func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate.ReservationID?
     {

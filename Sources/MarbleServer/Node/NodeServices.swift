@@ -23,6 +23,7 @@ final class NodeServices: Sendable {
     let reads: ReadService
     let shardReads: ShardReadService
     private let sqlProcess: SQLProcess
+    private let temporaryUpkeep: Task<Void, Never>
 
     init(
         configuration: NodeConfiguration, database: Database,
@@ -47,7 +48,8 @@ final class NodeServices: Sendable {
         let statements = RunningStatements(timeout: configuration.sql.timeout) {
             sqlMetrics.record($0, $1)
         }
-        let sql = SQLResources(database, running: statements)
+        let sql = SQLResources(database, running: statements) { [weak router] in router?.nodeID ?? 0
+        }
         sqlProcess = SQLProcess(
             configuration.sql, dataDirectory: configuration.dataDirectory, tables: sql.tables,
             logger: logger)
@@ -71,6 +73,10 @@ final class NodeServices: Sendable {
 
         pins = FlightPins(database: database, barrier: barrier, admin: admin)
         commits = CommitRouter(writes: writes, admin: admin)
+        temporaryUpkeep = Task { [commits] in
+            var upkeep = TemporaryUpkeep(router: commits, sessions: sql.nameSessions)
+            await upkeep.run()
+        }
         let host = NodeSQLHost(
             router: commits, settings: settings, sqlProcess: sqlProcess, callLog: callLog)
         flightSQL = FlightSQLService(sql: SQLService(host: host, resources: sql))
@@ -92,6 +98,7 @@ final class NodeServices: Sendable {
     /// Ends the SQL process, and closes the connections to other nodes.
     func stop() async {
         upkeep.stop()
+        temporaryUpkeep.cancel()
         await sqlProcess.stop()
         await router.stop()
     }

@@ -38,6 +38,21 @@ enum FlightRequest {
         }
     }
 
+    /// Throws if the request names a temporary table, which only its session's statements read.
+    func refuseTemporaryTable() throws(FlightError) {
+        let table: String? =
+            switch self {
+            case .scan(let request): request.table
+            case .changes(let request): request.table
+            default: nil
+            }
+        guard let table, QualifiedName.isTemporary(table) else { return }
+        throw FlightError(
+            .notFound,
+            "there is no table \(JSONValue.quoted(table)); read a temporary table with SQL, in its own session",
+            reason: .tableNotFound)
+    }
+
     init(_ descriptor: FlightDescriptor) throws {
         switch descriptor {
         case .command(let json): try self.init(json: json, subject: "the command")

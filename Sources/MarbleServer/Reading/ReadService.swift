@@ -46,6 +46,7 @@ final class ReadService: Sendable {
     ) async throws {
         if try await history.answer(ticket, to: writer, context) { return }
         let request = try FlightRequest(json: ticket.bytes, subject: "the ticket")
+        try request.refuseTemporaryTable()
         try await access(context).check(request)
         if router.isWitness, try await witness.isAnsweredElsewhere(request) {
             return try await witness.readAtLeader(ticket, writer)
@@ -104,6 +105,7 @@ final class ReadService: Sendable {
         _ descriptor: FlightDescriptor, isForSchema: Bool, _ context: FlightCallContext
     ) async throws -> FlightInfo {
         let request = try FlightRequest(descriptor)
+        try request.refuseTemporaryTable()
         try await access(context).check(request)
         if router.isWitness, try await witness.isAnsweredElsewhere(request) {
             return try await witness.atLeader {

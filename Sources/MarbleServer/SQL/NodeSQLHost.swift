@@ -135,18 +135,11 @@ struct NodeSQLHost: SQLHost {
 
     private func apply(_ change: ObjectChange, _ context: FlightCallContext) async throws -> Int64 {
         let (kind, name): (CatalogObject.Kind, String) = change.subject
-        guard database.membersHave(.sqlObjects) else {
-            throw FlightError(
-                .failedPrecondition,
-                "a \(kind) needs all nodes to run this version; upgrade the others",
-                reason: .upgradeRequired)
-        }
-        var commit = Commit(reads: ReadSet(index: 0))
-        commit.objectChange = change
         let request: ByteBuffer = JSONWriter.object { $0.member("\(kind)", name) }
-        return try await callLog.auditing(action: change.name, request, context) { [commit] in
-            try await router.commit(commit, reservation: nil, context)
+        try await callLog.auditing(action: change.name, request, context) {
+            try await router.change(change)
         }
+        return 0
     }
 
     /// The leader of every release understands the public actions, and the audit log records them.

@@ -1,0 +1,204 @@
+internal import MarbleFlight
+
+/// Reads the statements about schemas and views.
+struct ObjectStatementReader {
+    private let tokens: SQLTokens
+    private let path: SQLSearchPath
+    private var position: Int = 0
+    private var end: Int { tokens.tokens.count }
+
+    init(_ tokens: SQLTokens, path: SQLSearchPath) {
+        self.tokens = tokens
+        self.path = path
+    }
+
+    /// Nil for any other statement.
+    mutating func read() throws(FlightError) -> SQLObjectChange? {
+        if skip("CREATE") { return try create() }
+        if skip("DROP", "SCHEMA") {
+            let ifExists: Bool = skip("IF", "EXISTS")
+            let name: String = try schema(try takeParts(of: "schema"))
+            let isCascading: Bool = try takeDropBehavior(of: "DROP SCHEMA")
+            return .dropSchema(name, ifExists: ifExists, isCascading: isCascading)
+        }
+        if skip("DROP", "VIEW") {
+            let ifExists: Bool = skip("IF", "EXISTS")
+            let name: String = try path.existing(try takeParts(of: "view"))
+            // As in DuckDB, nothing depends on a view.
+            _ = try takeDropBehavior(of: "DROP VIEW")
+            return .dropView(name, ifExists: ifExists)
+        }
+        if skip("ALTER", "VIEW") { return try alterView() }
+        if skip("USE") {
+            let name: String = try usedSchema(try takeParts(of: "schema"))
+            try expectEnd(of: "USE")
+            return .use([name])
+        }
+        return tokens.isWord(0, "SET", "RESET") ? try setting() : nil
+    }
+
+    private mutating func create() throws(FlightError) -> SQLObjectChange? {
+        let isReplacing: Bool = skip("OR", "REPLACE")
+        if skip("SCHEMA") {
+            let ifExists: SQLObjectChange.IfExists = try takeIfExists(isReplacing: isReplacing)
+            let name: String = try schema(try takeParts(of: "schema"))
+            try expectEnd(of: "CREATE SCHEMA")
+            return .createSchema(name, ifExists)
+        }
+        let isTemporary: Bool = tokens.takeTemporary(at: &position)
+        let isRecursive: Bool = skip("RECURSIVE")
+        guard skip("VIEW") else { return nil }
+        let ifExists: SQLObjectChange.IfExists = try takeIfExists(isReplacing: isReplacing)
+        let parts: [String] = try takeParts(of: "view")
+        let aliases: [String] = try takeAliases()
+        guard skip("AS") else {
+            throw tokens.isWord(position, "WITH")
+                ? .unsupported("CREATE VIEW with options", "omit WITH (…)")
+                : .syntax("expected AS and a query after the name in CREATE VIEW")
+        }
+        guard tokens.beginsQuery(position) || tokens.isSymbol(position, "(") else {
+            throw .syntax("expected a query after AS in CREATE VIEW")
+        }
+        guard !tokens.areWords(end - 2, ["CHECK", "OPTION"]) else {
+            throw .unsupported("WITH CHECK OPTION", "views are read-only")
+        }
+        var query: String = tokens.text(position..<end)
+        if isRecursive {
+            guard !aliases.isEmpty else {
+                throw .syntax("CREATE RECURSIVE VIEW needs a list of columns after the name")
+            }
+            let name: String = (parts.last ?? "").sqlName
+            let list: String = aliases.map(\.sqlName).joined(separator: ", ")
+            query = "WITH RECURSIVE \(name)(\(list)) AS (\(query)) SELECT \(list) FROM \(name)"
+        }
+        let name: String = try path.created(parts, isTemporary: isTemporary)
+        return .createView(SQLView(name: name, aliases: aliases, query: query), ifExists)
+    }
+
+    private mutating func alterView() throws(FlightError) -> SQLObjectChange {
+        let ifExists: Bool = skip("IF", "EXISTS")
+        let name: String = try path.existing(try takeParts(of: "view"))
+        guard skip("RENAME", "TO") else {
+            throw .unsupported(
+                "ALTER VIEW … \(tokens.text(position..<end))",
+                "ALTER VIEW can only rename the view; use CREATE OR REPLACE VIEW for other changes")
+        }
+        let other: String = try path.renamed(name, to: try takeParts(of: "view"))
+        try expectEnd(of: "ALTER VIEW … RENAME TO")
+        return .renameView(name, to: other, ifExists: ifExists)
+    }
+
+    /// `SET` or `RESET` of `schema` or `search_path`; nil for another setting.
+    private mutating func setting() throws(FlightError) -> SQLObjectChange? {
+        position = 1
+        _ = skip("SESSION")
+        let isList: Bool = skip("SEARCH_PATH")
+        guard isList || skip("SCHEMA") else { return nil }
+        if tokens.isWord(0, "SET") {
+            if tokens.isSymbol(position, "=") || tokens.isWord(position, "TO") { position += 1 }
+            guard skip("DEFAULT") else { return .use(try takeSchemas(isList: isList)) }
+        }
+        try expectEnd(of: "resetting the schema")
+        return .use([])
+    }
+
+    /// The rest of the statement: names, or a string that has them.
+    private func takeSchemas(isList: Bool) throws(FlightError) -> [String] {
+        let literal: String? = position + 1 == end ? tokens.string(position) : nil
+        let list = SQLTokens(literal ?? tokens.text(position..<end))
+        if literal != nil, list.tokens.isEmpty { return [] }
+        let items: [Range<Int>] = list.items(0..<list.tokens.count)
+        var schemas: [String] = []
+        for item in items {
+            guard isList || items.count == 1, !list.isUnbalanced,
+                let (parts, end) = list.dottedName(at: item.lowerBound), end == item.upperBound
+            else {
+                throw .syntax(
+                    isList ? "search_path takes a list of schemas" : "SET schema takes one schema")
+            }
+            schemas.append(try usedSchema(parts))
+        }
+        return schemas
+    }
+
+    // MARK: Parts
+
+    private mutating func skip(_ words: String...) -> Bool {
+        guard tokens.areWords(position, words) else { return false }
+        position += words.count
+        return true
+    }
+
+    private mutating func takeParts(of kind: String) throws(FlightError) -> [String] {
+        guard let (parts, end) = tokens.dottedName(at: position) else {
+            throw .syntax("expected the name of a \(kind)")
+        }
+        position = end
+        return parts
+    }
+
+    /// `s` or `memory.s`.
+    private func schema(_ parts: [String]) throws(FlightError) -> String {
+        let qualifiers: [[UInt8]] = parts.dropLast().map(\.sqlKey)
+        guard let name = parts.last, qualifiers.isEmpty || qualifiers == [SQLCatalog.name.sqlKey]
+        else {
+            throw .unsupported(
+                "the schema \"\(parts.joined(separator: "."))\"",
+                "all schemas are directly in the catalog \(SQLCatalog.name)")
+        }
+        return name
+    }
+
+    /// The same, or the catalog alone.
+    private func usedSchema(_ parts: [String]) throws(FlightError) -> String {
+        parts.map(\.sqlKey) == [SQLCatalog.name.sqlKey]
+            ? SQLCatalog.defaultSchema : try schema(parts)
+    }
+
+    private mutating func takeIfExists(isReplacing: Bool) throws(FlightError)
+        -> SQLObjectChange.IfExists
+    {
+        guard skip("IF", "NOT", "EXISTS") else { return isReplacing ? .replace : .fail }
+        guard !isReplacing else { throw .syntax("OR REPLACE can't be combined with IF NOT EXISTS") }
+        return .keep
+    }
+
+    private mutating func takeAliases() throws(FlightError) -> [String] {
+        guard tokens.isSymbol(position, "("), let close = tokens.closing(position) else {
+            return []
+        }
+        var aliases: [String] = []
+        for item in tokens.items(position + 1..<close, depth: 1) {
+            guard item.count == 1, let name = tokens.name(item.lowerBound) else {
+                throw .syntax("expected a list of column names after the name in CREATE VIEW")
+            }
+            aliases.append(name)
+        }
+        position = close + 1
+        return aliases
+    }
+
+    /// Takes the end of a `DROP`, and returns whether it has `CASCADE`.
+    private mutating func takeDropBehavior(of statement: String) throws(FlightError) -> Bool {
+        let isCascading: Bool = skip("CASCADE")
+        if !isCascading { _ = skip("RESTRICT") }
+        try expectEnd(of: statement)
+        return isCascading
+    }
+
+    private func expectEnd(of statement: String) throws(FlightError) {
+        guard position < end else { return }
+        throw .unsupported(
+            "\(statement) with \(tokens.text(position..<end))", "end the statement before that")
+    }
+}
+
+extension SQLTokens {
+    /// Steps over `[LOCAL] TEMP` or `[LOCAL] TEMPORARY`, and returns whether it was there.
+    func takeTemporary(at position: inout Int) -> Bool {
+        let word: Int = isWord(position, "LOCAL") ? position + 1 : position
+        guard isWord(word, "TEMP", "TEMPORARY") else { return false }
+        position = word + 1
+        return true
+    }
+}

@@ -1,0 +1,46 @@
+internal import MarbleFlight
+
+/// A statement about schemas or views. Views have their stored names.
+package enum SQLObjectChange: Sendable, Equatable {
+    /// What `CREATE` does if the name is taken.
+    package enum IfExists: Sendable { case fail, keep, replace }
+
+    case createSchema(String, IfExists)
+    case dropSchema(String, ifExists: Bool, isCascading: Bool)
+    case createView(SQLView, IfExists)
+    case dropView(String, ifExists: Bool)
+    case renameView(String, to: String, ifExists: Bool)
+    /// Sets the schemas that the session searches before `main`.
+    case use([String])
+
+    /// The view that changes; nil for any other statement.
+    package var view: String? {
+        switch self {
+        case .createView(let view, _): view.name
+        case .dropView(let name, _), .renameView(let name, _, _): name
+        case .createSchema, .dropSchema, .use: nil
+        }
+    }
+}
+
+/// A view's definition.
+package struct SQLView: Codable, Sendable, Equatable {
+    /// Its stored name.
+    package var name: String
+    /// The names that it gives to its first columns.
+    package var aliases: [String]
+    package var query: String
+
+    package init(name: String, aliases: [String], query: String) {
+        self.name = name
+        self.aliases = aliases
+        self.query = query
+    }
+
+    /// The statement that shows the view to one connection.
+    var creation: String {
+        let list: String =
+            aliases.isEmpty ? "" : " (\(aliases.map(\.sqlName).joined(separator: ", ")))"
+        return "CREATE TEMP VIEW \(name.sqlName)\(list) AS \(query)"
+    }
+}

@@ -1,0 +1,161 @@
+package import MarbleFlight
+
+/// A statement whose queries and changes of rows name all tables and views by their stored names: `s.t` becomes `"s.t" AS t`.
+///
+/// DuckDB can show tables to a single statement only in its schema `temp.main`, so it must not see any other schema.
+package struct SQLResolvedText: Sendable {
+    package private(set) var text: String
+    package private(set) var isRewritten: Bool = false
+    /// The tokens of `text`.
+    private(set) var tokens: SQLTokens
+    /// The stored names that it reads, which needn't exist.
+    package private(set) var relations: [String] = []
+    package private(set) var spellings = SQLSpellings()
+
+    private typealias Replacement = (range: Range<Int>, text: String)
+
+    /// These take the name of a table as their first argument.
+    private static let tableArgumentFunctions: Set<String> = [
+        "query_table", "histogram", "histogram_values",
+    ]
+
+    package init(_ sql: String, path: SQLSearchPath) throws(FlightError) {
+        try self.init(sql, path: path) { _ in false }
+    }
+
+    /// - Parameter isOuterCommonTable: whether the statement that passes this text to `query()` defines a name.
+    private init(
+        _ sql: String, path: SQLSearchPath, isOuterCommonTable: (String) -> Bool
+    ) throws(FlightError) {
+        text = sql
+        tokens = SQLTokens(sql)
+        guard !tokens.isUnbalanced, let start = Self.start(of: tokens) else { return }
+        let found = TableReferences(tokens, from: start)
+        var replacements: [Replacement] = []
+        for call in found.calls {
+            replacements += try resolve(call, path: path) {
+                isOuterCommonTable($0) || found.isCommonTable($0, at: call.firstArgument.lowerBound)
+            }
+        }
+        var sources: [QualifiedColumns.Source] = []
+        for reference in found.references {
+            let name: String = reference.parts[0]
+            let isCommonTable: Bool =
+                reference.parts.count == 1 && !reference.isTarget
+                && (isOuterCommonTable(name)
+                    || found.isCommonTable(name, at: reference.range.lowerBound))
+            guard !isCommonTable, let relation = try path.relation(reference.parts) else {
+                continue
+            }
+            sources.append((reference, relation))
+            if !reference.isTarget { relations.append(relation.stored) }
+        }
+        let columns = try QualifiedColumns(
+            tokens, sources: sources.filter { $0.reference.takesAlias },
+            taken: Set(
+                found.references.map(\.range.lowerBound) + replacements.map(\.range.lowerBound)))
+        spellings.formUnion(columns.spellings)
+        replacements += columns.replacements
+        for (reference, relation) in sources {
+            let isHidden: Bool =
+                !reference.isTarget
+                && (isOuterCommonTable(relation.stored)
+                    || found.isCommonTable(relation.stored, at: reference.range.lowerBound))
+            let alias: String? = columns.aliases[relation.stored.sqlKey]
+            if let text = replacement(
+                for: reference, relation.stored, alias: alias, isHidden: isHidden)
+            {
+                replacements.append((reference.range, text))
+            }
+        }
+        guard !replacements.isEmpty else { return }
+        text = tokens.text(
+            replacing: replacements.sorted { $0.range.lowerBound < $1.range.lowerBound })
+        tokens = SQLTokens(text)
+        isRewritten = true
+    }
+
+    /// Where the part of a statement begins that may name tables to read; nil if it has none. The query of a view is stored as
+    /// it is written.
+    private static func start(of tokens: SQLTokens) -> Int? {
+        guard tokens.isWord(0, "CREATE") else {
+            let reads: Bool =
+                tokens.beginsQuery(0) || tokens.isSymbol(0, "(")
+                || tokens.isWord(0, "EXPLAIN", "INSERT", "UPDATE", "DELETE", "MERGE")
+            return reads ? 0 : nil
+        }
+        guard let kind = tokens.first(["TABLE", "TYPE", "VIEW"]), !tokens.isWord(kind, "VIEW")
+        else {
+            return nil
+        }
+        return tokens.first(["AS"], from: kind).map { $0 + 1 }
+    }
+
+    /// What stands in the place of a reference; nil if DuckDB finds it as it is.
+    ///
+    /// - Parameter isHidden: whether a common table expression has the stored name.
+    private mutating func replacement(
+        for reference: TableReferences.Reference, _ stored: String, alias: String?, isHidden: Bool
+    ) -> String? {
+        let (parts, name): ([String], String) = (reference.parts, reference.parts.last ?? "")
+        let table: String = (isHidden ? "\(SQLCatalog.defaultSchema)." : "") + stored.sqlName
+        guard stored.sqlKey != name.sqlKey else {
+            // The node runs some statements itself if their table has no qualifier.
+            let isOutermost: Bool = tokens.tokens[reference.range.lowerBound].depth == 0
+            let isNeeded: Bool = isOutermost || parts[0].sqlKey == SQLCatalog.name.sqlKey
+            return parts.count > 1 && isNeeded ? table : nil
+        }
+        let alias: String? = reference.takesAlias ? alias ?? name : nil
+        spellings.add(table: stored, alias: alias, writtenAs: parts)
+        return table + (alias.map { " AS \($0.sqlName)" } ?? "")
+    }
+
+    /// Resolves the query or the names that a table function takes as strings.
+    private mutating func resolve(
+        _ call: TableReferences.Call, path: SQLSearchPath, isCommonTable: (String) -> Bool
+    ) throws(FlightError) -> [Replacement] {
+        let argument: Range<Int> = call.firstArgument
+        let isQuery: Bool = call.function == "query"
+        guard isQuery || Self.tableArgumentFunctions.contains(call.function) else { return [] }
+        let isList: Bool =
+            !isQuery && tokens.isSymbol(argument.lowerBound, "[")
+            && tokens.closing(argument.lowerBound) == argument.last
+        let items: [Range<Int>] =
+            isList
+            ? tokens.items(
+                argument.lowerBound + 1..<argument.upperBound - 1,
+                depth: tokens.tokens[argument.lowerBound].depth + 1) : [argument]
+        var replacements: [Replacement] = []
+        for item in items {
+            let literal: String? = item.count == 1 ? tokens.string(item.lowerBound) : nil
+            if isQuery, let literal {
+                let nested = try SQLResolvedText(
+                    literal, path: path, isOuterCommonTable: isCommonTable)
+                relations += nested.relations
+                spellings.formUnion(nested.spellings)
+                replacements.append((item, nested.text.sqlText))
+            } else if !isQuery, let parts = Self.name(in: literal ?? tokens.text(item)) {
+                guard parts.count > 1 || !isCommonTable(parts[0]),
+                    let stored = try path.relation(parts)?.stored
+                else { continue }
+                relations.append(stored)
+                if parts != [stored] { replacements.append((item, stored.sqlName.sqlText)) }
+            } else if !path.isPlain {
+                throw .unsupported(
+                    "\(call.function)() with this argument, in a session or view that has a default schema or temporary tables,",
+                    "pass a plain string literal, and put a name with special characters in double quotes"
+                )
+            }
+        }
+        return replacements
+    }
+
+    /// The parts of a text that is nothing but a dotted name.
+    private static func name(in text: String) -> [String]? {
+        let tokens = SQLTokens(text)
+        guard !tokens.isUnbalanced, let (parts, end) = tokens.dottedName(at: 0),
+            end == tokens.tokens.count
+        else { return nil }
+        return parts
+    }
+}

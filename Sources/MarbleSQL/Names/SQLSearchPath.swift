@@ -1,0 +1,235 @@
+package import MarbleFlight
+
+/// What name resolution needs to know about the catalog.
+package protocol SQLNameCatalog: Sendable {
+    /// A schema's name as it was created; nil if there is no such schema.
+    func schema(named name: String) -> String?
+    /// Whether a table or view has a stored name, in any case.
+    func hasRelation(_ stored: String) -> Bool
+    /// What a stored name begins with if it is that of any session's temporary table or view; nil for another name.
+    func temporaryPrefix(of stored: String) -> String?
+}
+
+/// Resolves the names of tables and views to stored names, in DuckDB's order: temporary ones, the session's schemas, `main`.
+package struct SQLSearchPath: Sendable {
+    /// A table or view, which needn't exist.
+    struct Relation: Equatable {
+        var stored: String
+        var catalog: String = SQLCatalog.name
+        var schema: String = SQLCatalog.defaultSchema
+
+        /// Whether a column reference may have these names before the relation's own.
+        func accepts(qualifiers: [[UInt8]]) -> Bool {
+            [[schema.sqlKey], [catalog.sqlKey], [catalog.sqlKey, schema.sqlKey]].contains(
+                qualifiers)
+        }
+    }
+
+    /// What the names before a relation's own stand for.
+    private enum Qualifier {
+        case none
+        /// `main`, which both catalogs have.
+        case anyMain
+        case temporary
+        case schema(String)
+        /// One of DuckDB's own.
+        case builtIn
+    }
+
+    private let catalog: (any SQLNameCatalog)?
+    /// The schemas that are searched before `main`. The first one takes new tables.
+    package var schemas: [String]
+    /// What the stored names of the session's temporary tables and views begin with.
+    private let temporaryPrefix: String
+    /// Whether the session may have any.
+    private let searchesTemporary: Bool
+
+    private static let main: String = SQLCatalog.defaultSchema
+
+    /// The path for a text that has only stored names.
+    package init() {
+        self.init(catalog: nil, schemas: [], temporaryPrefix: "", searchesTemporary: false)
+    }
+
+    package init(
+        catalog: (any SQLNameCatalog)?, schemas: [String], temporaryPrefix: String,
+        searchesTemporary: Bool
+    ) {
+        self.catalog = catalog
+        self.schemas = schemas
+        self.temporaryPrefix = temporaryPrefix
+        self.searchesTemporary = searchesTemporary
+    }
+
+    /// Whether a name without a schema always stands for itself.
+    var isPlain: Bool { schemas.isEmpty && !searchesTemporary }
+
+    // MARK: Existing names
+
+    /// What a name such as `t`, `s.t` or `memory.s.t` stands for; nil for a name in one of DuckDB's own schemas.
+    func relation(_ parts: [String]) throws(FlightError) -> Relation? {
+        let name: String = parts.last ?? ""
+        let found: Relation
+        switch try qualifier(of: parts) {
+        case .builtIn: return nil
+        case .none:
+            found =
+                temporary(name)
+                ?? schemas.lazy.map { relation(name, in: $0) }.first { exists($0.stored) }
+                ?? Relation(stored: name)
+        // `temp` also reaches the tables of `main`, as in releases without temporary tables.
+        case .anyMain, .temporary: found = temporary(name) ?? Relation(stored: name)
+        case .schema(let schema):
+            found = relation(name, in: schema)
+            // Without the schema, a table in main may have that stored name.
+            guard hasSchema(schema) || !exists(found.stored) else { throw Self.noSchema(schema) }
+        }
+        guard let prefix = catalog?.temporaryPrefix(of: found.stored),
+            prefix.sqlKey != temporaryPrefix.sqlKey
+        else { return found }
+        throw FlightError(.notFound, "there is no table \"\(name)\"", reason: .tableNotFound)
+    }
+
+    /// The stored name of a table or view that a statement changes.
+    package func existing(_ parts: [String]) throws(FlightError) -> String {
+        guard let relation = try relation(parts) else { throw Self.builtIn(parts) }
+        return relation.stored
+    }
+
+    private func temporary(_ name: String) -> Relation? {
+        guard searchesTemporary, exists(temporaryPrefix + name) else { return nil }
+        return Relation(stored: temporaryPrefix + name, catalog: SQLCatalog.temporaryName)
+    }
+
+    private func relation(_ name: String, in schema: String) -> Relation {
+        guard schema.sqlKey != Self.main.sqlKey else { return Relation(stored: name) }
+        let own: String = catalog?.schema(named: schema) ?? schema
+        return Relation(stored: "\(own).\(name)", schema: own)
+    }
+
+    private func exists(_ stored: String) -> Bool { catalog?.hasRelation(stored) ?? false }
+
+    private func hasSchema(_ name: String) -> Bool {
+        name.sqlKey == Self.main.sqlKey || catalog?.schema(named: name) != nil
+    }
+
+    private func qualifier(of parts: [String]) throws(FlightError) -> Qualifier {
+        guard parts.count > 1 else { return .none }
+        let schema: String = parts[parts.count - 2]
+        let keys: [String] = parts.dropLast().map { String(decoding: $0.sqlKey, as: UTF8.self) }
+        if keys.first == "system" || keys.last == "information_schema" || keys.last == "pg_catalog"
+        {
+            return .builtIn
+        }
+        switch keys {
+        case [Self.main]: return .anyMain
+        case [SQLCatalog.temporaryName], [SQLCatalog.temporaryName, Self.main]: return .temporary
+        case [SQLCatalog.name]: return .schema(Self.main)
+        default:
+            guard keys.count == 1 || keys.count == 2 && keys[0] == SQLCatalog.name,
+                !schema.utf8.contains(UInt8(ascii: "."))
+            else { throw Self.noSchema(parts.dropLast().joined(separator: ".")) }
+            return .schema(schema)
+        }
+    }
+
+    // MARK: New names
+
+    /// The stored name of a table, view or type that a statement creates.
+    ///
+    /// - Parameter acceptsStored: whether `s.t` as a single name stands for `t` in the schema `s`, instead of being refused.
+    package func created(
+        _ parts: [String], isTemporary: Bool = false, acceptsStored: Bool = false
+    ) throws(FlightError) -> String {
+        let name: String = parts.last ?? ""
+        guard !name.isEmpty else { throw .syntax("a name can't be empty") }
+        let schema: String
+        switch (try qualifier(of: parts), isTemporary) {
+        case (.builtIn, _): throw Self.builtIn(parts)
+        case (.none, true), (.anyMain, true), (.temporary, true): return temporaryPrefix + name
+        case (.schema, true):
+            throw FlightError(
+                .invalidArgument,
+                "a temporary table or view can't be in \"\(parts.dropLast().joined(separator: "."))\"; omit the schema"
+            )
+        case (.temporary, false):
+            throw FlightError(
+                .invalidArgument,
+                "only temporary tables and views can be in \"temp\"; use CREATE TEMPORARY, or omit the schema"
+            )
+        case (.none, false): schema = schemas.first ?? Self.main
+        case (.anyMain, false): schema = Self.main
+        case (.schema(let named), false): schema = named
+        }
+        guard hasSchema(schema) else { throw Self.noSchema(schema) }
+        guard schema.sqlKey == Self.main.sqlKey else { return relation(name, in: schema).stored }
+        try checkStaysInMain(name, acceptsStored: acceptsStored && parts.count == 1)
+        return name
+    }
+
+    /// The stored name that a table or view gets by `RENAME TO`, which keeps it in its schema.
+    func renamed(_ stored: String, to parts: [String]) throws(FlightError) -> String {
+        let name: String = parts.last ?? ""
+        let prefix: String? =
+            catalog?.temporaryPrefix(of: stored) ?? schema(ofStored: stored).map { "\($0)." }
+        guard !name.isEmpty,
+            parts.count == 1
+                || prefix == nil && parts.dropLast().map(\.sqlKey) == [Self.main.sqlKey]
+        else {
+            throw .syntax(
+                "RENAME TO takes a name without a schema, because a table or view stays in its schema"
+            )
+        }
+        guard let prefix else { return try created([Self.main, name]) }
+        return prefix + name
+    }
+
+    private func checkStaysInMain(_ name: String, acceptsStored: Bool) throws(FlightError) {
+        guard catalog?.temporaryPrefix(of: name) == nil else {
+            throw FlightError(
+                .invalidArgument,
+                "the name \"\(name)\" is reserved for temporary tables; choose another one")
+        }
+        guard !acceptsStored, let schema = schema(ofStored: name) else { return }
+        throw FlightError(
+            .invalidArgument,
+            "a name in main can't be \"\(name)\", because that is a name in the schema \"\(schema)\"; quote the schema and the name separately, or choose another name"
+        )
+    }
+
+    /// Nil for a name in `main`.
+    private func schema(ofStored stored: String) -> String? {
+        let bytes: String.UTF8View = stored.utf8
+        guard let dot = bytes.firstIndex(of: UInt8(ascii: ".")), bytes[dot...].count > 1 else {
+            return nil
+        }
+        return catalog?.schema(named: String(decoding: bytes[..<dot], as: UTF8.self))
+    }
+
+    /// The refusal of a schema that doesn't exist.
+    package static func noSchema(_ name: String) -> FlightError {
+        FlightError(
+            .notFound, "there is no schema \"\(name)\"; create it with CREATE SCHEMA",
+            reason: .objectNotFound)
+    }
+
+    private static func builtIn(_ parts: [String]) -> FlightError {
+        FlightError(
+            .invalidArgument,
+            "\"\(parts.joined(separator: "."))\" is in a system schema, which can't be changed; use another schema"
+        )
+    }
+}
+
+extension SQLTokens {
+    /// The parts of the dotted name that begins at a position, and the position after it; nil if no name begins there.
+    func dottedName(at start: Int) -> (parts: [String], end: Int)? {
+        guard let first = name(start) else { return nil }
+        var (parts, end): ([String], Int) = ([first], start + 1)
+        while isSymbol(end, "."), let part = name(end + 1) {
+            parts.append(part)
+            end += 2
+        }
+        return (parts, end)
+    }
+}

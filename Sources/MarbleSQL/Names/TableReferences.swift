@@ -1,0 +1,265 @@
+/// Finds where a statement names tables and views: in queries at any depth, and as the target of a change of rows.
+///
+/// It follows only as much of DuckDB's grammar as decides that. DuckDB's syntax tree isn't enough, because it exists only for
+/// queries, and only in the SQL process.
+struct TableReferences {
+    struct Reference {
+        var range: Range<Int>
+        var parts: [String]
+        /// Whether the statement changes its rows. A common table expression doesn't hide such a table.
+        var isTarget: Bool
+        /// Whether it has no alias, and the grammar allows one.
+        var takesAlias: Bool
+    }
+
+    /// A call of a table function.
+    struct Call {
+        /// In lowercase.
+        var function: String
+        var firstArgument: Range<Int>
+    }
+
+    /// Where a table's name is due.
+    private enum Place {
+        case source
+        /// After the prefix alias in `FROM x: t`.
+        case aliasedSource
+        /// After `TABLE`, `DESCRIBE` and the like.
+        case bare
+        case target
+        /// A target whose alias needs `AS`.
+        case insertTarget
+    }
+
+    private enum Clause {
+        /// Commas and `JOIN` precede tables.
+        case from
+        /// Only `JOIN` does.
+        case join
+        case other
+    }
+
+    /// The statement, or a pair of parentheses in it.
+    private struct Level {
+        /// Where a query or change may begin: at the start, or after `WITH`.
+        var head: Int
+        var end: Int
+        /// Whether `FROM` begins a clause, unlike in `extract(year FROM t)`.
+        var isQuery: Bool = false
+        var clause: Clause = .other
+        var expected: Place?
+        /// What `USING` begins, in `DELETE` and `MERGE`.
+        var using: Clause?
+        /// Whether commas between parentheses separate the rows of `VALUES`.
+        var hasRows: Bool = false
+    }
+
+    private let tokens: SQLTokens
+    private(set) var references: [Reference] = []
+    private(set) var calls: [Call] = []
+    /// Where common table expressions are visible, by `sqlKey`.
+    private var commonTables: [[UInt8]: [Range<Int>]] = [:]
+    private var level: Level
+    private var outer: [Level] = []
+
+    private static let clauseWords: Set<String> = [
+        "WHERE", "GROUP", "HAVING", "WINDOW", "QUALIFY", "ORDER", "LIMIT", "OFFSET", "FETCH",
+        "RETURNING", "DO",
+    ]
+    /// The words that can follow a table's name and aren't its alias.
+    private static let followingWords: Set<String> = clauseWords.union([
+        "JOIN", "INNER", "LEFT", "RIGHT", "FULL", "CROSS", "NATURAL", "POSITIONAL", "ASOF", "SEMI",
+        "ANTI", "ON", "USING", "FOR", "UNION", "INTERSECT", "EXCEPT", "SELECT", "TABLESAMPLE",
+        "PIVOT", "UNPIVOT", "AT", "WITH",
+    ])
+
+    /// - Parameter start: where the query or the change of rows begins.
+    init(_ tokens: SQLTokens, from start: Int) {
+        self.tokens = tokens
+        level = Level(head: start, end: tokens.tokens.count, isQuery: true)
+        var position: Int = start
+        while position < tokens.tokens.count { position = read(position) }
+    }
+
+    /// Whether a name without a schema stands for a common table expression at a position.
+    func isCommonTable(_ name: String, at position: Int) -> Bool {
+        !commonTables.isEmpty
+            && commonTables[name.sqlKey]?.contains { $0.contains(position) } == true
+    }
+
+    /// Reads at least one token, and returns the position of the next.
+    private mutating func read(_ position: Int) -> Int {
+        let expected: Place? = level.expected.take()
+        let kind: SQLTokens.Kind = tokens.tokens[position].kind
+        if case .symbol(let symbol) = kind {
+            read(symbol, at: position, isSource: expected == .source || expected == .aliasedSource)
+            return position + 1
+        }
+        if let expected, !tokens.beginsQuery(position) { return readTable(at: position, expected) }
+        guard case .word(let word) = kind, word.utf8.first ?? 0 > UInt8(ascii: "9"),
+            position == level.head || !tokens.isLabel(position)
+        else { return position + 1 }
+        return position + read(word, at: position, isExpected: expected != nil)
+    }
+
+    private mutating func read(_ symbol: Character, at position: Int, isSource: Bool) {
+        if let end = tokens.closing(position) {
+            outer.append(level)
+            level = Level(head: position + 1, end: end)
+            // A subquery, or a join in parentheses.
+            if isSource { (level.clause, level.expected) = (.from, .source) }
+        } else if position == level.end, let enclosing = outer.popLast() {
+            level = enclosing
+        } else if level.clause == .from, symbol == "," {
+            level.hasRows =
+                level.hasRows && tokens.isSymbol(position - 1, ")")
+                && tokens.isSymbol(position + 1, "(")
+            if !level.hasRows { level.expected = .source }
+        }
+    }
+
+    /// Reads a keyword, and returns how many tokens that took.
+    private mutating func read(_ word: String, at position: Int, isExpected: Bool) -> Int {
+        let isHead: Bool = position == level.head
+        switch word {
+        case "SELECT": (level.isQuery, level.clause) = (true, .other)
+        case "UNION", "INTERSECT", "EXCEPT":
+            // `x::UNION(a int)` is a type.
+            if !tokens.isSymbol(position - 1, ":") {
+                (level.isQuery, level.clause) = (true, .other)
+            }
+        case "FROM" where beginsFromClause(position):
+            (level.isQuery, level.clause, level.expected) = (true, .from, .source)
+        case "JOIN" where level.clause != .other: level.expected = .source
+        case "USING":
+            if let clause = level.using.take() {
+                (level.clause, level.expected) = (clause, .source)
+            }
+        case "VALUES" where isExpected: level.hasRows = true
+        case "WITH": readCommonTables(at: position)
+        case "PIVOT", "PIVOT_WIDER", "UNPIVOT", "PIVOT_LONGER":
+            // After a table, it is an operator.
+            if isExpected || level.clause == .other {
+                (level.clause, level.expected) = (.join, .source)
+            }
+        case "TABLE": (level.clause, level.expected) = (.other, .bare)
+        case "DESCRIBE", "SHOW", "SUMMARIZE", "DESC":
+            guard word != "DESC" || isHead else { break }
+            let isListing: Bool =
+                word != "SUMMARIZE"
+                && tokens.isWord(position + 1, "TABLES", "ALL", "DATABASES", "SCHEMAS", "VARIABLES")
+                && !tokens.isSymbol(position + 2, ".")
+            (level.isQuery, level.clause) = (!isListing, .other)
+            if !isListing { level.expected = .bare }
+        case "INSERT", "UPDATE", "DELETE", "MERGE":
+            if isHead, outer.isEmpty { return readChange(word, at: position) }
+        default:
+            if Self.clauseWords.contains(word) { (level.clause, level.using) = (.other, nil) }
+        }
+        return 1
+    }
+
+    private func beginsFromClause(_ position: Int) -> Bool {
+        guard position != level.head || level.isQuery else {
+            return !tokens.isWord(position - 2, "TRIM")
+        }
+        return level.isQuery
+            && !(tokens.isWord(position - 1, "DISTINCT")
+                && tokens.isWord(position - 2, "IS", "NOT"))
+    }
+
+    /// Reads the words before the target of a change, and returns how many there are.
+    private mutating func readChange(_ word: String, at position: Int) -> Int {
+        let count: Int = word == "UPDATE" ? 1 : tokens.isWord(position + 1, "OR") ? 4 : 2
+        guard count == 1 || tokens.isWord(position + count - 1, "INTO", "FROM") else { return 1 }
+        level.expected = word == "INSERT" ? .insertTarget : .target
+        level.using = word == "DELETE" ? .from : word == "MERGE" ? .join : nil
+        return count
+    }
+
+    /// Reads what stands where a table is due, and returns the position after it.
+    private mutating func readTable(at position: Int, _ place: Place) -> Int {
+        let isTarget: Bool = place == .target || place == .insertTarget
+        let hasPrefixAlias: Bool = !isTarget && tokens.isSymbol(position + 1, ":")
+        if hasPrefixAlias || tokens.isWord(position, "LATERAL", "ONLY") {
+            level.expected = hasPrefixAlias ? .aliasedSource : place
+            return position + (hasPrefixAlias ? 2 : 1)
+        }
+        let literal: (parts: [String], end: Int)? = tokens.string(position).map {
+            ([$0], position + 1)
+        }
+        guard let (parts, end) = tokens.dottedName(at: position) ?? (isTarget ? nil : literal)
+        else {
+            return position + 1
+        }
+        if !isTarget, tokens.isSymbol(end, "("), let close = tokens.closing(end) {
+            let depth: Int = tokens.tokens[end].depth + 1
+            let comma: Int? = (end + 1..<close).first {
+                tokens.tokens[$0].depth == depth && tokens.isSymbol($0, ",")
+            }
+            calls.append(
+                Call(
+                    function: parts.last?.lowercased() ?? "",
+                    firstArgument: end + 1..<(comma ?? close)))
+            return end
+        }
+        references.append(
+            Reference(
+                range: position..<end, parts: parts, isTarget: isTarget,
+                takesAlias: takesAlias(at: end, place)))
+        return end
+    }
+
+    private func takesAlias(at position: Int, _ place: Place) -> Bool {
+        guard place != .bare, place != .aliasedSource else { return false }
+        // Nothing can refer to the table in `DELETE FROM t`.
+        guard position < tokens.tokens.count else { return place == .source }
+        switch tokens.tokens[position].kind {
+        case .symbol: return true
+        case .name, .text: return false
+        case .word(let word):
+            guard place != .insertTarget else { return word != "AS" }
+            return Self.followingWords.contains(word) || place == .target && word == "SET"
+        }
+    }
+
+    /// Notes the names that a `WITH` defines. Any other use of the word defines none.
+    private mutating func readCommonTables(at start: Int) {
+        let isRecursive: Bool = tokens.isWord(start + 1, "RECURSIVE")
+        var position: Int = start + (isRecursive ? 2 : 1)
+        func skipParentheses() -> Range<Int>? {
+            guard tokens.isSymbol(position, "("), let close = tokens.closing(position) else {
+                return nil
+            }
+            defer { position = close + 1 }
+            return position + 1..<close
+        }
+        while let name = tokens.name(position) ?? tokens.string(position) {
+            position += 1
+            _ = skipParentheses()
+            if tokens.areWords(position, ["USING", "KEY"]) {
+                position += 2
+                _ = skipParentheses()
+            }
+            guard tokens.isWord(position, "AS") else { return }
+            repeat { position += 1 } while tokens.isWord(position, "NOT", "MATERIALIZED")
+            guard let body = skipParentheses() else { return }
+            let visible: Int = isRecursive ? recursion(in: body) : body.upperBound
+            commonTables[name.sqlKey, default: []].append(visible..<max(visible, level.end))
+            (level.head, level.isQuery, level.clause) = (position, true, .other)
+            guard tokens.isSymbol(position, ",") else { return }
+            position += 1
+        }
+    }
+
+    /// Where a recursive common table expression begins to see itself: at its outermost and last `UNION`.
+    private func recursion(in body: Range<Int>) -> Int {
+        var body: Range<Int> = body
+        while let first = body.first, tokens.closing(first) == body.last {
+            body = first + 1..<body.upperBound - 1
+        }
+        let depth: Int = tokens.tokens[body.lowerBound - 1].depth + 1
+        return body.last { tokens.tokens[$0].depth == depth && tokens.isWord($0, "UNION") }
+            ?? body.upperBound
+    }
+}

@@ -1,0 +1,139 @@
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+
+/// Resolves the names of a session's statements in one catalog, and expands the views among them.
+struct NameResolver: Sendable {
+    private struct Catalog: SQLNameCatalog {
+        let objects: CatalogObjects
+        let hasTable: @Sendable (String) -> Bool
+        /// A view that is about to be created or replaced.
+        var pending: SQLView?
+
+        func schema(named name: String) -> String? { objects.object(.schema, named: name)?.name }
+
+        func hasRelation(_ stored: String) -> Bool {
+            isPending(stored) || objects.object(.view, named: stored) != nil || hasTable(stored)
+        }
+
+        func temporaryPrefix(of stored: String) -> String? {
+            // Tables are also found in another case.
+            QualifiedName(temporary: stored.lowercased())?.session
+                .map { QualifiedName.prefix(ofSession: $0.uppercased()) }
+        }
+
+        func view(_ stored: String) throws(FlightError) -> SQLView? {
+            guard !isPending(stored) else { return pending }
+            guard let object = objects.object(.view, named: stored) else { return nil }
+            let definition = try ViewDefinition(object)
+            return SQLView(name: object.name, aliases: definition.aliases, query: definition.query)
+        }
+
+        private func isPending(_ stored: String) -> Bool { pending?.name.sqlKey == stored.sqlKey }
+    }
+
+    /// The views that have been found so far.
+    private struct Expansion {
+        var names: StatementNames
+        /// By `sqlKey`: how many views are nested in each, including itself. 0 while it is being expanded.
+        var depths: [[UInt8]: Int] = [:]
+    }
+
+    private static let viewDepthMax: Int = 100
+
+    private var catalog: Catalog
+    private let session: NameSession?
+
+    /// Uses the catalog as it is now.
+    init(_ database: Database, session: NameSession?) {
+        self.session = session
+        catalog = Catalog(
+            objects: database.catalogObjects,
+            hasTable: { name in
+                database.hasTable(named: name) || (try? database.outline(of: name)) != nil
+            })
+    }
+
+    /// Uses the catalog of a snapshot of all tables.
+    init(_ state: DatabaseState, session: NameSession?) {
+        self.session = session
+        catalog = Catalog(objects: state.objects, hasTable: { (try? state.outline(of: $0)) != nil })
+    }
+
+    /// Without a session, new temporary names get a placeholder for its ID.
+    var path: SQLSearchPath {
+        SQLSearchPath(
+            catalog: catalog, schemas: session?.schemas ?? [],
+            temporaryPrefix: QualifiedName.prefix(
+                ofSession: session?.id ?? NameSession.placeholderID),
+            searchesTemporary: session != nil)
+    }
+
+    func names(of text: SQLResolvedText) throws(FlightError) -> StatementNames {
+        try expand(
+            text.relations,
+            into: StatementNames(spellings: text.spellings, isRewritten: text.isRewritten))
+    }
+
+    /// The names of a query of a view that isn't in the catalog yet.
+    func names(ofNew view: SQLView) throws(FlightError) -> StatementNames {
+        var resolver: NameResolver = self
+        resolver.catalog.pending = view
+        return try resolver.expand([view.name], into: StatementNames())
+    }
+
+    private func expand(_ relations: [String], into names: StatementNames) throws(FlightError)
+        -> StatementNames
+    {
+        var expansion = Expansion(names: names)
+        for name in relations { _ = try expand(name, level: 1, &expansion) }
+        return expansion.names
+    }
+
+    /// Adds a view and those that it reads, and returns how deeply they are nested: 0 for a name that is no view's.
+    private func expand(_ name: String, level: Int, _ expansion: inout Expansion)
+        throws(FlightError)
+        -> Int
+    {
+        if let depth = expansion.depths[name.sqlKey] {
+            guard depth > 0 else {
+                throw FlightError(
+                    .invalidArgument,
+                    "view \"\(name)\" refers to itself, directly or through other views; redefine one of them"
+                )
+            }
+            return depth
+        }
+        guard var view = try catalog.view(name) else { return 0 }
+        guard level <= Self.viewDepthMax else { throw Self.tooDeep }
+        expansion.depths[name.sqlKey] = 0
+        let text = try SQLResolvedText(view.query, path: path(inView: view.name))
+        var depth: Int = 1
+        for read in text.relations {
+            depth = max(depth, 1 + (try expand(read, level: level + 1, &expansion)))
+        }
+        guard depth <= Self.viewDepthMax else { throw Self.tooDeep }
+        expansion.depths[name.sqlKey] = depth
+        view.query = text.text
+        expansion.names.views.append(view)
+        expansion.names.spellings.formUnion(text.spellings)
+        expansion.names.isRewritten = true
+        return depth
+    }
+
+    /// As in DuckDB, a view's own schema precedes the session's, and temporary tables precede both.
+    private func path(inView stored: String) -> SQLSearchPath {
+        let name: QualifiedName = catalog.objects.qualifiedName(ofStored: stored)
+        var path: SQLSearchPath = self.path
+        if name.session == nil, name.schema != QualifiedName.defaultSchema || !path.schemas.isEmpty
+        {
+            path.schemas.insert(name.schema, at: 0)
+        }
+        return path
+    }
+
+    private static let tooDeep = FlightError(
+        .invalidArgument,
+        "views are nested more than \(viewDepthMax) levels deep, which is the limit; store an intermediate result in a table"
+    )
+}

@@ -1,0 +1,265 @@
+internal import Foundation
+internal import MarbleFlight
+internal import NIOConcurrencyHelpers
+internal import NIOCore
+
+/// A client's own names: its temporary tables and views, and its default schema.
+struct NameSession: Sendable, Hashable {
+    /// Stands for the ID of a session that a statement has yet to open.
+    static let placeholderID: String = "00000000-0000-0000-0000-000000000000"
+
+    /// Part of the stored names of its temporary tables, so it is no secret.
+    let id: String
+    /// The secret by which cookies and tickets refer to it.
+    let token: String
+    /// The schemas that are searched before `main`.
+    var schemas: [String] = []
+}
+
+/// The sessions of this node's clients that have temporary tables or a default schema. Other clients have none.
+///
+/// A session belongs to a client's cookie, or else to its connection. A client that keeps cookies also gets the session's token as
+/// one. A node that doesn't know the token then refuses a statement, instead of silently resolving its names to other tables.
+package final class NameSessions: Sendable {
+    /// What a call has.
+    enum Lookup: Sendable {
+        case none
+        case found(NameSession)
+        /// The client's session has ended or is on another node, and the client doesn't know yet.
+        case lost(token: String)
+    }
+
+    private struct Owner: Hashable {
+        var client: SQLClient
+        /// Several users may share a connection.
+        var user: String?
+    }
+
+    private struct Entry {
+        var session: NameSession
+        let user: String?
+        /// Nil if only the token identifies it.
+        var client: SQLClient?
+        var lastUse: ContinuousClock.Instant
+
+        var connection: FlightServerConnection? {
+            if case .connection(let connection) = client { connection } else { nil }
+        }
+    }
+
+    private struct State {
+        /// By token.
+        var entries: [String: Entry] = [:]
+        var tokens: [Owner: String] = [:]
+        /// The connections whose end is awaited.
+        var watched: Set<FlightServerConnection> = []
+        /// The tokens of sessions whose clients know that they have ended. A client may miss the response that removes its cookie.
+        var reported: Set<String> = []
+        var reportedInOrder = CircularBuffer<String>()
+        var endCount: Int = 0
+    }
+
+    private static let cookieName: String = "marble_session"
+    private static let countMax: Int = 10_000
+    /// A session that has no connection ends when it has been unused for so long.
+    private static let idleTimeMax: Duration = .seconds(3600)
+
+    private let nodeID: @Sendable () -> UInt64
+    private let holds: ConnectionHolds
+    private let state = NIOLockedValueBox(State())
+
+    init(nodeID: @escaping @Sendable () -> UInt64, holds: ConnectionHolds) {
+        self.nodeID = nodeID
+        self.holds = holds
+    }
+
+    // MARK: Calls
+
+    /// The session of a call's client.
+    func find(_ context: FlightCallContext) -> Lookup {
+        let token: String? = context.metadata.cookies(named: Self.cookieName)
+            .first { UUID(uuidString: String($0)) != nil }.map(String.init)
+        guard token != nil || state.withLockedValue({ !$0.entries.isEmpty }) else { return .none }
+        let caller = SQLSessions.Caller(context)
+        let user: String? = context.identity?.name
+        let lookup: Lookup = state.withLockedValue { state in
+            if let token, let entry = state.entries[token], entry.user == user {
+                // The client keeps cookies, so the session doesn't depend on its connection.
+                bind(token, to: caller.hasCookie ? caller.client : nil, &state)
+                return use(token, &state)
+            }
+            // A client that has lost its session must not get that of another one on its connection.
+            if caller.hasCookie || token.map(state.reported.contains) ?? true,
+                let client = caller.client,
+                let own = state.tokens[Owner(client: client, user: user)]
+            {
+                return use(own, &state)
+            }
+            guard let token, !state.reported.contains(token) else { return .none }
+            return .lost(token: token)
+        }
+        if case .found(let session) = lookup, caller.hasCookie, session.token != token {
+            Self.setCookie(session, in: context)
+        }
+        return lookup
+    }
+
+    /// The session that a ticket names.
+    func find(token: String, _ context: FlightCallContext) throws(FlightError) -> NameSession {
+        let lookup: Lookup = state.withLockedValue { state in
+            state.entries[token]?.user == context.identity?.name ? use(token, &state) : .none
+        }
+        guard case .found(let session) = lookup else { throw Self.lost }
+        return session
+    }
+
+    private func use(_ token: String, _ state: inout State) -> Lookup {
+        state.entries[token]?.lastUse = .now
+        return state.entries[token].map { .found($0.session) } ?? .none
+    }
+
+    /// The refusal that tells a client of its lost session. Its later statements run without one.
+    func report(lost token: String, _ context: FlightCallContext) -> FlightError {
+        forget(token, context)
+        return Self.lost
+    }
+
+    private static let lost = FlightError(
+        .notFound,
+        "the session's temporary tables and default schema are gone: the session was unused for an hour, or began on another node or before this node restarted. The statement wasn't run; set the session up again",
+        reason: .objectNotFound)
+
+    /// The session of a call's client, which is new unless a concurrent call has opened it.
+    func open(_ context: FlightCallContext) throws(FlightError) -> NameSession {
+        guard let client = SQLSessions.Caller(context).client else {
+            throw FlightError(
+                .failedPrecondition,
+                "temporary tables and a default schema need a session, and the connection doesn't identify the client behind a proxy or over plain HTTP; \(SQLSessions.cookieRemedy)"
+            )
+        }
+        let owner = Owner(client: client, user: context.identity?.name)
+        let new = NameSession(id: Self.makeID(nodeID: nodeID()), token: RandomID.make())
+        let (session, unwatched): (NameSession?, FlightServerConnection?) = state.withLockedValue {
+            state in
+            if let token = state.tokens[owner] { return (state.entries[token]?.session, nil) }
+            guard state.entries.count < Self.countMax else { return (nil, nil) }
+            state.entries[new.token] = Entry(session: new, user: owner.user, lastUse: .now)
+            bind(new.token, to: client, &state)
+            guard case .connection(let connection) = client,
+                state.watched.insert(connection).inserted
+            else { return (new, nil) }
+            return (new, connection)
+        }
+        guard let session else {
+            throw FlightError(
+                .resourceExhausted,
+                "\(Self.countMax) sessions on this node have temporary tables or a default schema, which is the limit; close some of them"
+            )
+        }
+        if let unwatched {
+            unwatched.whenClosed { [self] in
+                _ = state.withLockedValue { $0.watched.remove(unwatched) }
+                end { $0.connection == unwatched }
+            }
+        }
+        Self.setCookie(session, in: context)
+        return session
+    }
+
+    func setSchemas(_ schemas: [String], of session: NameSession) {
+        state.withLockedValue { $0.entries[session.token]?.session.schemas = schemas }
+    }
+
+    /// `CloseSession`.
+    func close(_ lookup: Lookup, _ context: FlightCallContext) {
+        switch lookup {
+        case .none: break
+        case .lost(let token): forget(token, context)
+        case .found(let session):
+            state.withLockedValue { end(session.token, &$0) }
+            forget(session.token, context)
+        }
+    }
+
+    private static func setCookie(_ session: NameSession, in context: FlightCallContext) {
+        context.addResponseHeader("set-cookie", "\(cookieName)=\(session.token)")
+    }
+
+    /// Removes a client's cookie, and ignores it from now on.
+    private func forget(_ token: String, _ context: FlightCallContext) {
+        context.addResponseHeader("set-cookie", "\(Self.cookieName)=; Max-Age=0")
+        state.withLockedValue { state in
+            guard state.reported.insert(token).inserted else { return }
+            state.reportedInOrder.append(token)
+            if state.reportedInOrder.count > Self.countMax {
+                state.reported.remove(state.reportedInOrder.removeFirst())
+            }
+        }
+    }
+
+    /// Changes the client that a session belongs to.
+    private func bind(_ token: String, to client: SQLClient?, _ state: inout State) {
+        guard let entry = state.entries[token], entry.client != client else { return }
+        if let old = entry.client, case let owner = Owner(client: old, user: entry.user),
+            state.tokens[owner] == token
+        {
+            state.tokens[owner] = nil
+        }
+        if let connection = entry.connection { holds.release(connection, for: token) }
+        state.entries[token]?.client = client
+        if let client { state.tokens[Owner(client: client, user: entry.user)] = token }
+        if case .connection(let connection) = client { holds.hold(connection, for: token) }
+    }
+
+    // MARK: Upkeep
+
+    /// The IDs of the open sessions.
+    package var ids: Set<String> {
+        state.withLockedValue { Set($0.entries.values.map(\.session.id)) }
+    }
+
+    /// How many sessions have ended.
+    package var endCount: Int { state.withLockedValue { $0.endCount } }
+
+    /// Ends the sessions that have no connection, and have been unused for an hour.
+    package func endIdle(now: ContinuousClock.Instant) {
+        end { $0.connection == nil && now - $0.lastUse > Self.idleTimeMax }
+    }
+
+    package func end(id: String) { end { $0.session.id == id } }
+
+    private func end(where isEnded: (Entry) -> Bool) {
+        state.withLockedValue { state in
+            for token in state.entries.filter({ isEnded($0.value) }).keys { end(token, &state) }
+        }
+    }
+
+    private func end(_ token: String, _ state: inout State) {
+        bind(token, to: nil, &state)
+        state.entries[token] = nil
+        state.endCount += 1
+    }
+
+    // MARK: IDs
+
+    /// A UUID whose first half is the node's ID, so that a restarted node recognizes the tables of its former sessions.
+    private static func makeID(nodeID: UInt64) -> String {
+        let number: UInt128 = UInt128(nodeID) << 64 | UInt128(UInt64.random(in: 1 ... .max))
+        return UUID(uuid: unsafeBitCast(number.bigEndian, to: uuid_t.self)).uuidString
+    }
+
+    /// Whether this node has opened the session with an ID, in this run or an earlier one.
+    package func isOwn(id: String) -> Bool {
+        UInt64(id.filter { $0 != "-" }.prefix(16), radix: 16) == nodeID()
+    }
+}
+
+extension FlightMetadata {
+    /// The values of the request's cookies with a name.
+    func cookies(named name: String) -> [Substring] {
+        values("cookie").flatMap { $0.split(separator: ";") }.compactMap { pair in
+            let pair: Substring = pair.drop { $0 == " " }
+            return pair.hasPrefix("\(name)=") ? pair.dropFirst(name.count + 1) : nil
+        }
+    }
+}

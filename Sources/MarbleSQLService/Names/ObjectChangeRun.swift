@@ -1,0 +1,139 @@
+internal import Foundation
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+
+/// Runs a statement about schemas or views. Like other DDL, it commits the client's transaction just before it changes the catalog.
+struct ObjectChangeRun: Sendable {
+    let sql: SQLService
+    let transaction: SQLTransaction?
+    let context: FlightCallContext
+
+    private var database: Database { sql.host.database }
+
+    /// The caller has linearized.
+    func perform(_ change: SQLObjectChange) async throws {
+        switch change {
+        case .createSchema(let name, let ifExists): try await createSchema(name, ifExists)
+        case .dropSchema(let name, let ifExists, let isCascading):
+            guard !Self.isMain(name) else {
+                throw FlightError(
+                    .invalidArgument, "the schema main can't be dropped; drop its tables instead")
+            }
+            try await apply(
+                .drop(.schema, name: name, isCascading: isCascading),
+                ignoring: ifExists ? .objectNotFound : nil)
+        case .createView(let view, let ifExists): try await create(view, ifExists)
+        case .dropView(let name, let ifExists):
+            try checkNoTable(name, remedy: "DROP TABLE")
+            try await apply(
+                .drop(.view, name: name, isCascading: false),
+                ignoring: ifExists ? .objectNotFound : nil)
+        case .renameView(let name, let other, let ifExists):
+            try checkNoTable(name, remedy: "ALTER TABLE")
+            try await apply(
+                .renameView(name, to: other), ignoring: ifExists ? .objectNotFound : nil)
+        case .use(let names): try use(names)
+        }
+    }
+
+    private static func isMain(_ schema: String) -> Bool {
+        schema.sqlKey == QualifiedName.defaultSchema.sqlKey
+    }
+
+    /// - Parameter ignored: the reason of a refusal which means that there is nothing to do.
+    private func apply(_ change: ObjectChange, ignoring ignored: ErrorReason?) async throws {
+        do {
+            try withStatus { () throws(DatabaseError) in try database.check(change) }
+            try await sql.commitImplicitly(transaction, context)
+            try await sql.host.apply(.object(change), context)
+        } catch let error as FlightError where error.reason == ignored {}
+    }
+
+    // MARK: Schemas
+
+    private func createSchema(_ name: String, _ ifExists: SQLObjectChange.IfExists) async throws {
+        guard !Self.isMain(name) else {
+            if ifExists == .keep { return }
+            throw FlightError(
+                .alreadyExists, "schema \"main\" exists already; choose another name",
+                reason: .objectExists)
+        }
+        if ifExists == .replace, database.catalogObjects.object(.schema, named: name) != nil {
+            // Only an empty schema can be replaced, and that changes nothing.
+            return try withStatus { () throws(DatabaseError) in
+                try database.check(.drop(.schema, name: name, isCascading: false))
+            }
+        }
+        try await apply(
+            .define(CatalogObject(kind: .schema, name: name), isReplacing: false),
+            ignoring: ifExists == .fail ? nil : .objectExists)
+    }
+
+    private func use(_ names: [String]) throws {
+        let objects: CatalogObjects = database.catalogObjects
+        let schemas: [String] = try names.map { name in
+            guard !Self.isMain(name) else { return QualifiedName.defaultSchema }
+            guard sql.host.access.shows(schema: name),
+                let schema = objects.object(.schema, named: name)
+            else { throw SQLSearchPath.noSchema(name) }
+            return schema.name
+        }
+        let isDefault: Bool = schemas.allSatisfy(Self.isMain)
+        guard !isDefault || sql.session != nil else { return }
+        let sessions: NameSessions = sql.resources.nameSessions
+        sessions.setSchemas(isDefault ? [] : schemas, of: try sql.session ?? sessions.open(context))
+    }
+
+    // MARK: Views
+
+    private func checkNoTable(_ name: String, remedy: String) throws(FlightError) {
+        guard (try? sql.table(name)) != nil else { return }
+        throw FlightError(.failedPrecondition, "\"\(name)\" is a table, not a view; use \(remedy)")
+    }
+
+    private func create(_ view: SQLView, _ ifExists: SQLObjectChange.IfExists) async throws {
+        let table: DatabaseState.TableOutline? = try? sql.table(view.name)
+        let exists: Bool =
+            table != nil || database.catalogObjects.object(.view, named: view.name) != nil
+        if exists, ifExists == .keep { return }
+        if let table { throw SQLService.tableExists(table.name, wanted: view.name) }
+        if !exists { try TemporaryLimits.checkRoom(for: view.name, in: database) }
+        try await apply(
+            .define(
+                try await definition(of: view).object(named: view.name),
+                isReplacing: ifExists == .replace),
+            ignoring: ifExists == .keep ? .objectExists : nil)
+    }
+
+    /// Has the SQL process check and bind the query.
+    private func definition(of view: SQLView) async throws -> ViewDefinition {
+        let binder: SQLService = try sql.bound(to: sql.resolver.names(ofNew: view))
+        let query: String = "SELECT * FROM \(view.name.sqlName)"
+        let schema: ArrowSchema = try await binder.describe(
+            SQLRequest(sql: query), from: .definitions
+        ).schema
+        var types: [String] = []
+        var decoder = FlightBatchDecoder(validation: .structure)
+        let request = try SQLRequest(sql: "SELECT column_type FROM (DESCRIBE \(query))")
+        try await binder.read(request, from: .definitions) { data in
+            guard let batch = try decoder.decode(data) else { return }
+            for row in 0..<batch.rowCount {
+                if case .text(let type) = batch.columns[0].value(at: row) { types.append(type) }
+            }
+        }
+        guard types.count == schema.fields.count else {
+            throw FlightError(
+                .aborted,
+                "a table of view \"\(view.name)\" was altered meanwhile; run the statement again",
+                reason: .tableAltered)
+        }
+        return ViewDefinition(
+            query: view.query, aliases: view.aliases,
+            columns: zip(schema.fields, types).map {
+                ViewDefinition.Column(name: $0.name, type: $1)
+            },
+            schema: Data(ArrowIPC.encodeEncapsulatedSchema(schema)))
+    }
+}

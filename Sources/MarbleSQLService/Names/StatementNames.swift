@@ -1,0 +1,34 @@
+internal import MarbleArrow
+internal import MarbleFlight
+internal import MarbleSQL
+
+/// What the SQL process needs to know about the names in a statement, and what its answers need to show the client's.
+struct StatementNames: Sendable {
+    /// With stored names in their queries. Each follows the views that it reads.
+    var views: [SQLView] = []
+    var spellings = SQLSpellings()
+    /// Whether DuckDB sees a text that the client hasn't written.
+    var isRewritten: Bool = false
+
+    /// A result's columns, with the client's names of tables in their own.
+    func respelled(_ schema: ArrowSchema) -> ArrowSchema {
+        guard !spellings.isEmpty else { return schema }
+        let fields: [ArrowField] = schema.fields.map { field in
+            var field: ArrowField = field
+            field.name = spellings.restored(field.name)
+            return field
+        }
+        return ArrowSchema(fields, metadata: schema.metadata)
+    }
+
+    /// The same for the first message of a result.
+    func respelled(schemaMessage data: FlightData) throws -> FlightData {
+        guard !spellings.isEmpty else { return data }
+        var decoder = FlightBatchDecoder(validation: .structure)
+        _ = try decoder.decode(data)
+        guard let schema = decoder.schema, case let own = respelled(schema), own != schema else {
+            return data
+        }
+        return FlightData(schema: own)
+    }
+}
