@@ -126,7 +126,8 @@ extension Database {
         case .addColumns(let command): try columns.add(command, at: entry.index)
         case .publishTable(let command):
             return try definitions.publish(command, entry, verdict: verdict)
-        case .setOptions(let id, let change): try definitions.setOptions(change, ofTable: id)
+        case .setOptions(let id, let change):
+            try definitions.setOptions(change, ofTable: id, verdict: verdict)
         case .setLayout(let layout): try shards.setLayout(layout)
         case .adoptShards(let adopted, let nodeID):
             shards.adopt(adopted, on: nodeID, at: entry.index)
@@ -137,6 +138,25 @@ extension Database {
             preconditionFailure("\(command.operation.name) doesn't change the catalog")
         }
         return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
+    }
+
+    /// Throws if a transaction's writes would leave duplicates in a table.
+    private func checkUnique(
+        _ writes:
+            @autoclosure () -> [(command: WriteCommand, table: Table, batch: ArrowRecordBatch)],
+        in tables: some Sequence<Table>, after truncated: [Table]
+    ) throws(DatabaseError) {
+        var checkedIDs: Set<UInt64> = []
+        for table in tables
+        where !table.indexes.unique.isEmpty && checkedIDs.insert(table.id).inserted {
+            try storage.checkUnique(in: table) { (checker) throws(DatabaseError) in
+                try checker.check(
+                    writes().filter { $0.table === table }.map {
+                        checker.step($0.batch, of: $0.command)
+                    },
+                    in: truncated.contains { $0 === table } ? .empty : table.store.capture())
+            }
+        }
     }
 
     /// Nothing is changed before it is known that nothing will be refused.
@@ -150,7 +170,7 @@ extension Database {
         var countedRows: Int?
         for var write in command.writes {
             let table = try rows.table(for: write)
-            write.verdict = verdict
+            (write.verdict, write.isKnownUnique) = (verdict, true)
             if write.needsVerdict(in: table) {
                 countedRows = try rows.rowCount(by: verdict, for: table) ?? countedRows
             }
@@ -167,6 +187,13 @@ extension Database {
         for (table, _) in truncated {
             countedRows = try rows.rowCount(by: verdict, for: table) ?? countedRows
         }
+        // Inserts come first, as they were checked against the tables as they are.
+        let ordered =
+            checked.indices.filter { checked[$0].command.operation == .insert }
+            + checked.indices.filter { checked[$0].command.operation != .insert }
+        try checkUnique(
+            ordered.map { checked[$0] }, in: checked.lazy.map(\.table),
+            after: truncated.map(\.table))
         let hasSteps = truncated.count + checked.count > 1
         if hasSteps { transactionEpoch.add(1, ordering: .sequentiallyConsistent) }
         defer { if hasSteps { transactionEpoch.add(1, ordering: .sequentiallyConsistent) } }
@@ -179,12 +206,7 @@ extension Database {
                 checked[position].table = empty
             }
         }
-        // Inserts come first, as they were checked against the tables as they are.
-        let (inserts, others) = (
-            checked.filter { $0.command.operation == .insert },
-            checked.filter { $0.command.operation != .insert }
-        )
-        for (write, table, batch) in inserts + others {
+        for (write, table, batch) in ordered.lazy.map({ [checked] in checked[$0] }) {
             let changed = try rows.write(
                 batch, of: write, to: table, entry.term, version: entry.index)
             let isCounted: Bool = write.operation == .delete && table.isKeyed && table.isDistributed

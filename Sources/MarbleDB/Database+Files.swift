@@ -123,7 +123,10 @@ extension Database: RaftFileStateMachine {
 
     package func snapshotsKept(_ indices: [RaftIndex]) { files?.keep(indices) }
 
-    package func close() { files?.jobs.close() }
+    package func close() {
+        files?.jobs.close()
+        storage.indexes?.close()
+    }
 
     package var failure: (any Error)? {
         storage.failure ?? files?.directory.lookups.failure

@@ -63,11 +63,13 @@ extension Database {
                 capture, schema: table.schema, columns: columns, order: order,
                 offset: request.offset, rowCountMax: request.limit,
                 limit: configuration.scanLimit(columnCount: schema.nestedColumnCount),
-                keyColumns: table.keyPositions, condition: condition,
+                keyColumns: table.keyPositions, indexes: table.indexes.columns,
+                condition: condition,
                 isConditionLoose: request.isConditionLoose, part: request.part)
         } catch {
             throw DatabaseError(error, table: table.name)
         }
+        files?.directory.counters.note(scan.extent)
         return TableScan(
             schema: schema, index: source.index, table: table.name, scan: scan)
     }

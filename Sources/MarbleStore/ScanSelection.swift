@@ -11,6 +11,8 @@ package struct ScanExtent: Sendable, Equatable {
     package var skippedBatchCount = 0
     package var fileCount = 0
     package var skippedFileCount = 0
+    /// Those of the skipped batches that a secondary index has ruled out.
+    package var indexSkippedBatchCount = 0
 
     /// Without some of its chunks, and the files of which none of the others is.
     func skipping(_ skipped: [RowChunk], but others: [RowChunk]) -> ScanExtent {
@@ -69,6 +71,7 @@ struct ScanSelection {
             let found: [Int]? = candidates?[place]
             if found?.isEmpty == true {
                 extent.skippedBatchCount += 1
+                extent.indexSkippedBatchCount += 1
                 continue
             }
             guard let chunk = capture.chunks[place], chunk.liveCount > 0 else { continue }

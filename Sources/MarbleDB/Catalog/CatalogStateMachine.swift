@@ -91,7 +91,9 @@ struct CatalogStateMachine: Sendable {
     }
 
     /// The table keeps its IDs and its store, so streams, transactions and subscriptions continue.
-    func setOptions(_ change: OptionChange, ofTable id: UInt64) throws(DatabaseError) {
+    func setOptions(_ change: OptionChange, ofTable id: UInt64, verdict: Verdict?)
+        throws(DatabaseError)
+    {
         guard let table = catalog.withLock({ $0.byID[id] }) else {
             throw DatabaseError(
                 .notFound,
@@ -99,8 +101,16 @@ struct CatalogStateMachine: Sendable {
                 reason: .tableAltered)
         }
         let changed = try table.changingOptions(by: change)
+        try catalog.current.checkIndexNames(of: changed, since: table)
+        if change.mayAddUnique {
+            _ = try rows.rowCount(by: verdict, for: table)
+            try storage.checkUnique(in: changed) { (checker) throws(DatabaseError) in
+                try checker.checkAdded(since: table, in: table.store.capture())
+            }
+        }
         catalog.withLock { $0.add(changed) }
         storage.rename(table, to: changed)
+        if changed.indexes.columns != table.indexes.columns { storage.indexes?.indexesChanged() }
     }
 
     /// An empty table takes the place of the full one; whoever reads that isn't disturbed.

@@ -18,6 +18,7 @@ final class Table: Sendable {
     let schemaMessage: ByteBuffer
     let primaryKey: [String]
     let options: TableOptions
+    let indexes: TableIndexes
     /// The positions of the key's columns in the schema, in the key's order.
     let keyPositions: [Int]
     /// The key's columns in the key's order, and in the schema's.
@@ -105,6 +106,7 @@ final class Table: Sendable {
         schemaMessage = definition.schemaMessage
         primaryKey = definition.primaryKey
         options = definition.options
+        indexes = TableIndexes(definition)
         keyPositions = definition.keyPositions
         keySchema = definition.schema.select(keyPositions)
         sortedKeySchema = definition.schema.select(keyPositions.sorted())

@@ -170,6 +170,11 @@ package struct TableOptions: Sendable, Equatable {
     func changed(
         by change: OptionChange, schema: ArrowSchema, table: String
     ) throws(DatabaseError) -> TableOptions {
+        if let (unique, indexes) = try change.index?.applied(to: self, table: table) {
+            let constraints = try TableConstraints(
+                checks: checks, unique: unique, indexes: indexes, schema: schema, table: table)
+            return try with(constraints, schema: schema, table: table)
+        }
         var texts = texts
         for name in change.reset + change.reset.compactMap(\.dependent) { texts[name] = nil }
         texts.merge(change.set) { _, new in new }
@@ -297,9 +302,20 @@ package struct TableOptions: Sendable, Equatable {
 package struct OptionChange: Sendable, Equatable {
     package var set: [TableOptions.Name: String] = [:]
     package var reset: [TableOptions.Name] = []
+    /// A change that has one sets and resets nothing.
+    package private(set) var index: IndexChange?
 
     /// Whether it requires `RaftFeatures.sqlObjects`.
-    var changesConstraints: Bool { (Array(set.keys) + reset).contains(where: \.isSQLObject) }
+    var changesConstraints: Bool {
+        index != nil || (Array(set.keys) + reset).contains(where: \.isSQLObject)
+    }
+
+    /// Whether the table's rows may have to be checked for duplicates.
+    var mayAddUnique: Bool {
+        self.set[.unique] != nil || index?.kind == .addUnique || index?.kind == .addUniqueIndex
+    }
+
+    package init(_ index: IndexChange) { self.index = index }
 
     /// - Parameter values: names, with or without `marble.`, each with a value, or with nil to reset it.
     /// - Throws: `invalidArgument` for an unknown or repeated name.

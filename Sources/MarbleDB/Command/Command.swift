@@ -99,11 +99,15 @@ struct WriteCommand {
     var verdict: Verdict?
     /// Set when a merge has become an upsert: the size of its rows, as all replicas measure it.
     var countedByteCount: Int?
+    /// Set when it is applied as part of a transaction, whose writes are checked for duplicates together.
+    var isKnownUnique: Bool = false
 
     /// Whether its outcome depends on the rows that its table has.
     func needsVerdict(in table: Table) -> Bool {
-        table.isKeyed && operation != .upsert && part?.role != .goesOn
-            && (operation != .merge || MergeResolver.needsVerdict(self, in: table))
+        guard table.isKeyed, part?.role != .goesOn else { return false }
+        return !table.indexes.unique.isEmpty
+            || operation != .upsert
+                && (operation != .merge || MergeResolver.needsVerdict(self, in: table))
     }
 }
 

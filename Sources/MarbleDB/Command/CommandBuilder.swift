@@ -197,14 +197,16 @@ package final class CommandBuilder: Sendable {
             try features.require(.sqlObjects, for: "changing a table's constraints or indexes")
         }
         let table = try catalog.find(name)
-        let options = try table.changingOptions(by: change).options
-        guard change.set.values.allSatisfy({ $0.utf8.count <= UInt16.max }) else {
+        let changed: Table = try table.changingOptions(by: change)
+        try catalog.current.checkIndexNames(of: changed, since: table)
+        let texts: [String] = Array(change.set.values) + [change.index?.json ?? ""]
+        guard texts.allSatisfy({ $0.utf8.count <= UInt16.max }) else {
             throw DatabaseError(
                 .invalidArgument,
                 "table \"\(name)\": the value of an option is limited to \(UInt16.max) bytes; use shorter names"
             )
         }
-        return (CommandEncoder.setOptions(id: table.writeID, change), options)
+        return (CommandEncoder.setOptions(id: table.writeID, change), changed.options)
     }
 
     /// A proposal that gives a table other columns, also in the rows that it has.
@@ -341,6 +343,9 @@ package final class CommandBuilder: Sendable {
         guard table.partitioning?.keyMask ?? partitioning.keyMask == partitioning.keyMask else {
             throw PartitionKey.alreadyPartitioned(table)
         }
+        _ = try TableDefinition(
+            name: name, schemaMessage: table.schemaMessage, primaryKey: table.primaryKey,
+            partitioning: partitioning, options: table.options)
         var metadata = table.schema.metadata
         metadata[PartitionKey.metadataKey] = PartitionKey.text(
             of: partitioning, primaryKey: table.primaryKey)

@@ -296,6 +296,12 @@ enum CommandDecoder {
             }
             values.append((name, isSet == 1 ? try readText(&body) : nil))
         }
+        if values.count == 1, let kind = IndexChange.Kind(rawValue: values[0].name) {
+            guard let index = IndexChange(kind, text: values[0].text ?? "") else {
+                throw damaged("its index is invalid")
+            }
+            return OptionChange(index)
+        }
         guard let change = try? OptionChange(values, table: "") else {
             throw damaged("an option in it is unknown or repeated")
         }

@@ -246,6 +246,11 @@ enum CommandEncoder {
             body.writeInteger(UInt8(change.set[name] == nil ? 0 : 1))
             if let text = change.set[name] { writeText(text, to: &body) }
         }
+        if let index = change.index {
+            writeText(index.kind.rawValue, to: &body)
+            body.writeInteger(UInt8(1))
+            writeText(index.json, to: &body)
+        }
         var buffer = bare(.setOptions, id: id)
         buffer.writeImmutableBuffer(body)
         return buffer

@@ -27,6 +27,7 @@ final class DatabaseFiles: Sendable {
     /// The shards that this node is about to fetch, with the files that it has last been told they have.
     private let incoming = Mutex<[Int: Set<String>]>([:])
 
+    let hasThreads: Bool
     let jobs: FileJobs
     let throttle = JobThrottle()
     private let sleep: @Sendable (Duration) -> Void
@@ -42,6 +43,7 @@ final class DatabaseFiles: Sendable {
             if hasThreads { Thread.sleep(forTimeInterval: min($0 / .seconds(1), 1)) }
         }
         self.jobs = jobs
+        self.hasThreads = hasThreads
         self.sleep = sleep
         checks = hasThreads ? DispatchQueue(label: "marble-check") : nil
         directory = TableDirectory(fileSystem: fileSystem, path: path) {

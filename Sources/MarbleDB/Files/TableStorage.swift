@@ -6,6 +6,7 @@ import Synchronization
 package final class TableStorage: Sendable {
     /// Nil if all tables stay in memory.
     let files: DatabaseFiles?
+    let indexes: IndexBuilder?
     let distribution = Distribution()
     private let baseConfiguration: StoreConfiguration
     private let catalog: SharedCatalog
@@ -24,6 +25,7 @@ package final class TableStorage: Sendable {
         self.catalog = catalog
         self.features = features
         self.files = files
+        indexes = files.map { IndexBuilder(catalog, files: $0) }
         baseConfiguration = storeConfiguration
     }
 
@@ -137,6 +139,7 @@ package final class TableStorage: Sendable {
             for job in jobs {
                 // Any member may have to fetch the files.
                 job.compress(if: { [features] in isWanted && features.contains(.streamTables) })
+                job.build(table.indexes.columns, of: table.schema)
             }
             files.jobs.run(jobs, of: table.name, id: table.id)
             tablesWithJobs.withLock { $0[table.writeID] = table }
@@ -223,6 +226,7 @@ package final class TableStorage: Sendable {
             try? files.directory.restoreRemoved()
         }
         if hasEndedPins || count % Maintenance.removalInterval == 0 { files.removeUnused() }
+        indexes?.maintain(listsFiles: count % Maintenance.removalInterval == 0)
         guard isQuiet || count % Maintenance.removalInterval == 0 else { return false }
         let obsoleteByteCount: Int = files.obsoleteByteCount(
             current: Set(tableFiles.map(\.file.name)))
@@ -278,6 +282,9 @@ package final class TableStorage: Sendable {
             table.store.capture().files.map { (table: table.name, file: $0) }
         }
     }
+
+    /// How far the index files of all tables are built.
+    package var indexProgress: IndexFiles.Progress { indexes?.progress ?? IndexFiles.Progress() }
 
     /// What is written to files, what waits for it, and what was done last.
     package var compactions: [CompactionDescription] { files?.jobs.descriptions ?? [] }

@@ -31,7 +31,7 @@ package enum Verdict: Sendable {
     static func missing(_ table: Table) -> DatabaseError {
         DatabaseError(
             .notFound,
-            "table \"\(table.name)\" was partitioned or distributed before the write was applied; write again",
+            "table \"\(table.name)\" was partitioned, distributed or given a UNIQUE constraint before the write was applied; write again",
             reason: .tableAltered)
     }
 

@@ -56,13 +56,18 @@ package struct WriteChecker: Sendable {
     // MARK: On the leader
 
     /// Whether a record can go to the log unchecked. It is cheap, and says no when in doubt.
-    package static func isUpsert(_ payload: ByteBuffer) -> Bool {
-        CommandFormat.operation(of: payload) == .upsert
+    package func isPlainUpsert(_ payload: ByteBuffer) -> Bool {
+        guard CommandFormat.operation(of: payload) == .upsert,
+            let id = payload.getInteger(
+                at: payload.readerIndex + CommandFormat.tableIDOffset, endianness: .little,
+                as: UInt64.self)
+        else { return false }
+        return table(id)?.indexes.unique.isEmpty ?? true
     }
 
-    /// Whether checking a command takes as long as rewriting its table.
+    /// Whether checking a command may take as long as rewriting its table.
     package static func rewritesRows(_ payload: ByteBuffer) -> Bool {
-        [.alterTable, .redefineTable].contains(CommandFormat.operation(of: payload))
+        [.alterTable, .redefineTable, .setOptions].contains(CommandFormat.operation(of: payload))
     }
 
     /// Whether a record's batch was divided among fewer shards than there are now.
@@ -82,7 +87,7 @@ package struct WriteChecker: Sendable {
             scope.shards.formUnion(shards ?? [])
             guard shards != nil else { return }
             scope.needsVerdict = true
-            scope.tables.tablesWithVerdicts.insert(table.name)
+            scope.tables.tablesWithVerdicts[table.name] = table.indexes.unique.map(\.columns)
         }
         func add(_ command: WriteCommand) {
             guard let table = table(command.tableID) else { return }
@@ -114,6 +119,8 @@ package struct WriteChecker: Sendable {
     private func wholeTables(of command: Command) -> [Table] {
         switch command {
         case .truncateTable(let id): [table(id)].compactMap(\.self)
+        case .setOptions(let id, let change) where change.mayAddUnique:
+            [table(id)].compactMap(\.self)
         case .alterTable(let command): [table(command.tableID)].compactMap(\.self)
         case .redefineTable(let command): [table(command.tableID)].compactMap(\.self)
         case .publishTable(let command): [table(command.tableID)].compactMap(\.self)
@@ -138,6 +145,7 @@ package struct WriteChecker: Sendable {
         else { throw .lacks(shards) }
         var earlier: [Rows] = []
         var keys: [UInt64: WrittenKeys] = [:]
+        var unique = UniqueRound(storage: database.storage)
         var verdicts: [Verdict?] = []
         for write in writes {
             do throws(DatabaseError) {
@@ -160,9 +168,15 @@ package struct WriteChecker: Sendable {
                 if let reads = write.reads, try overlaps(reads, earlier, shards: shards) {
                     dependsOnEarlier = true
                 }
-                verdicts.append(
-                    dependsOnEarlier
-                        ? nil : .accepted(rowCount: try check(command, rows, shards: shards)))
+                let rowCount: Int? =
+                    dependsOnEarlier ? nil : try check(command, rows, shards: shards)
+                for (table, steps) in try uniqueSteps(of: rows, resolvesMerges: !dependsOnEarlier)
+                where try !unique.admits(
+                    steps, to: table, isLast: verdicts.count + 1 == writes.count)
+                {
+                    dependsOnEarlier = true
+                }
+                verdicts.append(dependsOnEarlier ? nil : rowCount.map { .accepted(rowCount: $0) })
             } catch {
                 // Another holder's files may be intact.
                 guard error.reason != .shardUnavailable, error.cause as? StoreError == nil
@@ -211,7 +225,8 @@ package struct WriteChecker: Sendable {
                     case .insert: try capture.insert(batch, keyColumns: rows.keyColumns)
                     case .delete: rowCount += try capture.delete(batch, keyColumns: rows.keyColumns)
                     case .merge:
-                        try rows.merge?.check(batch, in: capture, byteCountMax: &byteCountMax)
+                        _ = try rows.merge?.rows(
+                            for: batch, in: capture, byteCountMax: &byteCountMax)
                     default: try capture.upsert(batch, keyColumns: rows.keyColumns)
                     }
                 } catch {
@@ -223,7 +238,49 @@ package struct WriteChecker: Sendable {
         return rowCount
     }
 
-    /// Rewrites the shards into a table that is thrown away, to see whether their rows fit the new columns.
+    /// What a write does to each shard of the tables that have `UNIQUE` constraints.
+    ///
+    /// - Parameter resolvesMerges: false for a write that must wait for an earlier one, on which its merged rows depend.
+    private func uniqueSteps(of all: [Rows], resolvesMerges: Bool) throws(DatabaseError) -> [(
+        table: Table, shards: [UniqueRound.Shard]
+    )] {
+        let constrained: [Rows] = all.filter { !$0.table.indexes.unique.isEmpty }
+        var tables: [(table: Table, shards: [UniqueRound.Shard])] = []
+        for (_, rows) in Dictionary(grouping: constrained, by: \.table.id).sorted(by: {
+            $0.key < $1.key
+        }) {
+            let table: Table = rows[0].table
+            let captures = try captures(of: table, ShardSet(shards: rows.map(\.piece.shard)))
+                .captures
+            var steps: [Int: [UniqueWrite.Step]] = [:]
+            var byteCountMax: Int = Table.batchByteCountMax
+            for rows in rows.filter({ $0.operation == .insert })
+                + rows.filter({ $0.operation != .insert })
+            {
+                let (shard, batch) = (rows.piece.shard, rows.piece.rows)
+                guard let merge = rows.merge else {
+                    let change: StagedChange =
+                        rows.operation == .delete ? .delete(keyColumns: rows.keyColumns) : .upsert
+                    steps[shard, default: []].append((batch, change))
+                    continue
+                }
+                guard resolvesMerges else { continue }
+                do throws(StoreError) {
+                    steps[shard, default: []] += try merge.rows(
+                        for: batch, in: captures[shard], byteCountMax: &byteCountMax
+                    ).map { ($0, .upsert) }
+                } catch {
+                    throw DatabaseError(error, table: table.name)
+                }
+            }
+            tables.append(
+                (table, steps.sorted { $0.key < $1.key }.map { (captures[$0.key], $0.value) }))
+        }
+        return tables
+    }
+
+    /// Rewrites the shards into a table that is thrown away, to see whether their rows fit the new columns, or checks their
+    /// rows against a new constraint.
     private func rewrite(_ table: Table, by command: Command, shards: ShardSet)
         throws(DatabaseError)
     {
@@ -237,6 +294,13 @@ package struct WriteChecker: Sendable {
         case .redefineTable(let command)
         where command.tableID == table.writeID && !command.sources.isEmpty:
             _ = try table.redefined(by: command, at: .max, limit: limit, store: configuration)
+        case .setOptions(_, let change):
+            let checker = UniqueChecker(
+                try table.changingOptions(by: change), storage: database.storage)
+            let captures: ShardCaptures = try captures(of: table, shards)
+            for shard in shards.shards {
+                try checker?.checkAdded(since: table, in: captures.captures[shard])
+            }
         default: break
         }
     }

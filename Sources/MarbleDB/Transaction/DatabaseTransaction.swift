@@ -47,6 +47,8 @@ package struct DatabaseTransaction: Sendable {
         fileprivate var keys: ArrowRecordBatch
         /// For an insert or a delete: the rows in remote shards that have one of the keys.
         fileprivate var remoteRows: ArrowRecordBatch?
+        /// Rows in remote shards that may have one of its `UNIQUE` values.
+        fileprivate var remoteCandidates: TableCapture?
     }
 
     private let database: Database
@@ -92,6 +94,12 @@ package struct DatabaseTransaction: Sendable {
         if write.operation != .upsert, table.isKeyed, let remote = state.remote(of: table) {
             prepared.remoteRows = try await remote.rows(withKeys: prepared.keys, of: table.name)
         }
+        if write.operation != .delete, !table.indexes.unique.isEmpty,
+            let remote = state.remote(of: table)
+        {
+            prepared.remoteCandidates = try await RemoteDuplicates.candidates(
+                for: prepared.rows, of: table, in: remote)
+        }
         return prepared
     }
 
@@ -130,6 +138,12 @@ package struct DatabaseTransaction: Sendable {
         if table.isKeyed, !staysInsert { written.add(keys: keys, of: outline) }
         if !table.isKeyed, write.operation == .delete { written.add(keys: batch, of: outline) }
         try database.checkApplied(against: written)
+        if write.operation != .delete, let checker = UniqueChecker(table, storage: database.storage)
+        {
+            for case let rows? in [capture, write.remoteCandidates] {
+                try checker.check([(batch, .upsert)], in: rows)
+            }
+        }
         var rowCount = batch.rowCount
         var remoteRows: ArrowRecordBatch?
         do throws(StoreError) {

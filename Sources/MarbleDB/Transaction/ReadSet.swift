@@ -57,10 +57,11 @@ package struct ReadSet: Sendable {
     /// By table name.
     var tables: [String: TableReads] = [:]
 
-    /// The names of the tables in which an expiry counts as a write. A verdict needs that to stay exact.
+    /// The tables of a verdict by name, each with the columns of its `UNIQUE` constraints. For the verdict to stay exact, those
+    /// must not change, and an expiry counts as a write.
     ///
     /// A transaction instead counts as earlier than an expiry. If it writes an expired row, the next expiry removes that.
-    var tablesWithVerdicts: Set<String> = []
+    var tablesWithVerdicts: [String: [[Int]]] = [:]
 
     /// An empty read set.
     package init(index: RaftIndex) { self.index = index }
@@ -107,7 +108,7 @@ package struct ReadSet: Sendable {
 
     /// Adds the reads of another set of the same snapshot.
     package mutating func formUnion(_ other: ReadSet) {
-        tablesWithVerdicts.formUnion(other.tablesWithVerdicts)
+        tablesWithVerdicts.merge(other.tablesWithVerdicts) { own, _ in own }
         for (name, added) in other.tables {
             var reads = tables.removeValue(forKey: name) ?? TableReads(id: added.id)
             if added.isWhole { reads.widen() }
@@ -143,7 +144,8 @@ package struct ReadSet: Sendable {
                         capture, schema: table.schema, columns: table.keyPositions, order: .stored,
                         offset: 0, rowCountMax: nil,
                         limit: ScanBatchLimit(rowCount: 65536, byteCount: 4 << 20),
-                        keyColumns: table.keyPositions, condition: test)
+                        keyColumns: table.keyPositions, indexes: table.indexes.columns,
+                        condition: test)
                     while !reads.isWhole, let keys = try scan.next() { reads.add(keys: keys) }
                 } catch {
                     throw DatabaseError(error, table: name)

@@ -109,7 +109,7 @@ struct ReadSetValidator: Sendable {
                 case .definition(let id): id == test.table.id
                 case .unknownRows(let id): id == test.table.id && test.hasRows
                 case .expiry(let id):
-                    id == test.table.id && reads.tablesWithVerdicts.contains(test.table.name)
+                    id == test.table.id && reads.tablesWithVerdicts[test.table.name] != nil
                 case .rows(let rows):
                     rows.table.id == test.table.id && test.hasRows
                         && (rows.table.writeID != test.table.writeID
@@ -135,6 +135,12 @@ struct ReadSetValidator: Sendable {
             guard database.catalog.withLock({ $0.byName[name]?.writeID }) == tableReads.id,
                 let test = tests.first(where: { $0.table.writeID == tableReads.id })
             else { throw conflict(name, "it was dropped, replaced, truncated or altered") }
+            if let unique = reads.tablesWithVerdicts[name],
+                unique
+                    != database.catalog.withLock({ $0.byName[name] })?.indexes.unique.map(\.columns)
+            {
+                throw conflict(name, "its UNIQUE constraints were changed")
+            }
             guard test.hasRows else { continue }
             guard let changes = database.changeFeed.changes(of: tableReads.id, after: index) else {
                 guard test.table.store.capture().version > index else { continue }
@@ -143,7 +149,7 @@ struct ReadSetValidator: Sendable {
                     "the change history lacks some of those writes (they exceed changes_memory_bytes, a node has restarted, or a shard has moved), so row conflicts can't be ruled out"
                 )
             }
-            let countsExpiry: Bool = reads.tablesWithVerdicts.contains(name)
+            let countsExpiry: Bool = reads.tablesWithVerdicts[name] != nil
             for change in changes where change.operation != .expire || countsExpiry {
                 let isDelete = change.operation == .delete
                 let unseen =

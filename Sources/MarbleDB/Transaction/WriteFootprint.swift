@@ -67,6 +67,8 @@ struct WriteFootprint: Sendable {
             case .redefineTable(let command), .changeColumns(let command):
                 add(definitionOf: command.tableID, catalog)
             case .truncateTable(let id): add(definitionOf: id, catalog)
+            case .setOptions(let id, let change) where change.mayAddUnique:
+                add(definitionOf: id, catalog)
             case .expireRows(let id, _):
                 if let table = catalog.byID[id] { effects.append(.expiry(tableID: table.id)) }
             case .partitionTable(let command): add(definitionOf: command.tableID, catalog)

@@ -69,10 +69,10 @@ struct MergeResolver {
         return write
     }
 
-    /// Throws what merging a batch into a shard would.
-    func check(_ batch: ArrowRecordBatch, in shard: TableCapture, byteCountMax: inout Int)
-        throws(StoreError)
+    /// The rows for a capture of a shard. Throws what merging a batch into the shard would.
+    func rows(for batch: ArrowRecordBatch, in shard: TableCapture, byteCountMax: inout Int)
+        throws(StoreError) -> [ArrowRecordBatch]
     {
-        _ = try merge.rows(for: batch, in: shard, byteCountMax: &byteCountMax)
+        try merge.rows(for: batch, in: shard, byteCountMax: &byteCountMax).map(\.rows)
     }
 }

@@ -108,6 +108,11 @@ final class RowStateMachine: Sendable {
                 try merge.write(for: received, in: store)
             }
         }
+        if command.operation != .delete {
+            try storage.checkUnique(in: table) { (checker) throws(DatabaseError) in
+                try checker.check(write.pieces) { store.copies[$0]?.capture() ?? .empty }
+            }
+        }
         let shardCount: Int = store.shardCount
         let effect: StagedChange = table.change(command.operation, command.layout)
         let pending: JournalWriter.Pending? = journal.prepare(write, effect, of: table)
@@ -179,6 +184,7 @@ final class RowStateMachine: Sendable {
         if let part = command.part {
             return try write(part, of: command, batch, to: table, term, version: version)
         }
+        try checkUnique([batch], of: command, in: table)
         let pending: JournalWriter.Pending? = journal.prepare(
             [batch], of: command, to: table, at: version)
         var confirmed: JournalWriter.Pending?
@@ -211,6 +217,16 @@ final class RowStateMachine: Sendable {
         confirmed = pending
         noteChange([batch], command.operation, table, at: version)
         return rowCount
+    }
+
+    /// Throws if the batches of a write would leave duplicates in their table.
+    private func checkUnique(
+        _ batches: @autoclosure () -> [ArrowRecordBatch], of command: WriteCommand, in table: Table
+    ) throws(DatabaseError) {
+        guard command.operation != .delete, !command.isKnownUnique else { return }
+        try storage.checkUnique(in: table) { (checker) throws(DatabaseError) in
+            try checker.check(batches().map { ($0, .upsert) }, in: table.store.capture())
+        }
     }
 
     /// Throws if one of the tables has changed, or is another one.
@@ -318,6 +334,10 @@ final class RowStateMachine: Sendable {
         guard let staged = try stage(part, of: command, batch, for: table, term) else {
             return batch.rowCount
         }
+        do throws(DatabaseError) { try checkUnique(staged.parts, of: command, in: table) } catch {
+            staged.discard()
+            throw error
+        }
         let pending: JournalWriter.Pending? = journal.prepare(
             staged.parts, of: command, to: table, at: version)
         let local: Int
@@ -420,8 +440,11 @@ final class RowStateMachine: Sendable {
             }
         }
         return tableIDs.allSatisfy { id in
-            catalog.withLock { $0.byID[id] }?.store.takesPromptly(
-                batchCount: batchCount, rowCount: rowCount, byteCount: byteCount) ?? true
+            guard let table = catalog.withLock({ $0.byID[id] }) else { return true }
+            // Checking for duplicates may have to build an index.
+            return table.indexes.unique.isEmpty
+                && table.store.takesPromptly(
+                    batchCount: batchCount, rowCount: rowCount, byteCount: byteCount)
         }
     }
 }

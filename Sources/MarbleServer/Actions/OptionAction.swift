@@ -6,8 +6,11 @@ internal import NIOCore
 internal import NIOPosix
 
 /// The form of `alter_table` that changes options: `{"table", "set", "reset", "dry_run"}` → `{"table", "index", "rows"}`.
+///
+/// Instead of `set` and `reset`, it may have one `IndexChange`.
 struct OptionAction: Sendable {
     private let values: [(name: String, text: String?)]
+    private let index: IndexChange?
     private let isDryRun: Bool
 
     /// Takes its keys from a body. Nil if that has none of them.
@@ -15,7 +18,20 @@ struct OptionAction: Sendable {
         let set: JSONValue? = reader.value("set")
         let reset: [String]? = try reader.strings("reset")
         let isDryRun: Bool? = try reader.bool("dry_run")
-        guard set != nil || reset != nil || isDryRun != nil else { return nil }
+        var indexes: [IndexChange] = []
+        for kind in IndexChange.Kind.allCases {
+            if let json = reader.value(kind.rawValue) {
+                indexes.append(try IndexChange(kind, json: json))
+            }
+        }
+        guard set != nil || reset != nil || isDryRun != nil || !indexes.isEmpty else { return nil }
+        guard indexes.count + (set == nil && reset == nil ? 0 : 1) <= 1 else {
+            throw FlightError(
+                .invalidArgument,
+                "a change of an index or constraint can't be combined with other changes; use a separate call"
+            )
+        }
+        index = indexes.first
         let malformed = FlightError(
             .invalidArgument,
             "\"set\" must be an object that maps option names to strings, such as {\"retention\": \"30 days\"}"
@@ -29,7 +45,7 @@ struct OptionAction: Sendable {
             guard text != nil else { throw malformed }
             values.append((member.key, text))
         }
-        guard !values.isEmpty else {
+        guard !values.isEmpty || !indexes.isEmpty else {
             throw FlightError(
                 .invalidArgument, "specify at least one option in \"set\" or \"reset\"")
         }
@@ -39,7 +55,8 @@ struct OptionAction: Sendable {
 
     /// `rows` is the number of rows that a new or shorter retention period removes. A dry run reports only that, with a null index.
     func perform(on table: String, _ writes: WriteService) async throws -> ByteBuffer {
-        let change = try OptionChange(values, table: table)
+        let change: OptionChange =
+            if let index { OptionChange(index) } else { try OptionChange(values, table: table) }
         try await writes.barrier.linearize()
         let (command, options) = try writes.database.commands.setOptionsCommand(name: table, change)
         let rowCount: Int = try await expiredRowCount(of: table, under: options, writes)

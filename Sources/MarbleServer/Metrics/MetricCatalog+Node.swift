@@ -136,6 +136,16 @@ extension MetricCatalog {
             details:
                 "`filtered`: the file's filter excluded the key; `missed`: the file was searched without a match; `found`: the file has the key"
         ),
+        gauge("table_index_bytes", meaning: "Size of the index files that tables use."),
+        gauge(
+            "table_index_files_pending",
+            meaning: "Index files that have yet to be opened or built.",
+            details: "Lookups scan a table file until its index file is ready"),
+        counter("table_index_files_written", meaning: "Index files built or rebuilt."),
+        counter(
+            "table_index_skipped_batches",
+            meaning: "Batches that reads and SQL statements skipped because an index excluded them."
+        ),
         counter("read_rows_scanned", meaning: "Rows scanned by reads."),
         counter("read_rows_returned", meaning: "Rows returned by reads."),
         gauge(

@@ -103,6 +103,13 @@ struct NodeObservations: Sendable {
             MetricObservation("change_subscriptions", Double(database.subscriptionCount)),
             MetricObservation("sql_statements_running", Double(statements.count)),
         ]
+        let indexes = database.storage.indexProgress
+        observations += [
+            MetricObservation("table_index_bytes", Double(indexes.byteCount)),
+            MetricObservation("table_index_files_pending", Double(indexes.pendingCount)),
+            counter("table_index_files_written", Double(load.counters.indexFileCount)),
+            counter("table_index_skipped_batches", Double(load.counters.indexSkippedBatchCount)),
+        ]
         let keys = load.counters
         for (result, count) in [
             ("filtered", keys.keyCount - keys.passedKeyCount),

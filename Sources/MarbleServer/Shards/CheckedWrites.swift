@@ -68,7 +68,8 @@ final class CheckedWrites: Sendable {
         _ request: Request, reservation: WriteGate.ReservationID? = nil, to raft: RaftServer
     ) -> Bool {
         guard database.isDistributed,
-            request.reads != nil || !request.payloads.allSatisfy(WriteChecker.isUpsert)
+            request.reads != nil
+                || !request.payloads.allSatisfy(WriteChecker(database).isPlainUpsert)
         else { return false }
         let scopes = request.payloads.indices.map { scope(of: request.question(at: $0)) }
         guard scopes.contains(where: \.needsVerdict) else { return false }

@@ -10,6 +10,7 @@ package final class StorageCounters: Sendable {
         package var keyCount = 0
         package var passedKeyCount = 0
         package var foundKeyCount = 0
+        package var indexSkippedBatchCount = 0
 
         package init() {}
     }
@@ -17,6 +18,12 @@ package final class StorageCounters: Sendable {
     private let values = Mutex(Values())
 
     package var current: Values { values.withLock { $0 } }
+
+    /// Counts what a secondary index has saved a scan.
+    package func note(_ extent: ScanExtent) {
+        guard extent.indexSkippedBatchCount > 0 else { return }
+        add { $0.indexSkippedBatchCount += extent.indexSkippedBatchCount }
+    }
 
     func add(_ change: (inout Values) -> Void) { values.withLock { change(&$0) } }
 }

@@ -20,6 +20,7 @@ package struct UniqueWrite {
     private var starts: [Int] = []
     /// The keys of all rows; sorted when the first hashes collide.
     private var keys: (keys: ChunkKeys, order: KeyOrder)?
+    private var removed: RowIndex?
 
     /// - Parameter keyColumns: the table's.
     package init(_ steps: [Step], keyColumns: [Int]) {
@@ -116,7 +117,20 @@ package struct UniqueWrite {
                 of: try index.take(rows, at: place, columns: keyColumns), columns: keyColumns)
             return rows.indices.filter { lastRow(withKey: $0, of: own) == nil }.map { rows[$0] }
         }
-        return rows
+        guard try indexRemovedRows() else { return rows }
+        let whole: ArrowRecordBatch = try index.take(rows, at: place, columns: nil)
+        let found = Set(removed?.matches(in: whole).map(\.row) ?? [])
+        return rows.indices.filter { !found.contains($0) }.map { rows[$0] }
+    }
+
+    /// Indexes the rows that are deleted from a table without a key, and returns whether there are any.
+    private mutating func indexRemovedRows() throws(StoreError) -> Bool {
+        let batches: [ArrowRecordBatch] = steps.filter(\.change.isDelete).map(\.rows)
+        guard removed == nil, !batches.isEmpty else { return !batches.isEmpty }
+        do throws(ArrowError) { removed = RowIndex(try .concatenate(batches)) } catch {
+            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
+        }
+        return true
     }
 
     // MARK: Keys

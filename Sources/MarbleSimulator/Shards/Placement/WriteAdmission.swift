@@ -50,7 +50,8 @@ final class WriteAdmission {
             throw RaftError(.superseded, "the shards were split")
         }
         var admitted =
-            database.isDistributed ? Array(records.prefix(while: WriteChecker.isUpsert)) : records
+            database.isDistributed
+            ? Array(records.prefix(while: WriteChecker(database).isPlainUpsert)) : records
         if admitted.isEmpty {
             admitted = [
                 try verdict(on: records[0], of: batches[0], database).attached(to: records[0])

@@ -1,0 +1,98 @@
+import MarbleArrow
+import MarbleStore
+
+/// Checks rows against the `UNIQUE` constraints of a table. It changes nothing.
+///
+/// A violation has the reason `duplicateKey`. An error whose cause is a `StoreError` concerns only this node.
+struct UniqueChecker {
+    let table: Table
+    private let directory: TableDirectory?
+
+    /// Nil if the table has no constraint to check.
+    init?(_ table: Table, storage: TableStorage) {
+        guard !table.indexes.unique.isEmpty else { return nil }
+        self.table = table
+        directory = storage.files?.directory
+    }
+
+    /// The rows of a write as a step.
+    func step(_ rows: ArrowRecordBatch, of command: WriteCommand) -> UniqueWrite.Step {
+        (rows, table.change(command.operation, command.layout))
+    }
+
+    /// Throws if some rows would have duplicates after the steps.
+    func check(_ steps: [UniqueWrite.Step], in capture: TableCapture) throws(DatabaseError) {
+        var write = UniqueWrite(steps, keyColumns: table.keyPositions)
+        for constraint in table.indexes.unique {
+            let duplicate: UniqueWrite.Duplicate?
+            do throws(StoreError) {
+                duplicate = try write.firstDuplicate(
+                    in: UniqueIndex(of: capture, on: constraint.columns, directory: directory))
+            } catch {
+                throw DatabaseError(error, table: table.name)
+            }
+            guard let duplicate else { continue }
+            throw violation(
+                of: constraint, value: duplicate.shownValue,
+                duplicate.isExisting
+                    ? "another row has it, so nothing was written; change the value, or update that row"
+                    : "several of the written rows have it, so nothing was written; give each another value"
+            )
+        }
+    }
+
+    /// The same for whole rows that are divided among the shards of a capture.
+    func check(_ pieces: [ShardRows], in capture: (_ shard: Int) -> TableCapture)
+        throws(DatabaseError)
+    {
+        for (shard, own) in Dictionary(grouping: pieces, by: \.shard).sorted(by: { $0.key < $1.key }
+        ) {
+            try check(own.map { ($0.rows, .upsert) }, in: capture(shard))
+        }
+    }
+
+    /// Throws if the rows of an earlier definition of the table violate a constraint that it didn't have.
+    func checkAdded(since earlier: Table, in capture: TableCapture) throws(DatabaseError) {
+        for constraint in table.indexes.unique(beyond: earlier.indexes) {
+            let value: String?
+            do throws(StoreError) {
+                value = try UniqueIndex(of: capture, on: constraint.columns, directory: directory)
+                    .duplicate()
+            } catch {
+                throw DatabaseError(error, table: table.name)
+            }
+            guard let value else { continue }
+            throw violation(
+                of: constraint, value: value,
+                "several existing rows have it, so the constraint wasn't added; remove the duplicates first"
+            )
+        }
+    }
+
+    private func violation(of constraint: TableIndexes.Unique, value: String, _ cause: String)
+        -> DatabaseError
+    {
+        let columns: String = constraint.declared.columns.joined(separator: ", ")
+        return DatabaseError(
+            .alreadyExists,
+            "duplicate value\(value) violates the UNIQUE constraint \"\(constraint.declared.name)\" on (\(columns)) of table \"\(table.name)\": \(cause)",
+            reason: .duplicateKey)
+    }
+}
+
+extension TableStorage {
+    /// Runs a check while an entry is applied. An error that other nodes may not get fails this node instead of the entry.
+    ///
+    /// - Parameter check: isn't called for a table without constraints, nor for a distributed one, whose shards give a verdict.
+    func checkUnique(in table: Table, _ check: (UniqueChecker) throws(DatabaseError) -> Void)
+        throws(DatabaseError)
+    {
+        guard let checker = UniqueChecker(table, storage: self), !table.isDistributed else {
+            return
+        }
+        do throws(DatabaseError) { try check(checker) } catch {
+            if let cause = error.cause as? StoreError { fail(cause) }
+            throw error
+        }
+    }
+}
