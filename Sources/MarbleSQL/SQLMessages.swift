@@ -23,6 +23,8 @@ package struct SQLRequest: Codable, Sendable {
     package var transaction: String?
     /// In a client's ticket for one endpoint of a divided query, the table ticket that selects the endpoint's shards.
     package var endpoint: String?
+    /// For the SQL process, the named types that the statement uses.
+    var types: [SQLNamedType]?
     /// In a client's ticket, the token of the session whose temporary tables and default schema it sees.
     package var session: String?
     /// For the SQL process; nil if the statement reads no view, and its session has no default schema.
@@ -175,8 +177,6 @@ package struct SQLState: Codable, Sendable {
     package var tables: [Table]
     /// All that the statement's caller may see, at the same entry.
     package var catalog: SQLCatalog?
-    /// The named types that the statement uses.
-    package var types: [SQLNamedType] = []
 
     package init(id: UInt64, index: UInt64, tables: [Table]) {
         self.id = id

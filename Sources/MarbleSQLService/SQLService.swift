@@ -67,6 +67,8 @@ package struct SQLService: Sendable {
         if case .found(let session) = sessionLookup { session } else { nil }
     }
 
+    var namedTypes: NamedTypes { NamedTypes(database, path: resolver.path, access: host.access) }
+
     var resolver: NameResolver { NameResolver(database, session: session) }
 
     /// The service with the client's session, which is opened if it has none.
@@ -280,7 +282,7 @@ package struct SQLService: Sendable {
         if case .object(.use) = change {} else { try transaction?.checkWritable() }
         do {
             switch change {
-            case .object, .create, .drop, .alter, .rename, .partition, .options:
+            case .object, .type, .create, .drop, .alter, .rename, .partition, .options:
                 try await host.linearize()
                 let (sql, statement) = try rebind(statement, ticket, in: nil)
                 let run = TableChangeRun(
@@ -290,10 +292,12 @@ package struct SQLService: Sendable {
             default:
                 return try await write(in: ticket.transaction, context) { scope in
                     let (sql, statement) = try rebind(statement, ticket, in: scope)
-                    return try await RowChangeRun(
+                    var result: SQLChangeResult = try await RowChangeRun(
                         sql: sql, statement: statement, parameters: ticket.parameters,
                         scope: scope, context: context
                     ).perform()
+                    result.rows = try result.rows.map(SQLResultForm.returned)
+                    return result
                 }
             }
         } catch let error as FlightError {
@@ -611,6 +615,7 @@ package struct SQLService: Sendable {
             if !names.views.isEmpty || session?.schemas.isEmpty == false {
                 request.names = SQLRequestNames(views: names.views, schemas: session?.schemas ?? [])
             }
+            namedTypes.resolve(&request)
             let bytes = try ByteBuffer(json: request)
             return try await showingOwnNames {
                 try await host.callEngine { try await body($0, bytes) }

@@ -23,6 +23,11 @@ package struct CatalogObjects: Sendable {
         objects.values.filter { $0.kind == kind }.sorted(by: Self.precedes)
     }
 
+    /// Whether there is an object of a kind.
+    package func contains(_ kind: CatalogObject.Kind) -> Bool {
+        objects.keys.contains { $0.kind == kind }
+    }
+
     package func object(_ kind: CatalogObject.Kind, named name: String) -> CatalogObject? {
         objects.isEmpty ? nil : objects[Key(kind: kind, name: name.caseFolded)]
     }

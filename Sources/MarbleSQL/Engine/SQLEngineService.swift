@@ -169,7 +169,7 @@ package final class SQLEngineService: FlightService {
                 try SQLQuery(
                     sql, change: change, tables: tables, definitions: definitions,
                     existing: existing, numbered: numbered,
-                    catalog: state.catalog, names: request.names, types: state.types,
+                    catalog: state.catalog, names: request.names, types: request.types ?? [],
                     database: database)
             }
             result = .success(try await body(query, state))

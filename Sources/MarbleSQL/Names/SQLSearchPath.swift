@@ -6,6 +6,8 @@ package protocol SQLNameCatalog: Sendable {
     func schema(named name: String) -> String?
     /// Whether a table or view has a stored name, in any case.
     func hasRelation(_ stored: String) -> Bool
+    /// The same for a type of `CREATE TYPE`.
+    func hasType(_ stored: String) -> Bool
     /// What a stored name begins with if it is that of any session's temporary table or view; nil for another name.
     func temporaryPrefix(of stored: String) -> String?
 }
@@ -43,6 +45,8 @@ package struct SQLSearchPath: Sendable {
     private let temporaryPrefix: String
     /// Whether the session may have any.
     private let searchesTemporary: Bool
+    /// Whether names are those of types, which have their own namespace.
+    private var findsTypes: Bool = false
 
     private static let main: String = SQLCatalog.defaultSchema
 
@@ -96,6 +100,13 @@ package struct SQLSearchPath: Sendable {
         return relation.stored
     }
 
+    /// The stored name of a type, which needn't exist.
+    package func type(_ parts: [String]) throws(FlightError) -> String {
+        var path: SQLSearchPath = self
+        path.findsTypes = true
+        return try path.existing(parts)
+    }
+
     private func temporary(_ name: String) -> Relation? {
         guard searchesTemporary, exists(temporaryPrefix + name) else { return nil }
         return Relation(stored: temporaryPrefix + name, catalog: SQLCatalog.temporaryName)
@@ -107,7 +118,9 @@ package struct SQLSearchPath: Sendable {
         return Relation(stored: "\(own).\(name)", schema: own)
     }
 
-    private func exists(_ stored: String) -> Bool { catalog?.hasRelation(stored) ?? false }
+    private func exists(_ stored: String) -> Bool {
+        (findsTypes ? catalog?.hasType(stored) : catalog?.hasRelation(stored)) ?? false
+    }
 
     private func hasSchema(_ name: String) -> Bool {
         name.sqlKey == Self.main.sqlKey || catalog?.schema(named: name) != nil

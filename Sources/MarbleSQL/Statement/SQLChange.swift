@@ -22,12 +22,13 @@ package enum SQLChange: Sendable, Equatable {
     /// Options are set or reset.
     case options(table: String, [SQLTableOption], ifExists: Bool)
     case object(SQLObjectChange)
+    case type(SQLTypeChange)
     /// ``SQLTransactionMode`` has its options.
     case begin
     case commit
     case rollback
 
-    /// The table or view that changes; nil if the statement changes none.
+    /// The table, view or type that changes; nil if the statement changes none.
     package var table: String? {
         switch self {
         case .query, .begin, .commit, .rollback: nil
@@ -39,6 +40,7 @@ package enum SQLChange: Sendable, Equatable {
         case .truncate(let table, _), .drop(let table, _): table
         case .create(let creation): creation.table
         case .object(let change): change.view
+        case .type(let change): change.name
         }
     }
 
@@ -72,6 +74,10 @@ package enum SQLChange: Sendable, Equatable {
         var objects = ObjectStatementReader(tokens, path: path)
         if !tokens.isUnbalanced, let change = try objects.read() {
             self = .object(change)
+            return
+        }
+        if !tokens.isUnbalanced, let change = try SQLTypeChange(tokens, path: path) {
+            self = .type(change)
             return
         }
         var start = 0

@@ -8,14 +8,19 @@ package struct SQLTypeChange: Sendable, Equatable {
         case drop(isCascading: Bool)
     }
 
-    /// The parts of the name, without quotes.
-    package var name: [String] = []
+    /// The stored name.
+    package var name: String
     package var action: Action
     /// `IF NOT EXISTS` or `IF EXISTS`.
     package var isConditional: Bool
 
+    package var isDrop: Bool { if case .drop = action { true } else { false } }
+
+    /// Whether it leaves existing types as they are.
+    package var onlyCreates: Bool { if case .create(_, _, false) = action { true } else { false } }
+
     /// Nil for any other statement.
-    init?(_ tokens: SQLTokens) throws(FlightError) {
+    init?(_ tokens: SQLTokens, path: SQLSearchPath) throws(FlightError) {
         let end: Int = tokens.tokens.count
         var position: Int = 0
         func skip(_ words: String...) -> Bool {
@@ -28,22 +33,15 @@ package struct SQLTypeChange: Sendable, Equatable {
         let isReplacing: Bool = !isDrop && skip("OR", "REPLACE")
         let isTemporary: Bool = !isDrop && (skip("TEMP") || skip("TEMPORARY"))
         guard skip("TYPE") else { return nil }
-        guard !isTemporary else {
-            throw .unsupported(
-                "a temporary type", "create an ordinary type, and drop it afterwards")
-        }
         isConditional = isDrop ? skip("IF", "EXISTS") : skip("IF", "NOT", "EXISTS")
         guard !isReplacing || !isConditional else {
             throw .syntax("OR REPLACE can't be combined with IF NOT EXISTS")
         }
-        repeat {
-            guard let part = tokens.name(position) else {
-                throw .syntax("expected a name after TYPE")
-            }
-            name.append(part)
-            position += 2
-        } while tokens.isSymbol(position - 1, ".")
-        position -= 1
+        guard let (parts, next) = tokens.dottedName(at: position) else {
+            throw .syntax("expected a name after TYPE")
+        }
+        position = next
+        name = try isDrop ? path.type(parts) : path.created(parts, isTemporary: isTemporary)
         if isDrop {
             action = .drop(isCascading: !skip("RESTRICT") && skip("CASCADE"))
             guard position == end else {

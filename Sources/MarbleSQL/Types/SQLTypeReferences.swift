@@ -29,10 +29,13 @@ package struct SQLTypeReferences {
         tokens = SQLTokens(sql)
         let definitions: [Int: String?] = definedTypes()
         var position: Int = 0
+        var open: [Int] = []
         while position < tokens.tokens.count {
+            open.removeLast(max(open.count - tokens.tokens[position].depth, 0))
+            if tokens.closing(position) != nil { open.append(position) }
             if let column = definitions[position] {
                 position = takeType(at: position, column: column)
-            } else if beginsCastType(position) {
+            } else if beginsCastType(position, opening: open.last) {
                 position = takeType(at: position, column: nil)
             } else {
                 position += 1
@@ -43,17 +46,14 @@ package struct SQLTypeReferences {
     /// The text with stored names for the types that it uses, and those types.
     package func resolved(by lookup: Lookup) -> (text: String, types: [SQLNamedType]) {
         var types: [SQLNamedType] = []
-        var pieces: [String] = []
-        var start: Int = 0
+        var replacements: [(range: Range<Int>, text: String)] = []
         for (range, _) in references {
             guard let type = lookup(parts(range)) else { continue }
             if !types.contains(where: { $0.name == type.name }) { types.append(type) }
             guard parts(range).map(\.sqlKey) != [type.name.sqlKey] else { continue }
-            pieces += [tokens.text(start..<range.lowerBound), type.name.sqlName]
-            start = range.upperBound
+            replacements.append((range, type.name.sqlName))
         }
-        guard !pieces.isEmpty else { return (sql, types) }
-        return ((pieces + [tokens.text(start..<tokens.tokens.count)]).joined(separator: " "), types)
+        return (replacements.isEmpty ? sql : tokens.text(replacing: replacements), types)
     }
 
     /// The types in the definition of a column that the statement creates or changes.
@@ -66,24 +66,22 @@ package struct SQLTypeReferences {
     private func parts(_ range: Range<Int>) -> [String] { range.compactMap(tokens.name) }
 
     /// Where the dotted name that begins at a position ends.
-    private func endOfName(at start: Int) -> Int {
-        var end: Int = start + 1
-        while tokens.isSymbol(end, "."), tokens.name(end + 1) != nil { end += 2 }
-        return end
-    }
+    private func endOfName(at start: Int) -> Int { tokens.dottedName(at: start)?.end ?? start + 1 }
 
-    /// After `::`, after the `AS` of a cast or of `CREATE TYPE`, and before the string of a typed literal. An alias after `AS` counts
-    /// too, which only defines a type that isn't needed.
-    private func beginsCastType(_ position: Int) -> Bool {
+    /// After `::`, after the `AS` of a cast or of `CREATE TYPE`, and before the string of a typed literal.
+    ///
+    /// - Parameter opening: the position of the innermost open parenthesis.
+    private func beginsCastType(_ position: Int, opening: Int?) -> Bool {
         guard tokens.name(position) != nil, !tokens.isSymbol(position - 1, ".") else {
             return false
         }
         if tokens.isSymbol(position - 1, ":"), tokens.isSymbol(position - 2, ":") { return true }
-        let end: Int = endOfName(at: position)
         if tokens.isWord(position - 1, "AS") {
-            return tokens.tokens[position].depth > 0 || tokens.isWord(2, "TYPE")
+            return opening.map { tokens.isWord($0 - 1, "CAST", "TRY_CAST") }
+                ?? tokens.isWord(2, "TYPE")
         }
-        return end < tokens.tokens.count && tokens.tokens[end].kind == .text
+        let end: Int = endOfName(at: position)
+        return tokens.string(end) != nil
     }
 
     /// Records a type's name and those of its members, and returns the position after them.
@@ -100,6 +98,7 @@ package struct SQLTypeReferences {
                 references.append((position..<end, column))
                 continue
             }
+            last = max(last, close + 1)
             let nameCount: Int = tokens.isWord(position, "MAP", "TUPLE") ? 0 : 1
             pending += tokens.items(end + 1..<close, depth: tokens.tokens[end].depth + 1)
                 .filter { $0.count > nameCount }.map { $0.lowerBound + nameCount }.reversed()
@@ -133,5 +132,31 @@ package struct SQLTypeReferences {
         if tokens.isWord(endOfName(at: keyword + 1), "ALTER") { skip("TYPE") }
         starts[position] = column
         return starts
+    }
+}
+
+extension SQLRequest {
+    /// Gives the named types in all of its texts their stored names, and attaches their definitions.
+    package mutating func resolveTypes(by lookup: SQLTypeReferences.Lookup) {
+        var used: [SQLNamedType] = []
+        func resolved(_ text: String) -> String {
+            let (text, types) = SQLTypeReferences(text).resolved(by: lookup)
+            used += types.filter { type in !used.contains { $0.name == type.name } }
+            return text
+        }
+        sql = resolved(sql)
+        if var change {
+            change.preparations = change.preparations.map(resolved)
+            change.steps = change.steps.map(resolved)
+            change.result = resolved(change.result)
+            self.change = change
+        }
+        if var names {
+            for position in names.views.indices {
+                names.views[position].query = resolved(names.views[position].query)
+            }
+            self.names = names
+        }
+        types = used
     }
 }

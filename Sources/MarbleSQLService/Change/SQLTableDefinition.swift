@@ -13,13 +13,6 @@ struct SQLTableDefinition {
     private var checks: [String] = []
     private var unique: [[String]] = []
 
-    /// Fails if a column is of a type whose values would come back as something else.
-    static let typeCheck = """
-        SELECT error('column "' || column_name || '" is ' || data_type || ', which tables don''t support; cast it to another type') \
-        FROM system.main.duckdb_columns() WHERE table_name = '\(SQLChange.target)' \
-        AND regexp_matches(data_type, '\\b(BIT|BIGNUM|GEOMETRY|UHUGEINT|VARIANT|TIME WITH TIME ZONE)\\b')
-        """
-
     /// One row for each `CHECK`, each default, and each column of another constraint.
     static let query = """
         SELECT constraint_type AS kind, \

@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleDB
 internal import MarbleFlight
+internal import MarbleQuery
 internal import MarbleSQL
 internal import NIOCore
 
@@ -24,6 +25,11 @@ struct TableChangeRun: Sendable {
         switch change {
         case .create(let creation): return try await perform(creation)
         case .object(let change): try await perform(change)
+        case .type(let change):
+            try await TypeChangeRun(
+                sql: sql, change: change, parameters: parameters, transaction: transaction,
+                context: context
+            ).perform()
         case .rename(let name, let other, let ifExists)
         where host.database.catalogObjects.object(.view, named: name) != nil:
             try await perform(SQLObjectChange.renameView(name, to: other, ifExists: ifExists))
@@ -122,7 +128,7 @@ struct TableChangeRun: Sendable {
 
     private func search(_ creation: SQLCreation, result: String) -> SQLRowChange {
         SQLRowChange(
-            preparations: [], steps: [SQLTableDefinition.typeCheck], result: result,
+            preparations: [], result: result,
             reads: creation.reads, tables: [])
     }
 
@@ -133,12 +139,16 @@ struct TableChangeRun: Sendable {
             try await sql.findRows(
                 creation.text, search(creation, result: result), parameters, in: nil)
         }
-        let columns = FlightSQLColumn.removed(
-            from: try await find("SELECT * FROM \(SQLChange.target)").schema)
+        let found: ArrowSchema = try await find("SELECT * FROM \(SQLChange.target)").schema
+        let columns = ArrowSchema(
+            sql.namedTypes.noted(
+                in: FlightSQLColumn.removed(from: found).fields, definedBy: creation.text))
         let definition = try SQLTableDefinition(try await find(SQLTableDefinition.query))
         let primaryKey = definition.primaryKey(in: columns)
         let schema = try creation.schema(
-            definition.schema(columns, of: creation), primaryKey: primaryKey)
+            host.declaringTypes(
+                of: definition.schema(columns, of: creation), table: creation.table),
+            primaryKey: primaryKey)
         func change(_ name: String) -> CatalogChange {
             .create(table: name, schema: schema, primaryKey: primaryKey)
         }
@@ -173,7 +183,8 @@ struct TableChangeRun: Sendable {
                         _ = try decoder.decode(data)
                         guard let found = decoder.schema else { return }
                         let columns = FlightSQLColumn.removed(from: found).withoutNullType
-                        let schema = try creation.schema(columns, primaryKey: [])
+                        let schema = try creation.schema(
+                            host.declaringTypes(of: columns, table: creation.table), primaryKey: [])
                         try await host.apply(
                             .create(table: stagingTable, schema: schema, primaryKey: []), context)
                     }
@@ -237,12 +248,16 @@ struct TableChangeRun: Sendable {
             table.schema, from: before.schema, to: after.schema,
             defaultValue: alteration.defaultValue)
         guard columns.schema != table.schema else { return nil }
+        let schema = ArrowSchema(
+            sql.namedTypes.noted(in: columns.schema.fields, definedBy: alteration.text),
+            metadata: columns.schema.metadata)
         let added = after.schema.fields.indices.filter { columns.isNew[$0] }
         let defaults =
             after.rowCount > 0 && added.contains { !after.columns[$0].isNull(0) }
             ? after.select(added) : nil
         return .alter(
-            table: table.name, schema: columns.schema, renamed: columns.renamed, defaults: defaults,
+            table: table.name, schema: try await host.allowingTypes(of: schema, in: table, context),
+            renamed: columns.renamed, defaults: defaults,
             writeID: table.id)
     }
 }

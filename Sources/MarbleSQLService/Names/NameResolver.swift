@@ -16,6 +16,8 @@ struct NameResolver: Sendable {
             isPending(stored) || objects.object(.view, named: stored) != nil || hasTable(stored)
         }
 
+        func hasType(_ stored: String) -> Bool { objects.object(.type, named: stored) != nil }
+
         func temporaryPrefix(of stored: String) -> String? {
             // Tables are also found in another case.
             QualifiedName(temporary: stored.lowercased())?.session

@@ -39,16 +39,18 @@ extension SQLChange {
             ifExists == .replace ? .admin : .writer
         case .object(.dropSchema), .object(.dropView), .object(.renameView): .admin
         case .insert, .update, .delete, .edit, .commit: .writer
+        case .type(let change): change.onlyCreates ? .writer : .admin
         case .create(let creation): creation.isReplacing ? .admin : .writer
         case .truncate(_, let isDelete): isDelete ? .writer : .admin
         case .drop, .alter, .rename, .partition, .options: .admin
         }
     }
 
-    /// Whether it creates a temporary table or view.
+    /// Whether it creates a temporary table, view or type.
     var createsTemporary: Bool {
         switch self {
         case .create, .object(.createView): table.map(QualifiedName.isTemporary) ?? false
+        case .type(let change): !change.isDrop && QualifiedName.isTemporary(change.name)
         default: false
         }
     }

@@ -1,0 +1,105 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+
+/// Runs a `CREATE TYPE` or `DROP TYPE`.
+///
+/// A definition is stored in terms of DuckDB's own types, and a column has a copy of it. No stored value therefore depends on
+/// a name.
+struct TypeChangeRun: Sendable {
+    let sql: SQLService
+    let change: SQLTypeChange
+    let parameters: ArrowRecordBatch?
+    let transaction: SQLTransaction?
+    let context: FlightCallContext
+
+    private var host: any SQLHost { sql.host }
+    private var old: CatalogObject? {
+        host.database.catalogObjects.object(.type, named: change.name)
+    }
+
+    /// The caller has linearized, and checked the client's role for the type.
+    func perform() async throws {
+        switch change.action {
+        case .create(let definition, let query, let isReplacing):
+            if old != nil, change.isConditional { return }
+            if old == nil { try TemporaryLimits.checkRoom(for: change.name, in: host.database) }
+            let expanded: String = try await expanded(definition, query: query)
+            if isReplacing { try checkUnused(remedy: "drop or alter that first") }
+            let type = CatalogObject(kind: .type, name: change.name, definition: expanded)
+            try await apply(.define(type, isReplacing: isReplacing), ignoring: .objectExists)
+        case .drop(let isCascading):
+            if isCascading { try await dropUsers() }
+            try checkUnused(remedy: "drop or alter that first, or drop the table too with CASCADE")
+            try await apply(
+                .drop(.type, name: change.name, isCascading: false), ignoring: .objectNotFound)
+        }
+    }
+
+    /// - Parameter reason: the refusal that `IF [NOT] EXISTS` suppresses, if another client was faster.
+    private func apply(_ object: ObjectChange, ignoring reason: ErrorReason) async throws {
+        do {
+            try withStatus { () throws(DatabaseError) in try host.database.check(object) }
+            try await sql.commitImplicitly(transaction, context)
+            try await host.apply(.object(object), context)
+        } catch let error as FlightError where change.isConditional && error.reason == reason {}
+    }
+
+    /// The type as DuckDB prints it, which names no other type and no table.
+    private func expanded(_ definition: String, query: String?) async throws -> String {
+        let name: String = host.database.qualifiedName(ofStored: change.name).name
+        let search = SQLRowChange(
+            preparations: [],
+            result: """
+                SELECT typeof(NULL::marble_type), EXISTS (FROM system.main.duckdb_types() \
+                WHERE database_name = 'system' AND lower(type_name) = lower(\(name.sqlText)))
+                """, reads: query, tables: [])
+        var scope: StatementScope?
+        if let transaction, query != nil { scope = try await StatementScope(host, in: transaction) }
+        let found: ArrowRecordBatch = try await sql.findRows(
+            "CREATE TEMP TYPE marble_type AS \(definition)", search, parameters, in: scope)
+        guard found.rowCount == 1, found.columns[1].value(at: 0) == .bool(false),
+            case .text(let text) = found.columns[0].value(at: 0)
+        else {
+            throw FlightError(
+                .alreadyExists, "\"\(name)\" is the name of a built-in type; choose another name",
+                reason: .objectExists)
+        }
+        guard !text.utf8.contains(0) else {
+            throw FlightError(
+                .invalidArgument, "a label of an ENUM can't contain a NUL character; remove it")
+        }
+        return text
+    }
+
+    /// The permanent tables that need the type, each with its part that does.
+    private var users: [(table: String, part: String)] {
+        guard let old else { return [] }
+        let types = NamedTypes(host.database, path: SQLSearchPath(), access: nil)
+        return host.database.tables.compactMap { table in
+            types.user(of: old.name, in: table).map { (table.name, $0) }
+        }
+    }
+
+    private func checkUnused(remedy: String) throws(FlightError) {
+        guard let (table, part) = users.first else { return }
+        let user: String =
+            host.access.allows(.reader, table: table)
+            ? "\(part) of table \"\(table)\"" : "a table that the caller may not read"
+        throw FlightError(
+            .failedPrecondition, "type \"\(change.name)\" is in use by \(user); \(remedy)",
+            reason: .objectInUse)
+    }
+
+    private func dropUsers() async throws {
+        let tables: [String] = users.map(\.table)
+        guard tables.allSatisfy({ host.access.allows(.admin, table: $0) }) else {
+            throw host.access.denial(.admin, of: "a table that uses the type", for: "CASCADE")
+        }
+        guard !tables.isEmpty else { return }
+        try await sql.commitImplicitly(transaction, context)
+        for table in tables { try await host.apply(.drop(table: table), context) }
+        try await host.linearize()
+    }
+}
