@@ -20,6 +20,16 @@ struct RowChangeRun: Sendable {
     let context: FlightCallContext
 
     func perform() async throws -> SQLChangeResult {
+        let result: SQLChangeResult = try await performChange()
+        guard result.rows?.columns.isEmpty != true else {
+            throw FlightError(
+                .invalidArgument,
+                "RETURNING selects no column; keep at least one, or omit the clause")
+        }
+        return result
+    }
+
+    private func performChange() async throws -> SQLChangeResult {
         switch statement.change {
         case .insert(let insert): try await perform(insert)
         case .update(let rows): try await perform(rows, .upsert)

@@ -14,14 +14,20 @@ struct RowEditRun {
     let parameters: ArrowRecordBatch?
     let scope: StatementScope
 
-    /// The stored rows that the changes remove.
+    /// What the changes remove.
     private struct Removal {
+        /// The keys, or else the whole rows.
+        var deleted: ArrowRecordBatch
+        /// The stored rows, or at least those that are updated.
         var rows: ArrowRecordBatch
         /// For each of these, the position of its change.
         var changes: [Int]
         /// Rows that must be deleted too, and then written again.
         var duplicates: ArrowRecordBatch?
     }
+
+    /// Stored rows are looked up in steps, so that the statement fails before they exceed its limit by far.
+    private static let lookUpRowCount: Int = 4096
 
     /// The changes are one entry of the log.
     private var byteCountMax: Int {
@@ -76,18 +82,16 @@ struct RowEditRun {
         let removing: [Int] = clauses.indices.filter { edit.clauses[clauses[$0]].action.removesRow }
         let identities: ArrowRecordBatch = try found.select(Array(search.identityColumns))
             .take(rows: removing)
-        var removal = Removal(rows: .empty(table.schema), changes: [])
+        var removal = Removal(deleted: identities, rows: .empty(table.schema), changes: [])
         if !removing.isEmpty {
             removal =
                 table.primaryKey.isEmpty
                 ? try await self.removal(numbered: identities, removing)
-                : try await self.removal(keyed: identities, removing)
+                : try await self.removal(keyed: identities, removing) {
+                    edit.clauses[clauses[$0]].action != .delete
+                }
         }
-        var deleted: [ArrowRecordBatch] = [
-            table.primaryKey.isEmpty
-                ? removal.rows
-                : removal.rows.select(table.primaryKey.compactMap(table.schema.index(of:)))
-        ]
+        var deleted: [ArrowRecordBatch] = [removal.deleted]
         var inserted: [ArrowRecordBatch] = []
         if let duplicates = removal.duplicates, duplicates.rowCount > 0 {
             deleted.append(duplicates)
@@ -112,12 +116,23 @@ struct RowEditRun {
             throw tooLarge
         }
         scope.bufferWrites(byteCountMax: byteCountMax)
-        for rows in deleted { _ = try await scope.write(rows, .delete, to: table) }
+        for rows in deleted {
+            guard try await scope.write(rows, .delete, to: table) == rows.rowCount else {
+                throw inexactKeys
+            }
+        }
         for rows in inserted { _ = try await scope.write(rows, .insert, to: table) }
     }
 
     private var tooLarge: FlightError {
         SQLService.statementTooLarge(limit: "\(byteCountMax) bytes of old and new rows")
+    }
+
+    private var inexactKeys: FlightError {
+        FlightError(
+            .unimplemented,
+            "SQL can't represent some keys of table \"\(table.name)\" exactly; update or delete these rows with do_put"
+        )
     }
 
     /// - Parameter changes: the position of each row's change.
@@ -132,27 +147,33 @@ struct RowEditRun {
         guard let rows = try await numbered.rows(ordered.map(\.number), byteCountMax: byteCountMax)
         else { throw tooLarge }
         return Removal(
-            rows: rows, changes: ordered.map(\.change),
+            deleted: rows, rows: rows, changes: ordered.map(\.change),
             duplicates: try await numbered.duplicates(of: rows))
     }
 
-    private func removal(keyed identities: ArrowRecordBatch, _ changes: [Int]) async throws
-        -> Removal
-    {
+    private func removal(
+        keyed identities: ArrowRecordBatch, _ changes: [Int], isUpdate: (_ change: Int) -> Bool
+    ) async throws -> Removal {
         let found: ArrowRecordBatch = try identities.named(table.primaryKey)
         if table.losesKeyNanoseconds(in: found.schema) {
             try await scope.scanKeys(of: table, table.checkKeysAreMicroseconds)
         }
         let keys: ArrowRecordBatch = try await table.keys(
             of: table.withValuesOfTexts(table.withDurations(found), nil))
-        let stored = try await scope.rows(withKeys: keys, of: table)
-        guard stored.found.count == changes.count else {
-            throw FlightError(
-                .unimplemented,
-                "SQL can't represent some keys of table \"\(table.name)\" exactly; update or delete these rows with do_put"
-            )
+        let updated: [Int] = changes.indices.filter { isUpdate(changes[$0]) }
+        var (batches, byteCount): ([ArrowRecordBatch], Int) = ([], 0)
+        for start in stride(from: 0, to: updated.count, by: Self.lookUpRowCount) {
+            let sought: ArrowRecordBatch = try keys.take(
+                rows: updated[start...].prefix(Self.lookUpRowCount))
+            let stored: ArrowRecordBatch = try await scope.rows(withKeys: sought, of: table).rows
+            guard stored.rowCount == sought.rowCount else { throw inexactKeys }
+            batches.append(stored)
+            byteCount += stored.byteCount
+            guard byteCount <= byteCountMax else { throw tooLarge }
         }
-        return Removal(rows: stored.rows, changes: changes)
+        return Removal(
+            deleted: keys, rows: batches.isEmpty ? .empty(table.schema) : try .concatenate(batches),
+            changes: updated.map { changes[$0] })
     }
 
     /// Whole rows, of DuckDB's values for the columns at some positions, and the stored values of the other columns.
