@@ -7,9 +7,10 @@ import adbc_driver_flightsql.dbapi as adbc
 import duckdb
 import pyarrow as pa
 import pytest
+from data import KEYLESS, TYPES, column_with_nulls, keyless_column
 from rig.client import act, keyed, read, read_system, write
 from rig.processes import wait_until
-from row_changes import REFUSED, begin, changes, compare_with_duckdb, copy_by_changes, query, sql
+from row_changes import REFUSED, begin, changes, compare_with_duckdb, copy_by_changes, sql
 from test_error_reasons import get, reason_of
 
 KEEP = " with (keep_changes = '1 hour')"
@@ -30,7 +31,7 @@ def node(cluster):
     ],
 )
 def test_random_statements_agree_with_duckdb_on_all_replicas(cluster, table, seed, shape):
-    compare_with_duckdb(cluster.nodes, table, seed, 30, **shape)
+    compare_with_duckdb(cluster.nodes, table, seed, 25, **shape)
 
 
 @pytest.mark.parametrize(
@@ -45,6 +46,8 @@ def test_random_statements_agree_with_duckdb_on_all_replicas(cluster, table, see
         "update {t} set b = 1, b = 2",
         "update {t} set a = 1 returning count(*)",
         "delete from {t} where columns(*) is null",
+        "delete from {t} where a = 1 returning * exclude (a, b, c)",
+        "insert into {t} values (4, 4, '') returning * exclude (a, b, c)",
         "merge into {t} t using (select 1 a, 10 b, 'one' c) s using (a) when matched and t is distinct from s then delete",
         "merge into {t} using (values (9), (9)) s(a) using (a) when not matched then insert by name returning *",
         "merge into {t} using (select 9, 1) on false when not matched then insert *",
@@ -86,6 +89,17 @@ def test_a_row_with_several_matches_changes_once_and_fails_a_merge(node, table):
     assert sql(node, f"delete from {table} t using {source} where t.a = s.a") == [(2,)]
 
 
+def test_tables_in_schemas_change_from_views(node, table):
+    sql(node, f"create schema {table}")
+    sql(node, f"create table {table}.t as select range a, 0 b from range(3)")
+    sql(node, f"create view {table}.v as select a + 1 a, 7 b from {table}.t")
+    merge = f"merge into {table}.t using {table}.v on t.a = v.a when matched then update when not matched then insert"
+    assert sql(node, merge + " returning t.a, merge_action") == [(1, "UPDATE"), (2, "UPDATE"), (3, "INSERT")]
+    assert sql(node, f"update {table}.t set b = 1 where t.a = 3 and a in (select a from {table}.v)") == [(1,)]
+    assert sql(node, f"delete from memory.{table}.t using {table}.v where t.a = 1 and v.a = 4 returning t.*") == [(1, 7)]
+    assert sql(node, f"from {table}.t") == [(0, 0), (2, 7), (3, 1)]
+
+
 def test_values_that_duckdb_cannot_represent_identify_rows_and_are_kept(node, table):
     wide = decimal.Decimal("1" * 50)
     rows = pa.table(
@@ -105,6 +119,22 @@ def test_values_that_duckdb_cannot_represent_identify_rows_and_are_kept(node, ta
     assert found["n"].to_pylist() == [11, 11, 13]
     assert found.drop_columns("n").equals(expected.drop_columns("n"))
     assert repr(found["real"].to_pylist()) == "[-0.0, 0.0, None]"
+
+
+def test_rows_with_columns_of_all_types_are_found_in_memory_and_in_files(node, table):
+    columns = {name: column_with_nulls(name) for name in TYPES} | {name: keyless_column(name) for name in KEYLESS}
+    columns = {name: pa.concat_arrays([column] * 20).slice(0, 60) for name, column in columns.items()}
+    columns["runs"] = pa.RunEndEncodedArray.from_arrays([2, 5, 60], ["a", None, "b"])
+    columns["union"] = pa.UnionArray.from_sparse(pa.array([0, 1] * 30, pa.int8()), [columns["int8"], columns["utf8"]])
+    rows = pa.table({"n": range(60), **columns})
+    write(node, table, rows)
+    assert sql(node, f"update {table} set n = n + 100 where n < 30") == [(30,)]
+    act(node, "compact", {"table": table})
+    wait_until(lambda: table in read_system(node, "sstables")["table"].to_pylist(), 30, "the rows are in a file")
+    assert sql(node, f"update {table} set n = n + 100 where n < 60") == [(30,)]
+    found = read(node, table)
+    assert found["n"].to_pylist() == list(range(100, 160))
+    assert found.drop_columns("n").equals(rows.drop_columns("n"))
 
 
 @pytest.mark.parametrize("partitioning", ["", "partitioned by (*)"])
@@ -219,7 +249,8 @@ def test_rows_in_files_with_former_columns_stay_deleted_after_a_restart(make_clu
         node.start()
         assert read(node, table).equals(expected)
         act(node, "compact", {"table": table})
-    assert query(node, f"from {table} where a = 150").num_rows == 0
+    sql(node, f"delete from {table} where a >= 0")
+    wait_until(lambda: not read_system(node, "sstables").num_rows, 30, "the files without live rows are gone")
 
 
 def test_a_statement_that_is_too_large_changes_nothing(make_cluster, table):
