@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [space] [soak] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [index] [space] [soak] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import cost, failover, files, memory, nodes, partitions, python_client, scale, soak, space, sql, store, tables, transactions, wan  # noqa: E402
+from bench import cost, failover, files, index, memory, nodes, partitions, python_client, scale, soak, space, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -32,6 +32,8 @@ WAN = "wan"
 COST = "cost"
 # Installs ClickHouse's library and generates data, and runs only when it is named.
 SPACE = "space"
+# Writes 100 million rows, and runs only when it is named.
+INDEX = "index"
 NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "python", "failover", "soak", *(name for name in BENCHMARKS if name != "flight"))
 
 
@@ -154,6 +156,11 @@ def run_space(options):
     write(SPACE, {"benchmark": SPACE, "machine": machine(), **space.run(options)})
 
 
+def run_index(options):
+    print("\n## Secondary indexes\n")
+    write(INDEX, {"benchmark": INDEX, "machine": machine(), **index.run(options)})
+
+
 def run_cost(options):
     print("\n## Cost of a committed entry\n")
     report = cost.run(options)
@@ -182,12 +189,14 @@ def main():
         cost.add_options(parser)
     if SPACE in sys.argv:
         space.add_options(parser)
+    if INDEX in sys.argv:
+        index.add_options(parser)
     arguments = parser.parse_args()
     if {NODES, WAN} <= set(arguments.names):
         parser.error(f"{NODES} and {WAN} have different options; run them separately")
-    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST, SPACE}
+    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX}
     if unknown:
-        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST, SPACE))}")
+        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX))}")
     for name in arguments.names or NAMES:
         if name == "memory":
             run_memory(min(arguments.rounds, 3))
@@ -217,6 +226,8 @@ def main():
             run_soak()
         elif name == SPACE:
             run_space(arguments)
+        elif name == INDEX:
+            run_index(arguments)
         elif name == "store":
             run_store(min(arguments.rounds, 3))
         else:
