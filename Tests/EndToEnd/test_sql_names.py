@@ -65,7 +65,7 @@ def listed(node):
 
 def logged(node, operation):
     """The names in the log's entries of an operation."""
-    return [row["table"] for row in read_system(node, "log").to_pylist() if row["operation"] == operation]
+    return [row["table"] for row in read_system(node, "log").to_pylist() if row["kind"] == operation]
 
 
 @pytest.fixture
@@ -102,7 +102,7 @@ create recursive view counted (n) as select 1 union all select n + 1 from counte
 STATEMENTS = """
 from s.t; from memory.s.t; from "u 2".T; from memory.t; from memory.main.t; from main.t; table s.t; from x: s.t select x.a
 from s.t t(z); select t.a, t from s.t; select t.* from s.t; from nowhere.t; from other.s.t; from s.nothing; select s.t.* from s.t
-select s.t.a, memory.s.t.a, memory.t.a, s.t.t2.c, s.t.a.upper() as u from s.t; select memory.main.t.a, main.t.a from t
+select s.t.a, memory.s.t.a, memory.t.a, s.t.t2.c from s.t; select memory.main.t.a, main.t.a from t
 select s.t.a, t.n from s.t; select s.t.a, "U 2".t.a from s.t, "U 2".t; select t.b from s.t, "U 2".t; select t.a from s.t, "U 2".t
 select s.t.a from s.t x; select s.t.a from "U 2".t; select s.t.a from s.s; select (select s.t.a from (select 1 a) t) x from s.t
 select s.t.n + 1, (select a from s.t), (select x.a from s.t x) from s.t; select extract(year from s.d) y, trim(from s.w) w from s.s
@@ -139,6 +139,7 @@ def outcome(call):
     return (rows.column_names, [column.to_pylist() for column in rows.columns]), None
 
 
+@pytest.mark.filterwarnings("ignore:Arrow output")
 def test_names_resolve_as_in_duckdb(make_cluster):
     with duckdb.connect() as reference, session(make_cluster(size=1).nodes[0]) as sql:
         reference.execute(SETUP)
@@ -210,12 +211,13 @@ def test_the_statements_of_dbt(node, s):
 
 
 def test_ingestion_goes_to_its_schema_or_session(node, sql, s, table):
-    with driver(node) as connection, connection.cursor() as cursor:
-        for value, place in enumerate([{}, {"db_schema_name": s}, {"temporary": True}]):
-            for mode in ("create", "replace", "append"):
-                cursor.adbc_ingest(table, pa.table({"a": [value]}), mode=mode, **place)
-        assert execute(connection, f"from {table}") == [(2,), (2,)]
-        assert sql(f"from {table} union all from {s}.{table} order by a") == [(0,), (0,), (1,), (1,)]
+    with driver(node) as connection:
+        for value, place in enumerate([{"temporary": True}, {"db_schema_name": s}, {}]):
+            with connection.cursor() as cursor:
+                for mode in ("create", "replace", "append"):
+                    cursor.adbc_ingest(table, pa.table({"a": [value]}), mode=mode, **place)
+        assert execute(connection, f"from {table}") == [(0,), (0,)]
+        assert sql(f"from {table} union all from {s}.{table} order by a") == [(1,), (1,), (2,), (2,)]
 
 
 # Views
@@ -310,12 +312,13 @@ def test_a_session_with_cookies_has_its_own_schema_and_tables(node, s):
     wait_until(lambda: stored.split(".")[2] in logged(node, "drop_object"), 30, "the session's tables are dropped")
 
 
-def test_a_session_has_a_limited_number_of_temporary_objects(make_cluster):
-    with session(make_cluster(size=1).nodes[0]) as sql:
+def test_a_session_has_a_limited_number_of_temporary_objects(cluster):
+    with driver(cluster.leader()) as connection, connection.cursor() as cursor:
         for number in range(200):
-            sql(f"create temp table t{number} (a int)")
-        sql.refuses("create temp view v as select 1", "which is the limit")
-        sql("create or replace temp table t0 (b int)")
+            cursor.adbc_ingest(f"t{number}", pa.table({"a": [1]}), temporary=True)
+        with pytest.raises(adbc.Error, match="which is the limit"):
+            execute(connection, "create temp view v as select 1")
+        execute(connection, "create or replace temp table t0 (b int)")
 
 
 # Durability

@@ -34,10 +34,15 @@ import Testing
     }
 
     @Test(arguments: [
-        "delete from other.t", "drop table if exists other.t", "truncate a.main.t",
-        "insert into other.t values (1)", "create table other.t (a int)",
+        "delete from other.t", "drop table if exists other.t", "truncate memory.other.t",
+        "insert into other.t values (1)",
     ])
-    func `a table of another schema isn't taken for the one of that name`(sql: String) {
+    func `a table of another schema isn't taken for the one of that name`(sql: String) throws {
+        #expect(try change(sql).table == "other.t")
+    }
+
+    @Test(arguments: ["truncate a.main.t", "create table other.t (a int)"])
+    func `an unknown catalog, or a new table in an unknown schema, is refused`(sql: String) {
         #expect(throws: FlightError.self) { try change(sql) }
     }
 
@@ -112,7 +117,9 @@ import Testing
                         table: "t", ifNotExists: true,
                         text: "CREATE TEMP TABLE marble_target (id int primary key)")))
         #expect(try change("drop table if exists t") == .drop(table: "t", ifExists: true))
-        #expect(try change("create view v as select 1") == .query)
+        #expect(
+            try change("create view v as select 1")
+                == .object(.createView(SQLView(name: "v", aliases: [], query: "select 1"), .fail)))
     }
 
     @Test(arguments: [
@@ -122,7 +129,7 @@ import Testing
         ("alter table t alter a set default 1", "set default"),
         ("alter table t add primary key (a)", "primary key"),
         ("insert or replace into t by name select 1 as id", "BY NAME"),
-        ("create temp table x (a int)", "temporary"), ("insert into", "name"),
+        ("create table temp.x (a int)", "temporary"), ("insert into", "name"),
         ("merge into t using u on t.a = u.a when matched then delete limit 1", "LIMIT"),
     ])
     func `what can't be done is refused by its name`(sql: String, word: String) throws {

@@ -17,6 +17,17 @@ struct CatalogQueryText {
                 guard (1...2).contains(parts.count) else { continue }
                 replacements.append((position..<end, try Self.listing(parts, in: catalog)))
                 position = end - 1
+            } else if !catalog.searchPath.isEmpty,
+                tokens.areWords(position, ["SHOW", "TABLES"])
+                    || tokens.areWords(position, ["PRAGMA", "SHOW_TABLES"])
+            {
+                // DuckDB 2.0 doesn't call the macro that hides this function by itself.
+                replacements.append(
+                    (
+                        position..<position + 2,
+                        Self.listing(where: "in_search_path(database_name, schema_name)")
+                    ))
+                position += 1
             } else if tokens.isWord(position, "SHOW") {
                 let (parts, end) = Self.name(in: tokens, at: position + 1)
                 if parts.count == 1, end == tokens.tokens.count || tokens.isSymbol(end, ")"),
@@ -72,9 +83,13 @@ struct CatalogQueryText {
                 "schema \"\(parts.joined(separator: "."))\" doesn't exist; information_schema.schemata lists the schemas",
                 reason: .objectNotFound)
         }
-        return """
-            SELECT table_name AS name FROM duckdb_tables() WHERE \(condition) \
-            UNION ALL SELECT view_name FROM duckdb_views() WHERE NOT internal AND \(condition) ORDER BY name
-            """
+        return listing(where: condition)
+    }
+
+    private static func listing(where condition: String) -> String {
+        """
+        SELECT table_name AS name FROM duckdb_tables() WHERE \(condition) \
+        UNION ALL SELECT view_name FROM duckdb_views() WHERE NOT internal AND \(condition) ORDER BY name
+        """
     }
 }

@@ -13,8 +13,8 @@ struct QualifiedColumns {
     }
 
     private let tokens: SQLTokens
-    /// By the `sqlKey` of their names.
-    private let sources: [[UInt8]: [Source]]
+    /// By each sequence of qualifiers and a name that can refer to them, as `sqlKey`.
+    private var relations: [[[UInt8]]: SQLSearchPath.Relation] = [:]
     private(set) var replacements: [(range: Range<Int>, text: String)] = []
     /// The aliases of the relations that can't be called by their own names, by the `sqlKey` of their stored names.
     private(set) var aliases: [[UInt8]: String] = [:]
@@ -23,7 +23,14 @@ struct QualifiedColumns {
     /// - Parameter taken: the first positions of names that aren't column references.
     init(_ tokens: SQLTokens, sources: [Source], taken: Set<Int>) throws(FlightError) {
         self.tokens = tokens
-        self.sources = Dictionary(grouping: sources) { $0.reference.parts.last?.sqlKey ?? [] }
+        for (reference, relation) in sources.reversed() {
+            let (catalog, schema): ([UInt8], [UInt8]) = (
+                relation.catalog.sqlKey, relation.schema.sqlKey
+            )
+            for qualifiers in [[schema], [catalog], [catalog, schema]] {
+                relations[qualifiers + [reference.parts.last?.sqlKey ?? []]] = relation
+            }
+        }
         var matches: [Match] = []
         // The names that begin other references, as `t` does in `t.c`.
         var leading: Set<[UInt8]> = []
@@ -31,16 +38,13 @@ struct QualifiedColumns {
         where tokens.isSymbol(position + 1, ".") && !tokens.isSymbol(position - 1, ".") {
             guard !taken.contains(position), let (parts, end) = tokens.dottedName(at: position)
             else { continue }
-            // In `s.t.c.lower()`, the last name is a function's.
-            if let match = match(
-                tokens.isSymbol(end, "(") ? Array(parts.dropLast()) : parts, at: position)
-            {
+            if !tokens.isSymbol(end, "("), let match = match(parts, at: position) {
                 matches.append(match)
             } else {
                 leading.insert(parts[0].sqlKey)
             }
         }
-        var checked: Set<[UInt8]> = []
+        let ambiguous: Set<[UInt8]> = matches.isEmpty ? [] : ambiguousNames(among: sources)
         for match in matches {
             let (name, relation): (String, SQLSearchPath.Relation) = (
                 match.parts.last ?? "", match.relation
@@ -50,7 +54,11 @@ struct QualifiedColumns {
                 guard match.parts[0].sqlKey == SQLCatalog.name.sqlKey else { continue }
                 replacements.append((match.range, "\(SQLCatalog.defaultSchema).\(name.sqlName)"))
             } else if leading.contains(name.sqlKey) {
-                if checked.insert(relation.stored.sqlKey).inserted { try checkUnambiguous(match) }
+                guard !ambiguous.contains(name.sqlKey) else {
+                    throw .unsupported(
+                        "qualifying columns with both \(match.parts.joined(separator: ".")) and \(name), while something else is also called \(name),",
+                        "give the table an alias")
+                }
                 replacements.append((match.range, name.sqlName))
             } else {
                 let alias: String =
@@ -64,34 +72,31 @@ struct QualifiedColumns {
 
     private func match(_ parts: [String], at position: Int) -> Match? {
         for count in [3, 2] where parts.count > count {
-            let qualifiers: [[UInt8]] = parts[..<(count - 1)].map(\.sqlKey)
-            guard
-                let source = sources[parts[count - 1].sqlKey]?.first(where: {
-                    $0.relation.accepts(qualifiers: qualifiers)
-                })
-            else { continue }
+            guard let relation = relations[parts[..<count].map(\.sqlKey)] else { continue }
             return Match(
                 range: position..<position + 2 * count - 1, parts: Array(parts[..<count]),
-                relation: source.relation)
+                relation: relation)
         }
         return nil
     }
 
-    /// Throws if anything else in the statement may be called by the table's name.
-    private func checkUnambiguous(_ match: Match) throws(FlightError) {
-        let name: String = match.parts.last ?? ""
-        let key: [UInt8] = name.sqlKey
-        let alike: [Source] = sources[key] ?? []
-        let own = Set<Int>(alike.map { $0.reference.range.upperBound - 1 })
-        let isAmbiguous: Bool =
-            alike.contains { $0.relation.stored.sqlKey != match.relation.stored.sqlKey }
-            || tokens.tokens.indices.contains {
-                !own.contains($0) && !tokens.isSymbol($0 + 1, ".") && !tokens.isSymbol($0 - 1, ".")
-                    && tokens.name($0)?.sqlKey == key
-            }
-        guard isAmbiguous else { return }
-        throw .unsupported(
-            "qualifying columns with both \(match.parts.joined(separator: ".")) and \(name), while something else is also called \(name),",
-            "give the table an alias")
+    /// The `sqlKey` of each name that may also stand for something other than one of the tables.
+    private func ambiguousNames(among sources: [Source]) -> Set<[UInt8]> {
+        var names: Set<[UInt8]> = []
+        var stored: [[UInt8]: [UInt8]] = [:]
+        for (reference, relation) in sources {
+            let (name, own): ([UInt8], [UInt8]) = (
+                reference.parts.last?.sqlKey ?? [], relation.stored.sqlKey
+            )
+            if stored.updateValue(own, forKey: name) ?? own != own { names.insert(name) }
+        }
+        let tables = Set<Int>(sources.map { $0.reference.range.upperBound - 1 })
+        for position in tokens.tokens.indices
+        where !tables.contains(position) && !tokens.isSymbol(position + 1, ".")
+            && !tokens.isSymbol(position - 1, ".")
+        {
+            if let name = tokens.name(position)?.sqlKey, stored[name] != nil { names.insert(name) }
+        }
+        return names
     }
 }

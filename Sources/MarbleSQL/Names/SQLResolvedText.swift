@@ -120,13 +120,16 @@ package struct SQLResolvedText: Sendable {
         let isList: Bool =
             !isQuery && tokens.isSymbol(argument.lowerBound, "[")
             && tokens.closing(argument.lowerBound) == argument.last
-        let items: [Range<Int>] =
-            isList
-            ? tokens.items(
-                argument.lowerBound + 1..<argument.upperBound - 1,
-                depth: tokens.tokens[argument.lowerBound].depth + 1) : [argument]
+        var items: [Range<Int>] = [argument]
+        if isList {
+            let close: Int = argument.upperBound - 1
+            let commas: [Int] = tokens.outermost(in: argument.lowerBound + 1..<close).filter {
+                tokens.isSymbol($0, ",")
+            }
+            items = zip([argument.lowerBound] + commas, commas + [close]).map { $0 + 1..<$1 }
+        }
         var replacements: [Replacement] = []
-        for item in items {
+        for item in items where !item.isEmpty {
             let literal: String? = item.count == 1 ? tokens.string(item.lowerBound) : nil
             if isQuery, let literal {
                 let nested = try SQLResolvedText(
@@ -134,7 +137,7 @@ package struct SQLResolvedText: Sendable {
                 relations += nested.relations
                 spellings.formUnion(nested.spellings)
                 replacements.append((item, nested.text.sqlText))
-            } else if !isQuery, let parts = Self.name(in: literal ?? tokens.text(item)) {
+            } else if !isQuery, let parts = name(in: item) {
                 guard parts.count > 1 || !isCommonTable(parts[0]),
                     let stored = try path.relation(parts)?.stored
                 else { continue }
@@ -150,11 +153,13 @@ package struct SQLResolvedText: Sendable {
         return replacements
     }
 
-    /// The parts of a text that is nothing but a dotted name.
-    private static func name(in text: String) -> [String]? {
-        let tokens = SQLTokens(text)
-        guard !tokens.isUnbalanced, let (parts, end) = tokens.dottedName(at: 0),
-            end == tokens.tokens.count
+    /// The parts of an argument that is nothing but a dotted name, or a string with one.
+    private func name(in argument: Range<Int>) -> [String]? {
+        let literal: String? = argument.count == 1 ? tokens.string(argument.lowerBound) : nil
+        let text: SQLTokens = literal.map { SQLTokens($0) } ?? tokens
+        let range: Range<Int> = literal == nil ? argument : text.tokens.indices
+        guard !text.isUnbalanced, let (parts, end) = text.dottedName(at: range.lowerBound),
+            end == range.upperBound
         else { return nil }
         return parts
     }

@@ -79,12 +79,29 @@ struct TableReferences {
         level = Level(head: start, end: tokens.tokens.count, isQuery: true)
         var position: Int = start
         while position < tokens.tokens.count { position = read(position) }
+        commonTables = commonTables.mapValues(Self.merged)
     }
 
     /// Whether a name without a schema stands for a common table expression at a position.
     func isCommonTable(_ name: String, at position: Int) -> Bool {
-        !commonTables.isEmpty
-            && commonTables[name.sqlKey]?.contains { $0.contains(position) } == true
+        guard !commonTables.isEmpty, var ranges = commonTables[name.sqlKey]?[...] else {
+            return false
+        }
+        while ranges.count > 1 {
+            let middle: Int = ranges.startIndex + ranges.count / 2
+            ranges = position < ranges[middle].lowerBound ? ranges[..<middle] : ranges[middle...]
+        }
+        return ranges.first?.contains(position) ?? false
+    }
+
+    /// The same positions, as ascending ranges that don't overlap.
+    private static func merged(_ ranges: [Range<Int>]) -> [Range<Int>] {
+        ranges.sorted { $0.lowerBound < $1.lowerBound }.reduce(into: []) { merged, range in
+            guard let last = merged.last, range.lowerBound <= last.upperBound else {
+                return merged.append(range)
+            }
+            merged[merged.count - 1] = last.lowerBound..<max(last.upperBound, range.upperBound)
+        }
     }
 
     /// Reads at least one token, and returns the position of the next.
@@ -193,9 +210,8 @@ struct TableReferences {
             return position + 1
         }
         if !isTarget, tokens.isSymbol(end, "("), let close = tokens.closing(end) {
-            let depth: Int = tokens.tokens[end].depth + 1
-            let comma: Int? = (end + 1..<close).first {
-                tokens.tokens[$0].depth == depth && tokens.isSymbol($0, ",")
+            let comma: Int? = tokens.outermost(in: end + 1..<close).first {
+                tokens.isSymbol($0, ",")
             }
             calls.append(
                 Call(
@@ -258,8 +274,17 @@ struct TableReferences {
         while let first = body.first, tokens.closing(first) == body.last {
             body = first + 1..<body.upperBound - 1
         }
-        let depth: Int = tokens.tokens[body.lowerBound - 1].depth + 1
-        return body.last { tokens.tokens[$0].depth == depth && tokens.isWord($0, "UNION") }
-            ?? body.upperBound
+        return tokens.outermost(in: body).last { tokens.isWord($0, "UNION") } ?? body.upperBound
+    }
+}
+
+extension SQLTokens {
+    /// The positions in a range that aren't inside its parentheses or brackets. It takes no time for those that are.
+    func outermost(in range: Range<Int>) -> [Int] {
+        Array(
+            sequence(first: range.lowerBound) {
+                $0 < range.upperBound ? (closing($0) ?? $0) + 1 : nil
+            }
+            .prefix { $0 < range.upperBound })
     }
 }
