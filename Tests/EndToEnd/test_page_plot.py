@@ -41,6 +41,7 @@ def test_a_time_series_is_split_by_its_text_column(page):
     )
     assert page.texts("#plot-legend li") == ["Oslo", "Rome", "null"]
     assert [each.count("L") for each in shapes(page, "line")] == [9, 9, 9]
+    page.browser.set_window_size(1200, 1400)
     ActionChains(page.browser).move_to_element(page.element("#plot svg")).perform()
     assert page.text("#plot-note").endswith("city: Rome · price: 100")
     choose(page, split="nothing")
