@@ -1,5 +1,6 @@
 """The package marbledb on a healthy node: frames, reads, subscriptions, transactions, errors and DB-API."""
 
+import copy
 import datetime
 import decimal
 import pickle
@@ -16,7 +17,7 @@ import pandas
 import polars
 import pyarrow as pa
 import pytest
-from marbledb import _frames, _statements
+from marbledb import _frames, _sql_text, _statements
 from rig.client import act, read_system
 from rig.cluster import Cluster
 from rig.processes import ROOT, binary, free_ports, wait_until
@@ -162,8 +163,8 @@ def test_errors_have_the_class_of_their_reason(db, table):
     for expected, reason, call in calls:
         with pytest.raises(marbledb.Error) as raised:
             call()
-        copy = pickle.loads(pickle.dumps(raised.value))
-        assert (type(copy), copy.reason) == (expected, reason), raised.value
+        pickled = pickle.loads(pickle.dumps(raised.value))
+        assert (type(pickled), pickled.reason) == (expected, reason), raised.value
 
 
 VALUES = [
@@ -211,10 +212,24 @@ def test_a_program_exits_with_open_streams(cluster, db, table):
     db.write(table, {"id": np.arange(2_000_000)})
     program = f"""
 import sys; sys.path.insert(0, {str(ROOT / "clients/python/src")!r})
-import marbledb
+import marbledb, threading
 db = marbledb.connect({cluster.endpoints!r})
 changes, rows = db.subscribe({table!r}), db.scan({table!r})
 rows.read_next_batch()
+
+def follow(started):
+    for _ in db.subscribe({table!r}, heartbeats=True):
+        started.set()
+
+def scan(started):
+    for _ in db.scan({table!r}):
+        started.set()
+        sum(range(100_000))
+
+for function in follow, scan:
+    started = threading.Event()
+    threading.Thread(target=function, args=[started], daemon=True).start()
+    started.wait()
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)
     assert (done.returncode, done.stderr) == (0, "")
@@ -307,6 +322,35 @@ def test_only_a_certain_query_counts_as_safe_to_repeat(statement, kind):
     assert _statements.Kind.of(statement).name == kind
 
 
+def test_a_script_is_divided_only_at_the_semicolons_between_statements():
+    statements = [r"""select 'a'';', "a;", e'\';', $$;$$, $t$ $$; $t$, a$b$ """, " /* /* ; */ ; */ select $1 -- ;\n"]
+    assert _sql_text.statements(";".join(statements) + "; ; -- the end") == statements
+
+
+def test_all_methods_accept_the_name_of_a_table_in_a_schema(db, table):
+    db.sql("create schema sales")
+    db.sql(f"create table sales.{table} (id bigint check (id > 0))")
+    name = f"sales.{table}"
+    db.write(name, {"id": [1]})
+    with pytest.raises(marbledb.CheckViolationError):
+        db.write(name, {"id": [0]})
+    reads = db.read(name), db.scan(name).read_all(), next(db.subscribe(name, after=0)).rows, db.sql(f"from {name}")
+    assert [each["id"].to_pylist() for each in reads] == [[1]] * 4
+    assert db.schema(name).names == ["id"] and name in [each["name"] for each in db.tables()]
+    with pytest.raises(marbledb.ProgrammingError) as raised:
+        db.sql("create schema sales")
+    assert raised.value.reason == "object_exists"
+
+
+def test_closing_a_connection_ends_its_session(cluster, db, table):
+    with marbledb.connect(cluster.endpoints) as closed:
+        closed.sql(f"create temp table {table} as select 1 as id")
+        db._cluster.node().cookies = copy.copy(closed._cluster.cookies)
+        assert db.sql(f"from {table}").num_rows == 1
+    with pytest.raises(marbledb.TableNotFoundError):
+        db.sql(f"from {table}")
+
+
 def test_a_cursor_describes_and_fetches_its_result(db, table):
     cursor = db.cursor()
     cursor.execute(f"create table {table} (id int primary key, price decimal(9, 2), token uuid)")
@@ -358,7 +402,7 @@ def test_cursors_share_a_transaction_until_it_ends(cluster, db, other, table):
     with pytest.raises(marbledb.InterfaceError):
         failing.read(table)
     db.autocommit = True
-    for statement in "begin", f"insert into {table} values (5)", "rollback", f"insert into {table} values (6)":
+    for statement in "begin", f"insert into {table} values (5)", "/**/rollback;", f"insert into {table} values (6)":
         db.cursor().execute(statement)
     assert column(other, table) == [0, 2, 3, 6]
 

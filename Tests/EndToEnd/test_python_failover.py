@@ -134,6 +134,24 @@ def test_a_lost_transaction_runs_again_or_is_reported(cluster, table):
     assert manual.read(table)["n"].to_pylist() == [1, 1, 0]
 
 
+@pytest.mark.parametrize("restarts", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_a_statement_for_a_lost_temporary_table_does_not_reach_the_table_that_it_hid(cluster, table, restarts):
+    node = cluster.followers()[0]
+    db = connect(cluster, node)
+    db.write(table, {"id": [1]})
+    db.sql(f"create temp table {table} as select 2 as id")
+    db.cursor().execute(f"from {table}")
+    node.kill()
+    if restarts:
+        node.start()
+    db.rollback()
+    with pytest.raises(marbledb.SessionLostError):
+        db.cursor().execute(f"delete from {table}")
+    assert db.sql(f"from {table}").to_pydict() == {"id": [1]}
+    db.sql(f"create temp table {table} as select 3 as id")
+    assert db.sql(f"from {table}").to_pydict() == {"id": [3]}
+
+
 def test_an_interrupted_change_is_not_repeated_but_one_on_an_idle_connection_fails_over(cluster, table, monkeypatch):
     node = cluster.followers()[0]
     db, idle = connect(cluster, node), connect(cluster, node)

@@ -4,13 +4,14 @@ import json
 import random
 import threading
 import time
-from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 
 import pyarrow as pa
 from pyarrow import flight
 
+from ._cookies import Cookies
 from ._settings import Settings
 from ._status import FAILURES, Call, TrailerCollector, is_transient
 from .errors import ChangesUnavailableError, Error, InterfaceError, SnapshotExpiredError, UnavailableError
@@ -32,8 +33,9 @@ _KEEPALIVE = [
 class Node:
     """The connection to one node. Its methods raise the package's exceptions, and never retry."""
 
-    def __init__(self, address: str, settings: Settings) -> None:
+    def __init__(self, address: str, settings: Settings, cookies: Cookies) -> None:
         self.address = address
+        self.cookies = cookies
         self._settings = settings
         self._last_response = float("-inf")
         try:
@@ -49,13 +51,13 @@ class Node:
             raise InterfaceError(f"can't connect to {address}: {error}") from None
 
     def options(self, timeout: float | None = None) -> flight.FlightCallOptions:
-        return flight.FlightCallOptions(timeout=timeout, headers=self._settings.headers())
+        return flight.FlightCallOptions(timeout=timeout, headers=[*self._settings.headers(), self.cookies.header()])
 
     @contextmanager
     def call(self, timeout: float | None = None) -> Iterator[flight.FlightCallOptions]:
         """Surrounds one complete call, and provides its options."""
         options = self.options(timeout or self._settings.timeout)
-        call = Call(self.address)
+        call = Call(self.address, self.cookies)
         try:
             yield options
         except FAILURES as cause:
@@ -92,34 +94,6 @@ class Node:
             return self.client.get_flight_info(flight.FlightDescriptor.for_command(command), options)
 
 
-class Stream:
-    """A `do_get` without a deadline, read message by message."""
-
-    def __init__(self, node: Node, ticket: bytes) -> None:
-        options = node.options()
-        self._call = Call(node.address)
-        self._reader = None
-        try:
-            self._reader = node.client.do_get(flight.Ticket(ticket), options)
-            self.schema: pa.Schema = self._reader.schema
-        except FAILURES as cause:
-            raise self._call.error(cause) from None
-
-    def __iter__(self) -> Generator[tuple[pa.RecordBatch, pa.Buffer | None], None, None]:
-        try:
-            for chunk in self._reader or ():
-                yield chunk.data, chunk.app_metadata
-        except FAILURES as cause:
-            raise self._call.error(cause) from None
-
-    def cancel(self) -> None:
-        if self._reader is not None:
-            self._reader.cancel()
-
-    # pyarrow's destructor would wait for the end of the stream.
-    __del__ = cancel
-
-
 class Backoff:
     """Spaces the attempts of one request, up to a time limit."""
 
@@ -148,6 +122,7 @@ class Cluster:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
+        self.cookies = Cookies()
         self.is_closed = False
         self._lock = threading.Lock()
         self._position = 0
@@ -162,7 +137,7 @@ class Cluster:
         with self._lock:
             self.check_open()
             if self._node is None:
-                node = Node(self.settings.addresses[self._position], self.settings)
+                node = Node(self.settings.addresses[self._position], self.settings, self.cookies)
                 try:
                     node.probe()
                 except UnavailableError:
@@ -193,7 +168,14 @@ class Cluster:
         self._node = None
         self._position = (self._position + 1) % len(self.settings.addresses)
 
+    def end_session(self) -> None:
+        """Drops the temporary tables now, instead of when they expire. Takes no lock, because a finalizer calls it."""
+        if (node := self._node) is not None and self.cookies.owns_session:
+            with suppress(Error):
+                node.action("CloseSession", b"", _PROBE_SECONDS)
+
     def close(self) -> None:
+        self.end_session()
         with self._lock:
             self.is_closed = True
             self._node = None

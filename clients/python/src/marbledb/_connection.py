@@ -1,5 +1,7 @@
 """The connection: tables, SQL, transactions and subscriptions."""
 
+import os
+import weakref
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -76,6 +78,9 @@ class Connection:
     Cursors, `commit` and `rollback` follow PEP 249, and share one transaction that one thread may use at a time. The
     other methods are thread-safe and independent of that transaction. `read`, `scan`, `write`, `sql` and `transact`
     refuse to run while it has uncommitted changes.
+
+    The name of a table outside the schema `main` is `schema.table`, without quotes. Only SQL can read views and
+    temporary tables.
     """
 
     def __init__(self, settings: Settings, autocommit: bool, isolation: Isolation) -> None:
@@ -85,6 +90,7 @@ class Connection:
         # The cluster retains a limited number of sessions, so consecutive writes share one.
         self._idle_sessions: deque[Session] = deque()
         self._cluster.connect()
+        weakref.finalize(self, self._cluster.end_session)
 
     def write(
         self,
@@ -128,9 +134,11 @@ class Connection:
 
     def _take_session(self) -> Session:
         try:
-            return self._idle_sessions.pop()
+            session = self._idle_sessions.pop()
         except IndexError:
             return Session()
+        # After a fork, the cluster would discard the batches of one process as duplicates of the other's.
+        return session if session.process_id == os.getpid() else Session()
 
     def read(
         self,
@@ -221,6 +229,10 @@ class Connection:
         """The Arrow schema of a table."""
         return self._cluster.retrying(lambda node: node.schema(encode({"table": table})))
 
+    def _catalog(self, query: str, *params: str) -> list[dict[str, Any]]:
+        """Queries the catalog, which isn't transactional, without beginning or joining the cursors' transaction."""
+        return list(Statement(query, list(params)).run(self._cluster).table().to_pylist())
+
     def _check_committed(self) -> None:
         if self._implicit.has_changes:
             raise ProgrammingError(
@@ -273,7 +285,7 @@ class Connection:
         return self._cluster.is_closed
 
     def close(self) -> None:
-        """Rolls back the cursors' transaction, and closes the connection."""
+        """Rolls back the cursors' transaction, drops the temporary tables, and closes the connection."""
         self._implicit.rollback()
         self._cluster.close()
 

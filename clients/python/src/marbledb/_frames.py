@@ -11,6 +11,8 @@ from .errors import DataError, InterfaceError
 BATCH_BYTES = 4 << 20
 # The server expands dictionaries, so a batch with few bytes can still be large.
 _BATCH_ROWS = 1 << 18
+# Arrow copies the bitmaps of a slice that begins within a byte, and pads buffers that end within a word.
+_ALIGNED_ROWS = 64
 _SPLIT_DEPTH = 3
 _CONVERSION_FAILURES = (pa.ArrowException, OverflowError)
 
@@ -93,6 +95,8 @@ def retyped(field: pa.Field, convert: Callable[[pa.DataType], pa.DataType]) -> p
 def _split(batch: pa.RecordBatch, batch_bytes: int, depth: int) -> Iterator[pa.RecordBatch]:
     """Slices a batch evenly, and slices again where the rows are much larger than the average."""
     row_count = max(1, min(_BATCH_ROWS, batch.num_rows * batch_bytes // pa.ipc.get_record_batch_size(batch)))
+    if row_count >= 16 * _ALIGNED_ROWS:
+        row_count = round(row_count / _ALIGNED_ROWS) * _ALIGNED_ROWS
     if row_count >= batch.num_rows:
         yield batch
         return

@@ -7,6 +7,7 @@ import pyarrow as pa
 
 from ._cluster import Backoff, Cluster
 from ._parameters import many_rows
+from ._sql_text import tokens
 from ._statements import Kind, Result, Statement
 from ._transaction import Isolation, Transaction, begin_statement
 from .errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, TransactionLostError
@@ -14,10 +15,10 @@ from .errors import DataError, Error, NotSupportedError, OperationalError, Progr
 _NAME = r'(?:\w+|"(?:[^"]|"")*+")'
 # Reads nothing, and inserts one row for each row of parameters.
 _PLAIN_INSERT = re.compile(
-    rf"\s*insert\s+into\s+{_NAME}\s*(?:\(\s*{_NAME}(?:\s*,\s*{_NAME})*\s*\))?\s*values\s*\([\s\d?$,]+\)[\s;]*",
+    rf"\s*insert\s+into\s+{_NAME}(?:\.{_NAME})*\s*(?:\(\s*{_NAME}(?:\s*,\s*{_NAME})*\s*\))?"
+    r"\s*values\s*\([\s\d?$,]+\)[\s;]*",
     re.IGNORECASE,
 )
-_PLAIN_END = re.compile(r"\s*\w+(?:\s+(?:transaction|work))?[\s;]*", re.IGNORECASE)
 
 
 class ImplicitTransaction:
@@ -68,7 +69,7 @@ class ImplicitTransaction:
             return result
         if self._inserts is not None and self._continues_inserts(statement):
             self._inserts.append(statement)
-        elif kind is not Kind.QUERY:
+        elif kind is not Kind.QUERY and self.has_changes:
             self._inserts = None
         return result
 
@@ -111,7 +112,7 @@ class ImplicitTransaction:
                     "a transaction is already open; commit it or roll it back", "failed_precondition"
                 )
             self._transaction, self._inserts = Transaction(self._cluster, statement.text), None
-        elif not _PLAIN_END.fullmatch(statement.text):
+        elif _options_of(statement) not in ([], ["transaction"], ["work"]):
             raise NotSupportedError("COMMIT and ROLLBACK accept no options; savepoints and AND CHAIN aren't supported")
         elif statement.kind is Kind.COMMIT:
             self.commit()
@@ -135,6 +136,11 @@ class ImplicitTransaction:
         self._reset()
         if transaction is not None:
             transaction._rollback()
+
+
+def _options_of(statement: Statement) -> list[str]:
+    """The tokens after the first word."""
+    return [each[0].lower() for each in tokens(statement.text) if each[0] != ";"][1:]
 
 
 def _rows_of(statement: Statement) -> pa.Table:

@@ -18,7 +18,7 @@ Parameters: TypeAlias = list[Any] | pa.Table
 
 def one_row(values: Sequence[Any] | None) -> Parameters:
     """The parameters of `execute`."""
-    row = [] if values is None else list(_checked(values))
+    row = [] if values is None or isinstance(values, Mapping) and not values else list(_checked(values))
     return row if all(map(_is_json, row)) else many_rows([row])
 
 

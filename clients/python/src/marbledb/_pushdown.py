@@ -8,6 +8,7 @@ from typing import Any
 
 import pyarrow as pa
 
+from ._sql_text import quoted_name, quoted_text
 from ._types import STRING
 
 _LIST_VALUES = 1000
@@ -36,11 +37,7 @@ def match(field: pa.Field, function: str, value: Any) -> str | None:
 
 
 def _name(field: pa.Field) -> str:
-    return _quoted(field.name, '"')
-
-
-def _quoted(text: str, quote: str = "'") -> str:
-    return quote + text.replace(quote, 2 * quote) + quote
+    return quoted_name(field.name)
 
 
 def _literal(column: pa.DataType, value: Any) -> str | None:
@@ -53,9 +50,9 @@ def _literal(column: pa.DataType, value: Any) -> str | None:
         # The server rounds a literal to the column's precision.
         return repr(value) if pa.scalar(float(value), column).as_py() == value else None
     if STRING == column and kind is str:
-        return _quoted(value)
+        return quoted_text(value)
     if pa.types.is_date32(column) and kind is datetime.date:
-        return _quoted(value.isoformat())
+        return quoted_text(value.isoformat())
     if pa.types.is_timestamp(column) and kind is datetime.datetime and (column.tz is None) == (value.tzinfo is None):
-        return _quoted((value if value.tzinfo is None else value.astimezone(datetime.UTC)).isoformat())
+        return quoted_text((value if value.tzinfo is None else value.astimezone(datetime.UTC)).isoformat())
     return None

@@ -13,7 +13,8 @@ from typing import Any
 
 import pyarrow as pa
 
-from ._cluster import Cluster, Failover, Node, Stream
+from ._cluster import Cluster, Failover, Node
+from ._stream import Stream
 from .errors import Error, InterfaceError, ProgrammingError
 
 _SCAN_PIN_SECONDS = 600

@@ -13,6 +13,7 @@ from .errors import InterfaceError
 #: The path of a PEM file, or its contents.
 PEM = str | bytes | os.PathLike[str]
 
+_DEFAULT_PORT = 5001
 _NODE = re.compile(r"(?:(?P<scheme>grpc|grpc\+tcp|grpc\+tls)://)?(?P<address>(?:\[[^\]\s]+\]|[^\s:/@\[\]]+):\d{1,5})")
 
 
@@ -110,6 +111,26 @@ def parse_options(options: Mapping[str, str]) -> dict[str, Any]:
         except (KeyError, ValueError):
             raise InterfaceError(f"{text!r} is not a valid value for the option {name}") from None
     return parsed
+
+
+def parse_url(
+    host: str | None,
+    port: int | None,
+    path: str | None,
+    user: str | None,
+    password: str | None,
+    query: Mapping[str, Sequence[str]],
+) -> tuple[list[str], dict[str, Any]]:
+    """The arguments of `Settings.of`, from the parts of a URL such as `marbledb://host:5001?nodes=host2:5001`."""
+    if path and path not in ("memory", "main"):
+        raise InterfaceError(f"the only database is memory; remove /{path} from the URL, and qualify names with a schema")
+    options = {name: ",".join(values) for name, values in query.items()}
+    host = host or "localhost"
+    nodes = [f"{f'[{host}]' if ':' in host else host}:{port or _DEFAULT_PORT}"]
+    if "nodes" in options:
+        nodes += options.pop("nodes").split(",")
+    options |= {name: value for name, value in (("user", user), ("password", password)) if value}
+    return nodes, parse_options(options)
 
 
 def _read(option: str, pem: PEM | None) -> bytes | None:

@@ -71,15 +71,18 @@ class Statement:
 
     def send(self, node: Node, transaction: str | None, *, commits: bool) -> Result:
         """Makes one attempt. With `commits`, an ambiguous failure raises `OutcomeUnknownError`."""
+        node.cookies.check()
         try:
             return self._send(node, transaction)
         except _flight_sql.NotStartedError as failure:
+            node.cookies.check()
             raise failure.error from None
         except Error as error:
             if commits and may_have_taken_effect(error):
                 raise OutcomeUnknownError(
                     f"the change may or may not have been committed; check before you repeat it. Cause: {error}"
                 ) from None
+            node.cookies.check()
             raise
 
     def _send(self, node: Node, transaction: str | None) -> Result:

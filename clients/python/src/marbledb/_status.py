@@ -8,6 +8,7 @@ import pyarrow as pa
 from pyarrow import flight
 
 from . import errors
+from ._cookies import Cookies
 
 #: What a pyarrow call raises for a gRPC status.
 FAILURES = (pa.ArrowException, OSError)
@@ -17,6 +18,7 @@ _CLASSES: dict[str, type[errors.Error]] = {
     for each in (
         errors.AuthenticationError,
         errors.ChangesUnavailableError,
+        errors.CheckViolationError,
         errors.ConflictError,
         errors.DuplicateKeyError,
         errors.NotSupportedError,
@@ -41,7 +43,7 @@ _CLASSES: dict[str, type[errors.Error]] = {
         "table_altered",
         "upgrade_required",
     )
-}
+} | dict.fromkeys(("object_exists", "object_in_use", "object_not_found"), errors.ProgrammingError)
 
 # For the other reasons: pyarrow's class for the status, the most specific first.
 _STATUSES: list[tuple[type[Exception], type[errors.Error], str]] = [
@@ -71,9 +73,9 @@ _starting = threading.local()
 class Call:
     """One Flight call. Create it just before the call starts, on the same thread."""
 
-    def __init__(self, address: str) -> None:
+    def __init__(self, address: str, cookies: Cookies) -> None:
         self._address = address
-        self._trailers = _starting.trailers = _Trailers()
+        self._trailers = _starting.trailers = _Trailers(cookies)
 
     def error(self, cause: Exception) -> errors.Error:
         """The package's exception for what the call has raised."""
@@ -90,9 +92,13 @@ class Call:
 
 
 class _Trailers(flight.ClientMiddleware):
-    reason: str | None = None
+    def __init__(self, cookies: Cookies) -> None:
+        self._cookies = cookies
+        self.reason: str | None = None
 
     def received_headers(self, headers: dict[str, list[str]]) -> None:
+        for cookie in headers.get("set-cookie", ()):
+            self._cookies.receive(cookie)
         for reason in headers.get("marble-reason", ()):
             self.reason = reason
 

@@ -9,8 +9,9 @@ from typing import Any, Self
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ._cluster import Cluster, Failover, Node, Stream
+from ._cluster import Cluster, Failover, Node
 from ._reading import encode
+from ._stream import Stream
 from .errors import Error
 
 

@@ -34,7 +34,7 @@ class Transaction:
 
     def __init__(self, cluster: Cluster, begin: str) -> None:
         def attempt(node: Node) -> tuple[Node, str]:
-            return node, node.get(encode({"sql": begin}))[0][0].as_py()
+            return node, Statement(begin, []).send(node, None, commits=False).table()[0][0].as_py()
 
         self._cluster = cluster
         self._node, self._name = cluster.retrying(attempt)
@@ -70,7 +70,7 @@ class Transaction:
         except BaseException:
             self._loss = TransactionLostError("a statement of the transaction was interrupted; roll back")
             raise
-        self._has_changes |= kind is not Kind.QUERY
+        self._has_changes |= kind is Kind.CHANGE
         return result
 
     def _check_usable(self) -> None:

@@ -1,6 +1,7 @@
 """Exactly-once writes: numbered batches of a session, sent again until they are acknowledged."""
 
 import json
+import os
 import uuid
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
@@ -37,6 +38,7 @@ class Session:
     name: str = field(default_factory=lambda: f"python-{uuid.uuid4()}")
     sequence: int = 0
     byte_count: int = 0
+    process_id: int = field(default_factory=os.getpid)
 
 
 def table_metadata(
@@ -59,7 +61,7 @@ class _Put:
 
     def __init__(self, node: Node, table: str, schema: pa.Schema) -> None:
         options = node.options()
-        self._call = Call(node.address)
+        self._call = Call(node.address, node.cookies)
         self._failure: Exception | None = None
         try:
             self._writer, self._results = node.client.do_put(flight.FlightDescriptor.for_path(table), schema, options)

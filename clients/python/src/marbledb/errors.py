@@ -4,7 +4,7 @@ import builtins
 
 
 class Warning(builtins.Warning):
-    """A request was adapted to what MarbleDB supports."""
+    """Required by PEP 249; the package raises no warnings."""
 
 
 class Error(Exception):
@@ -85,6 +85,12 @@ class TransactionLostError(OperationalError):
     reason = "transaction_not_found"
 
 
+class SessionLostError(OperationalError):
+    """The connection's temporary tables and default schema are gone. The statement wasn't run."""
+
+    reason = "session_lost"
+
+
 class ChangesUnavailableError(OperationalError):
     """No node has the requested changes. Read the table, then subscribe after the index of that read."""
 
@@ -110,9 +116,15 @@ class PermissionDeniedError(OperationalError):
 
 
 class DuplicateKeyError(IntegrityError):
-    """An inserted key exists, or occurs twice."""
+    """A value of the primary key or of a UNIQUE constraint exists, or occurs twice."""
 
     reason = "duplicate_key"
+
+
+class CheckViolationError(IntegrityError):
+    """A row violates a CHECK constraint."""
+
+    reason = "check_violation"
 
 
 class SchemaMismatchError(DataError):
