@@ -4,6 +4,7 @@ import datetime
 import decimal
 import subprocess
 import sys
+import uuid
 
 import marbledb
 import numpy as np
@@ -68,7 +69,7 @@ def test_reflection_reports_types_keys_nullability_and_defaults(cluster, engine,
         ("NUMERIC(precision=9, scale=2)", False, None),
         ("TIMESTAMP(timezone=True)", True, None),
         ("ARRAY(VARCHAR())", True, None),
-        ("NullType()", True, None),
+        ("_NamedType('STRUCT(x DOUBLE)')", True, None),
         ("INTEGER()", True, "3"),
     ]
     reflected = sa.Table(table, sa.MetaData(), schema="main", autoload_with=engine)
@@ -77,6 +78,58 @@ def test_reflection_reports_types_keys_nullability_and_defaults(cluster, engine,
         assert connection.execute(reflected.select()).all() == [(*row, 4)]
     with pytest.raises(sa.exc.NoSuchTableError):
         inspector.get_columns("missing")
+
+
+def test_constraints_indexes_and_types_are_created_enforced_and_reflected(engine):
+    created = sa.Table(
+        "Orders",
+        sa.MetaData(schema="Sales Team"),
+        sa.Column("id", sa.Uuid, primary_key=True, server_default=sa.func.uuid()),
+        sa.Column("Order No", sa.Integer),
+        sa.Column("state", sa.Enum("new", "it's, done"), server_default="new"),
+        sa.Column("document", sa.JSON),
+        sa.UniqueConstraint("Order No", name="one_number"),
+        sa.CheckConstraint('"Order No" > 0', name="positive"),
+        sa.Index("by_state", "state", "Order No"),
+    )
+    with engine.begin() as connection:
+        connection.execute(sa.schema.CreateSchema("Sales Team"))
+        created.create(connection)
+        connection.exec_driver_sql('create view "Sales Team".recent as select id, state from "Sales Team"."Orders"')
+        (key,) = connection.execute(created.insert(), {"Order No": 1, "document": {"a": [1]}}).inserted_primary_key
+    for number in 0, 1:
+        with pytest.raises(sa.exc.IntegrityError), engine.begin() as connection:
+            connection.execute(created.insert(), {"Order No": number})
+
+    inspector = sa.inspect(engine)
+    name = "Orders", "Sales Team"
+    assert inspector.has_schema("sales team") and "Orders" not in inspector.get_table_names()
+    assert (inspector.get_table_names(name[1]), inspector.get_view_names(name[1])) == (["Orders"], ["recent"])
+    assert inspector.get_unique_constraints(*name) == [{"name": "one_number", "column_names": ["Order No"]}]
+    assert inspector.get_check_constraints(*name) == [{"name": "positive", "sqltext": '("Order No" > 0)'}]
+    assert inspector.get_indexes(*name) == [{"name": "by_state", "column_names": ["state", "Order No"], "unique": False}]
+    reflected = sa.MetaData()
+    reflected.reflect(engine, schema=name[1], views=True)
+    orders, recent = reflected.tables["Sales Team.Orders"], reflected.tables["Sales Team.recent"]
+    assert orders.c.state.type.enums == ["new", "it's, done"] and isinstance(key, uuid.UUID)
+    with engine.begin() as connection:
+        assert connection.execute(orders.select().where(orders.c.id == key)).all() == [(key, 1, "new", {"a": [1]})]
+        assert connection.execute(recent.select()).all() == [(key, "new")]
+        orders.drop(connection)
+        orders.create(connection)
+    assert sa.inspect(engine).get_indexes(*name) == inspector.get_indexes(*name)
+
+
+def test_a_temporary_table_belongs_to_its_connection(engine, table):
+    temporary = sa.Table(table, sa.MetaData(), sa.Column("id", sa.Integer, primary_key=True), prefixes=["TEMPORARY"])
+    with engine.connect() as own, engine.connect() as other:
+        temporary.create(own)
+        own.execute(temporary.insert(), [{"id": 1}, {"id": 2}])
+        own.commit()
+        assert [sa.inspect(each).get_temp_table_names() for each in (own, other)] == [[table], []]
+        assert table not in sa.inspect(own).get_table_names()
+        reflected = sa.Table(table, sa.MetaData(), autoload_with=own)
+        assert own.scalar(sa.select(sa.func.sum(*reflected.primary_key))) == 3
 
 
 def test_the_orm_commits_rolls_back_and_upserts(engine, table):
@@ -117,20 +170,23 @@ def test_pandas_writes_and_reads_a_frame_with_its_defaults(engine, table):
         }
     )
     for _ in range(2):
-        with pytest.warns(marbledb.Warning, match="skipped the index"):
-            assert frame.to_sql(table, engine, if_exists="replace") == 2
+        assert frame.to_sql(table, engine, if_exists="replace") == 2
+    assert [each["column_names"] for each in sa.inspect(engine).get_indexes(table)] == [["index"]]
     pandas.testing.assert_frame_equal(pandas.read_sql(table, engine).drop(columns="index"), frame)
     frame.to_sql(table, engine, if_exists="append", method="multi")
     assert pandas.read_sql(f"select sum(n)::int as n from {table} where n > ?", engine, params=(1,))["n"][0] == 4
-    with pytest.raises(sa.exc.NotSupportedError):
+    with pytest.raises(sa.exc.IntegrityError):
         sa.Index("one", sa.Table(table, sa.MetaData(), autoload_with=engine).c.n, unique=True).create(engine)
 
 
 @pytest.mark.parametrize("chunksize", [None, pytest.param(5000, marks=pytest.mark.slow)])
 def test_pandas_writes_a_frame_above_the_limit_of_a_transaction(engine, table, chunksize):
     frame = pandas.DataFrame({"id": np.arange(24_000), "text": [f"{each:01000}" for each in range(24_000)]})
-    assert frame.to_sql(table, engine, index=False, chunksize=chunksize) == len(frame)
-    pandas.testing.assert_frame_equal(pandas.read_sql(f"select * from {table} order by id", engine), frame)
+    with engine.begin() as connection:
+        connection.exec_driver_sql("select 1")
+        connection.execute(sa.schema.CreateSchema("large", if_not_exists=True))
+        assert frame.to_sql(table, connection, schema="large", index=False, chunksize=chunksize) == len(frame)
+    pandas.testing.assert_frame_equal(pandas.read_sql(f"select * from large.{table} order by id", engine), frame)
 
 
 @pytest.mark.slow

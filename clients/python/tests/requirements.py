@@ -12,6 +12,9 @@ SUPPORTED = """
     supports_bitwise_and supports_bitwise_not supports_bitwise_or supports_bitwise_shift supports_bitwise_xor
     supports_distinct_on table_ddl_if_exists table_value_constructor timestamp_microseconds tuple_in unicode_ddl
     update_from uuid_data_type window_functions
+    check_constraint_reflection create_or_replace_view create_temp_table_as expression_server_defaults has_temp_table
+    index_ddl_if_exists indexes_check_column_order inline_check_constraint_reflection schema_create_delete schemas
+    server_defaults temp_table_names temporary_views views
 """.split()
 
 # The tests of window_range are left out because they expect an order without ORDER BY.
@@ -20,10 +23,7 @@ SUPPORTED = """
 UNSUPPORTED = {
     "no sequences or generated keys": "autoincrement_insert autoincrement_without_sequence",
     "no foreign keys": "foreign_keys self_referential_foreign_keys foreign_key_constraint_reflection",
-    "no secondary indexes": "index_reflection indexes_with_ascdesc reflect_indexes_with_ascdesc",
-    "no UNIQUE constraints": "unique_constraint_reflection",
-    "no schemas": "schemas",
-    "no temporary tables": "temp_table_reflection",
+    "indexes have no order": "indexes_with_ascdesc reflect_indexes_with_ascdesc",
 }
 
 

@@ -5,7 +5,6 @@ import re
 
 import pytest
 import sqlalchemy as sa
-from sqlalchemy.testing import suite
 from sqlalchemy.testing.suite import *  # noqa: F403
 
 
@@ -18,24 +17,16 @@ def number_rows(column, table):
 
 
 @sa.event.listens_for(sa.Table, "before_create")
-def omit_constraints(table, connection, **kw):
-    """The tables of many other tests have constraints that MarbleDB refuses, whatever the requirements are."""
+def omit_foreign_keys(table, connection, **kw):
+    """The tables of many other tests have foreign keys, whatever the requirements are."""
     for constraint in table.constraints:
-        if isinstance(constraint, sa.CheckConstraint | sa.UniqueConstraint | sa.ForeignKeyConstraint):
+        if isinstance(constraint, sa.ForeignKeyConstraint):
             constraint.ddl_if(callable_=lambda *_, **__: False)
-
-
-class HasTableTest(suite.HasTableTest):
-    @classmethod
-    def define_views(cls, metadata):
-        """The suite creates them even if the requirement `views` is closed."""
 
 
 #: The tests that no requirement rules out, by limit of the server.
 EXCLUDED = {
-    "no views": "test_get_view_names",
     "no sequences or generated keys": "test_autoclose_on_insert_implicit_returning|test_insert_from_select_autoinc",
-    "no secondary indexes": r"test_long_convention_name\[ix",
     "the length of a string type isn't stored": "test_string_length_reflection",
     "DuckDB reads a JSON number as a double": r"test_(index|path)_typed_(access|comparison)\[_decimal1",
     "DuckDB divides decimals as doubles": r"test_truediv_divisor\[numeric_many_decimals",

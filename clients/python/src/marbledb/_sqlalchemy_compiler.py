@@ -6,6 +6,8 @@ from sqlalchemy import types
 from sqlalchemy.dialects.postgresql.base import RESERVED_WORDS, PGCompiler
 from sqlalchemy.sql import compiler
 
+from ._sql_text import quoted_text
+
 _DUCKDB_WORDS = """
     anti asof at by collation columns concurrently describe generated glob lambda lateral map pivot pivot_longer
     pivot_wider positional qualify semi show struct summarize tablesample try_cast tuple unpack unpivot
@@ -64,6 +66,14 @@ class TypeCompiler(compiler.GenericTypeCompiler):
 
     def visit_JSON(self, type_: Any, **kw: Any) -> str:
         return "JSON"
+
+    def visit_enum(self, type_: Any, **kw: Any) -> str:
+        if not type_.native_enum:
+            return str(super().visit_enum(type_, **kw))
+        return f"ENUM({', '.join(map(quoted_text, type_.enums))})"
+
+    def visit_UUID(self, type_: Any, **kw: Any) -> str:
+        return "UUID"
 
     def visit_INTERVAL(self, type_: Any, **kw: Any) -> str:
         return "INTERVAL"

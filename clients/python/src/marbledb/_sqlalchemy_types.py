@@ -1,8 +1,9 @@
-"""SQLAlchemy's types: those that need a conversion, and the type for each Arrow type."""
+"""SQLAlchemy's types: those that need a conversion, and the type for each of DuckDB's."""
 
 import datetime
 import decimal
 import json
+import re
 import uuid
 from collections.abc import Callable
 from typing import Any
@@ -11,9 +12,12 @@ import pyarrow as pa
 from sqlalchemy import types
 from sqlalchemy.dialects import postgresql
 
-from ._types import BINARY, STRING
+from ._sql_text import tokens, unquoted
 
 Processor = Callable[[Any], Any]
+
+# SQLAlchemy 1.4 has only PostgreSQL's UUID, and its types aren't generic.
+_UUID: Any = getattr(types, "Uuid", postgresql.UUID)
 
 
 class _Number:
@@ -31,16 +35,18 @@ class _Number:
         return None
 
 
-class _Numeric(_Number, types.Numeric[Any]):
+class _Numeric(_Number, types.Numeric):  # type: ignore[type-arg]
     pass
 
 
-class _Float(_Number, types.Float[Any]):
+class _Float(_Number, types.Float):  # type: ignore[type-arg]
     pass
 
 
-class _Uuid(types.Uuid[Any]):
-    """A UUID column is stored as a string, so values must have one spelling."""
+class _Uuid(_UUID):
+    """UUIDs are sent and received as strings."""
+
+    native_uuid = True
 
     def bind_processor(self, dialect: Any) -> Any:
         if not self.native_uuid:
@@ -89,55 +95,57 @@ def _json_path(index: Any) -> str:
     )
 
 
+class _NamedType(types.UserDefinedType):  # type: ignore[type-arg]
+    """A type that SQLAlchemy lacks, such as a struct. Values pass through."""
+
+    cache_ok = True
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+    def get_col_spec(self, **kw: Any) -> str:
+        return self.name
+
+
 COLUMN_SPECIFICATIONS: dict[Any, Any] = {
     types.Numeric: _Numeric,
     types.Float: _Float,
-    types.Uuid: _Uuid,
+    _UUID: _Uuid,
     types.Interval: _Interval,
     types.JSON.JSONIndexType: _JSONIndex,
     types.JSON.JSONPathType: _JSONPath,
 }
 
-_FIXED: dict[pa.DataType, Callable[[], Any]] = {
-    pa.bool_(): types.BOOLEAN,
-    pa.int8(): types.SMALLINT,
-    pa.uint8(): types.SMALLINT,
-    pa.int16(): types.SMALLINT,
-    pa.uint16(): types.INTEGER,
-    pa.int32(): types.INTEGER,
-    pa.uint32(): types.BIGINT,
-    pa.int64(): types.BIGINT,
-    pa.uint64(): lambda: types.NUMERIC(20, 0, asdecimal=True),
-    pa.float16(): types.REAL,
-    pa.float32(): types.REAL,
-    pa.float64(): types.DOUBLE,
+_FIXED: dict[str, Callable[[], Any]] = {
+    "BOOLEAN": types.BOOLEAN,
+    **dict.fromkeys(("TINYINT", "UTINYINT", "SMALLINT"), types.SMALLINT),
+    **dict.fromkeys(("USMALLINT", "INTEGER"), types.INTEGER),
+    **dict.fromkeys(("UINTEGER", "BIGINT"), types.BIGINT),
+    "UBIGINT": lambda: types.NUMERIC(20, 0),
+    "HUGEINT": lambda: types.NUMERIC(38, 0),
+    "FLOAT": types.REAL,
+    "DOUBLE": getattr(types, "DOUBLE", types.FLOAT),
+    "VARCHAR": types.VARCHAR,
+    "BLOB": types.BLOB,
+    "DATE": types.DATE,
+    **dict.fromkeys(("TIME", "TIME_NS"), types.TIME),
+    **dict.fromkeys(("TIMESTAMP", "TIMESTAMP_S", "TIMESTAMP_MS", "TIMESTAMP_NS"), types.TIMESTAMP),
+    **dict.fromkeys(("TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ_NS"), lambda: types.TIMESTAMP(timezone=True)),
+    "INTERVAL": types.Interval,
+    "UUID": lambda: _UUID(as_uuid=True),
+    "JSON": types.JSON,
 }
 
 
-def type_of(arrow: pa.DataType) -> Any:
-    """`NullType`, which passes values through, for the types that SQLAlchemy lacks."""
-    if isinstance(arrow, pa.BaseExtensionType):
-        return type_of(arrow.storage_type)
-    if arrow in _FIXED:
-        return _FIXED[arrow]()
-    if STRING == arrow:
-        return types.VARCHAR()
-    if BINARY == arrow:
-        return types.BLOB()
-    if pa.types.is_decimal(arrow):
-        return types.NUMERIC(arrow.precision, arrow.scale)
-    if pa.types.is_timestamp(arrow):
-        return types.TIMESTAMP(timezone=arrow.tz is not None)
-    if pa.types.is_date(arrow):
-        return types.DATE()
-    if pa.types.is_time(arrow):
-        return types.TIME()
-    if pa.types.is_duration(arrow) or pa.types.is_interval(arrow):
-        return types.Interval()
-    if pa.types.is_list(arrow) or pa.types.is_large_list(arrow) or pa.types.is_fixed_size_list(arrow):
-        item = type_of(arrow.value_type)
-        if isinstance(item, types.ARRAY):
-            return types.ARRAY(item.item_type, dimensions=(item.dimensions or 1) + 1)
-        if not isinstance(item, types.NullType):
-            return types.ARRAY(item)
-    return types.NullType()
+def type_of(name: str) -> Any:
+    """The type for DuckDB's name of it."""
+    if name in _FIXED:
+        return _FIXED[name]()
+    if array := re.fullmatch(r"(.+?)((?:\[\d*\])+)", name, re.DOTALL):
+        dimensions = array[2].count("[")
+        return types.ARRAY(type_of(array[1]), dimensions=dimensions if dimensions > 1 else None)
+    if number := re.fullmatch(r"DECIMAL\((\d+), ?(\d+)\)", name):
+        return types.NUMERIC(int(number[1]), int(number[2]))
+    if name.startswith("ENUM("):
+        return types.Enum(*(unquoted(each[0]) for each in tokens(name) if each[0].startswith("'")))
+    return _NamedType(name)

@@ -1,32 +1,32 @@
 """The SQLAlchemy dialect for URLs such as `marbledb://host:5001?nodes=host2:5001,host3:5001`.
 
-The URL's user and password, and its other query parameters, are arguments of `marbledb.connect`.
+The URL's user and password, and its other query parameters, are arguments of `marbledb.connect`. The dialect also supports
+SQLAlchemy 1.4, which Superset requires.
 """
 
-import warnings
 from typing import Any
 
-from sqlalchemy import exc, schema
-from sqlalchemy.engine import default, reflection
+import sqlalchemy
+from sqlalchemy import exc
 
 import marbledb
 
-from ._settings import parse_options
+from ._settings import parse_url
 from ._sqlalchemy_compiler import Preparer, StatementCompiler, TypeCompiler
-from ._sqlalchemy_types import COLUMN_SPECIFICATIONS, type_of
+from ._sqlalchemy_reflection import ReflectingDialect
+from ._sqlalchemy_types import COLUMN_SPECIFICATIONS
 
-_SCHEMA = "main"
-_DEFAULT_PORT = 5001
+_IS_VERSION_1 = sqlalchemy.__version__.startswith("1.")
 _ISOLATION = {"REPEATABLE READ": "snapshot", "SERIALIZABLE": "serializable"}
 
 
-class MarbleDialect(default.DefaultDialect):
+class _Dialect(ReflectingDialect):
     """MarbleDB has no sequences, so every insert must specify its primary key."""
 
     name = "marbledb"
     driver = "flight"
     # DuckDB recognizes that an expression in GROUP BY repeats a selected one only if their parameters are numbered.
-    default_paramstyle = "numeric_dollar"
+    default_paramstyle = "qmark" if _IS_VERSION_1 else "numeric_dollar"
     statement_compiler = StatementCompiler
     type_compiler_cls = TypeCompiler
     preparer = Preparer
@@ -36,11 +36,11 @@ class MarbleDialect(default.DefaultDialect):
     supports_statement_cache = True
     supports_native_boolean = True
     supports_native_decimal = True
+    supports_native_enum = True
     supports_native_uuid = True
     supports_multivalues_insert = True
     supports_default_values = True
     supports_empty_insert = False
-    supports_views = False
     returns_native_bytes = True
     div_is_floordiv = False
     tuple_in_values = True
@@ -63,16 +63,10 @@ class MarbleDialect(default.DefaultDialect):
         return marbledb
 
     def create_connect_args(self, url: Any) -> Any:
-        if url.database not in (None, "", _SCHEMA):
-            raise exc.ArgumentError(f"MarbleDB has no databases; remove /{url.database} from the URL")
-        options = {name: ",".join(values) for name, values in url.normalized_query.items()}
-        host = url.host or "localhost"
-        nodes = [f"{f'[{host}]' if ':' in host else host}:{url.port or _DEFAULT_PORT}"]
-        if "nodes" in options:
-            nodes += options.pop("nodes").split(",")
-        options |= {name: value for name, value in (("user", url.username), ("password", url.password)) if value}
         try:
-            return [nodes], parse_options(options)
+            query = url.normalized_query
+            nodes, options = parse_url(url.host, url.port, url.database, url.username, url.password, query)
+            return [nodes], options
         except marbledb.InterfaceError as error:
             raise exc.ArgumentError(str(error)) from None
 
@@ -81,19 +75,8 @@ class MarbleDialect(default.DefaultDialect):
         return True
 
     def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
-        # An open connection reconnects by itself.
-        return connection is not None and bool(connection.closed)
-
-    def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
-        try:
-            cursor.execute(statement, parameters)
-        except marbledb.NotSupportedError:
-            # An index that isn't unique changes no result, and pandas creates one by default.
-            construct = getattr(getattr(context, "compiled", None), "statement", None)
-            if not isinstance(construct, schema.CreateIndex | schema.DropIndex) or construct.element.unique:
-                raise
-            message = f"MarbleDB has no secondary indexes; skipped the index {construct.element.name}"
-            warnings.warn(message, marbledb.Warning, stacklevel=2)
+        # An open connection reconnects by itself, but without its temporary tables.
+        return isinstance(e, marbledb.SessionLostError) or connection is not None and bool(connection.closed)
 
     def get_isolation_level_values(self, dbapi_conn: Any) -> Any:
         return [*_ISOLATION, "AUTOCOMMIT"]
@@ -109,57 +92,35 @@ class MarbleDialect(default.DefaultDialect):
     def detect_autocommit_setting(self, dbapi_conn: Any) -> bool:
         return bool(dbapi_conn.autocommit)
 
-    def _get_default_schema_name(self, connection: Any) -> str:
-        return _SCHEMA
 
-    def get_schema_names(self, connection: Any, **kw: Any) -> list[str]:
-        return [_SCHEMA]
+class _Version1Dialect(_Dialect):
+    """Adds what SQLAlchemy 1.4 names differently, or leaves to each dialect."""
 
-    @reflection.cache
-    def _tables(self, connection: Any, schema: str | None, **kw: Any) -> dict[str, Any]:
-        tables = connection.connection.tables() if schema in (None, _SCHEMA) else []
-        return {each["name"]: each for each in tables}
+    type_compiler: Any = TypeCompiler
+    supports_statement_cache = True
+    full_returning = True
 
-    def _table(self, connection: Any, name: str, schema: str | None, kw: dict[str, Any]) -> Any:
-        """Like SQL, ignores the case of the name unless a table has exactly this one."""
-        tables = self._tables(connection, schema, info_cache=kw.get("info_cache"))
-        matches = [name] if name in tables else [each for each in tables if each.lower() == name.lower()]
-        if len(matches) != 1:
-            raise exc.NoSuchTableError(f"{schema}.{name}" if schema else name)
-        return tables[matches[0]]
+    def __init__(self, isolation_level: str | None = None, **kw: Any) -> None:
+        super().__init__(**kw)
+        self.type_compiler_instance = self.type_compiler
+        self._isolation_level = isolation_level
 
-    def get_table_names(self, connection: Any, schema: str | None = None, **kw: Any) -> list[str]:
-        return sorted(self._tables(connection, schema, info_cache=kw.get("info_cache")))
+    @classmethod
+    def dbapi(cls) -> Any:  # type: ignore[override]
+        return marbledb
 
-    def get_view_names(self, connection: Any, schema: str | None = None, **kw: Any) -> list[str]:
-        return []
+    def on_connect(self) -> Any:
+        return self.reset_isolation_level if self._isolation_level else None
 
-    def has_table(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> bool:
-        self._ensure_has_table_connection(connection)
-        try:
-            self._table(connection, table_name, schema, kw)
-        except exc.NoSuchTableError:
-            return False
-        return True
+    def reset_isolation_level(self, dbapi_conn: Any) -> None:
+        self.set_isolation_level(dbapi_conn, self._isolation_level or "REPEATABLE READ")
 
-    @reflection.cache
-    def get_columns(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> list[Any]:
-        table = self._table(connection, table_name, schema, kw)
-        return [
-            {
-                "name": field.name,
-                "type": type_of(field.type),
-                "nullable": field.nullable and field.name not in table["primary_key"],
-                "default": (field.metadata or {}).get(b"marble.default", b"").decode() or None,
-            }
-            for field in connection.connection.schema(table["name"])
-        ]
+    def set_isolation_level(self, dbapi_connection: Any, level: Any) -> None:
+        level = level.replace("_", " ").upper()
+        if level not in (levels := self.get_isolation_level_values(dbapi_connection)):
+            raise exc.ArgumentError(f"invalid isolation level {level!r}; the levels are {', '.join(levels)}")
+        # An attribute that is set on the pool's proxy doesn't reach the connection.
+        super().set_isolation_level(getattr(dbapi_connection, "dbapi_connection", dbapi_connection), level)
 
-    def get_pk_constraint(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> Any:
-        return {"name": None, "constrained_columns": self._table(connection, table_name, schema, kw)["primary_key"]}
 
-    def _get_none(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> list[Any]:
-        self._table(connection, table_name, schema, kw)
-        return []
-
-    get_foreign_keys = get_indexes = get_unique_constraints = get_check_constraints = _get_none
+MarbleDialect = _Version1Dialect if _IS_VERSION_1 else _Dialect

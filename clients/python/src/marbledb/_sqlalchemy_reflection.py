@@ -1,0 +1,151 @@
+"""Reflects schemas, tables and views from the catalog functions."""
+
+from dataclasses import dataclass
+from typing import Any
+
+from sqlalchemy import exc
+from sqlalchemy.engine import default, reflection
+
+from ._sql_text import quoted_name, unquoted
+from ._sqlalchemy_types import type_of
+from .errors import TableNotFoundError
+
+_DEFAULT_SCHEMA = "main"
+
+# Each query lists one schema. Temporary objects are in the schema `main` of the catalog `temp`.
+_IN_SCHEMA = "database_name in ('memory', 'temp') and lower(schema_name) = lower($1)"
+_RELATIONS = f"""
+    select database_name, table_name, null as definition from duckdb_tables() where {_IN_SCHEMA} and not internal
+    union all select database_name, view_name, sql from duckdb_views() where {_IN_SCHEMA} and not internal"""
+_CONSTRAINTS = f"""
+    select database_name, table_name, constraint_type as kind, constraint_name as name, expression,
+        constraint_column_names as columns
+    from duckdb_constraints() where {_IN_SCHEMA} and constraint_type <> 'NOT NULL' order by name"""
+_INDEXES = f"""
+    select database_name, table_name, index_name as name, is_unique, expressions::varchar[] as columns
+    from duckdb_indexes() where {_IN_SCHEMA} order by name"""
+
+
+@dataclass(frozen=True)
+class _Relation:
+    """A table or a view."""
+
+    name: str
+    is_temporary: bool
+    #: The statement that creates a view; None for a table.
+    definition: str | None
+
+
+class ReflectingDialect(default.DefaultDialect):
+    """The methods that `sqlalchemy.inspect` calls. An inspector runs each query once per schema."""
+
+    @reflection.cache
+    def _listing(self, connection: Any, query: str, schema: str, **kw: Any) -> dict[tuple[bool, str], list[Any]]:
+        """The rows of a query, by whether their table is temporary, and by its name."""
+        rows: dict[tuple[bool, str], list[Any]] = {}
+        for row in connection.connection._catalog(query, schema):
+            rows.setdefault((row["database_name"] == "temp", row["table_name"]), []).append(row)
+        return rows
+
+    def _list(self, connection: Any, query: str, schema: str | None, kw: dict[str, Any]) -> Any:
+        return self._listing(connection, query, schema or _DEFAULT_SCHEMA, info_cache=kw.get("info_cache"))
+
+    def _relation(self, connection: Any, name: str, schema: str | None, kw: dict[str, Any]) -> _Relation:
+        """Like SQL, prefers a temporary table, and ignores the case of the name unless a table has exactly this one."""
+        listing = self._list(connection, _RELATIONS, schema, kw)
+        keys = [(is_temporary, name) for is_temporary in ([True, False] if schema is None else [False])]
+        found = [each for each in keys if each in listing][:1] or [
+            each for key in keys for each in listing if (each[0], each[1].lower()) == (key[0], name.lower())
+        ]
+        if not found or len({each[1] for each in found}) > 1:
+            raise exc.NoSuchTableError(f"{schema}.{name}" if schema else name)
+        return _Relation(found[0][1], found[0][0], listing[found[0]][0]["definition"])
+
+    def _rows(self, connection: Any, query: str, name: str, schema: str | None, kw: dict[str, Any]) -> list[Any]:
+        relation = self._relation(connection, name, schema, kw)
+        return list(self._list(connection, query, schema, kw).get((relation.is_temporary, relation.name), []))
+
+    def _names(self, connection: Any, schema: str | None, kw: dict[str, Any], views: bool, temporary: bool) -> Any:
+        return sorted(
+            name
+            for (is_temporary, name), rows in self._list(connection, _RELATIONS, schema, kw).items()
+            if is_temporary == temporary and (rows[0]["definition"] is not None) == views
+        )
+
+    def _get_default_schema_name(self, connection: Any) -> str:
+        return _DEFAULT_SCHEMA
+
+    @reflection.cache
+    def get_schema_names(self, connection: Any, **kw: Any) -> list[str]:
+        query = "select schema_name from duckdb_schemas() where database_name = 'memory' order by all"
+        return [each["schema_name"] for each in connection.connection._catalog(query)]
+
+    def has_schema(self, connection: Any, schema_name: str, **kw: Any) -> bool:
+        names = self.get_schema_names(connection, info_cache=kw.get("info_cache"))
+        return schema_name.lower() in map(str.lower, names)
+
+    def get_table_names(self, connection: Any, schema: str | None = None, **kw: Any) -> Any:
+        return self._names(connection, schema, kw, views=False, temporary=False)
+
+    def get_view_names(self, connection: Any, schema: str | None = None, **kw: Any) -> Any:
+        return self._names(connection, schema, kw, views=True, temporary=False)
+
+    def get_temp_table_names(self, connection: Any, schema: str | None = None, **kw: Any) -> Any:
+        return self._names(connection, schema, kw, views=False, temporary=True)
+
+    def get_temp_view_names(self, connection: Any, schema: str | None = None, **kw: Any) -> Any:
+        return self._names(connection, schema, kw, views=True, temporary=True)
+
+    def has_table(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> bool:
+        self._ensure_has_table_connection(connection)
+        try:
+            self._relation(connection, table_name, schema, kw)
+        except exc.NoSuchTableError:
+            return False
+        return True
+
+    def get_view_definition(self, connection: Any, view_name: str, schema: str | None = None, **kw: Any) -> str:
+        if (definition := self._relation(connection, view_name, schema, kw).definition) is None:
+            raise exc.NoSuchTableError(f"{view_name} is a table, not a view")
+        return definition
+
+    @reflection.cache
+    def get_columns(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> list[Any]:
+        name = ".".join(quoted_name(each) for each in (schema, table_name) if each is not None)
+        self._relation(connection, table_name, schema, kw)
+        try:
+            columns = connection.connection._catalog(f"describe {name}")
+        except TableNotFoundError as error:
+            raise exc.UnreflectableTableError(f"can't describe {name}: {error}") from error
+        return [
+            {
+                "name": each["column_name"],
+                "type": type_of(each["column_type"]),
+                "nullable": each["null"] == "YES",
+                "default": each["default"],
+            }
+            for each in columns
+        ]
+
+    def get_pk_constraint(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> Any:
+        rows = self._rows(connection, _CONSTRAINTS, table_name, schema, kw)
+        columns = [name for each in rows if each["kind"] == "PRIMARY KEY" for name in each["columns"]]
+        return {"name": None, "constrained_columns": columns}
+
+    def get_unique_constraints(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> Any:
+        rows = self._rows(connection, _CONSTRAINTS, table_name, schema, kw)
+        return [{"name": each["name"], "column_names": each["columns"]} for each in rows if each["kind"] == "UNIQUE"]
+
+    def get_check_constraints(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> Any:
+        rows = self._rows(connection, _CONSTRAINTS, table_name, schema, kw)
+        return [{"name": each["name"], "sqltext": each["expression"]} for each in rows if each["kind"] == "CHECK"]
+
+    def get_indexes(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> Any:
+        return [
+            {"name": each["name"], "column_names": list(map(unquoted, each["columns"])), "unique": each["is_unique"]}
+            for each in self._rows(connection, _INDEXES, table_name, schema, kw)
+        ]
+
+    def get_foreign_keys(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> Any:
+        self._relation(connection, table_name, schema, kw)
+        return []
