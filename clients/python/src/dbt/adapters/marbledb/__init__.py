@@ -1,0 +1,15 @@
+"""The dbt adapter for profiles with `type: marbledb`."""
+
+from pathlib import Path
+
+from dbt.adapters.base import AdapterPlugin
+
+from .connections import MarbleCredentials
+from .impl import MarbleDBAdapter
+
+Plugin = AdapterPlugin(
+    adapter=MarbleDBAdapter,
+    credentials=MarbleCredentials,
+    include_path=str(Path(__file__).with_name("project")),
+    project_name="dbt_marbledb",
+)

@@ -1,0 +1,5 @@
+"""dbt reads the adapter's version here."""
+
+import marbledb
+
+version = marbledb.__version__

@@ -1,0 +1,99 @@
+"""What dbt and the macros call."""
+
+from dataclasses import dataclass
+from typing import Any
+
+from dbt.adapters.base import Column, ConstraintSupport, available
+from dbt.adapters.sql import SQLAdapter
+from dbt_common.contracts.constraints import ConstraintType
+from dbt_common.exceptions import DbtDatabaseError
+
+import marbledb
+from marbledb._sql_text import quoted_name, quoted_text
+
+from .connections import IDEMPOTENT, MarbleConnectionManager
+
+_INTEGERS = {f"{sign}{size}" for sign in ("", "U") for size in "TINYINT SMALLINT INTEGER BIGINT HUGEINT".split()}
+
+
+@dataclass
+class MarbleColumn(Column):
+    """`dtype` is DuckDB's complete name of the type. Strings have no length."""
+
+    @property
+    def data_type(self) -> str:
+        return str(self.dtype)
+
+    @classmethod
+    def string_type(cls, size: int) -> str:
+        return "VARCHAR"
+
+    def is_integer(self) -> bool:
+        return self.data_type.upper() in _INTEGERS or bool(super().is_integer())
+
+    def is_numeric(self) -> bool:
+        return self.data_type.upper().startswith(("DECIMAL", "NUMERIC")) and not self.data_type.endswith("]")
+
+
+class MarbleDBAdapter(SQLAdapter):
+    """Runs models in DuckDB's dialect. dbt derives the name of this package from the name of the class."""
+
+    ConnectionManager = MarbleConnectionManager
+    Column = MarbleColumn
+    CONSTRAINT_SUPPORT = {
+        **dict.fromkeys(ConstraintType, ConstraintSupport.ENFORCED),
+        ConstraintType.foreign_key: ConstraintSupport.NOT_SUPPORTED,
+    }
+
+    @classmethod
+    def date_function(cls) -> str:
+        return "now()"
+
+    @classmethod
+    def is_cancelable(cls) -> bool:
+        return False
+
+    @classmethod
+    def quote(cls, identifier: str) -> str:
+        return quoted_name(identifier)
+
+    @classmethod
+    def convert_integer_type(cls, agate_table: Any, col_idx: int) -> str:
+        return "bigint"
+
+    @classmethod
+    def convert_number_type(cls, agate_table: Any, col_idx: int) -> str:
+        return "bigint" if super().convert_number_type(agate_table, col_idx) == "integer" else "double"
+
+    def valid_incremental_strategies(self) -> list[str]:
+        return ["append", "delete+insert", "merge"]
+
+    @available.parse_list
+    def get_columns_in_relation(self, relation: Any) -> list[MarbleColumn]:
+        try:
+            return list(self.get_column_schema_from_query(relation.render()))
+        except DbtDatabaseError as error:
+            if getattr(error.__cause__, "reason", None) in (marbledb.TableNotFoundError.reason, "object_not_found"):
+                return []
+            raise
+
+    @available.parse_list
+    def get_column_schema_from_query(self, sql: str) -> list[MarbleColumn]:
+        _, cursor = self.connections.add_select_query(f"describe {sql}")
+        return [MarbleColumn(name, type_name) for name, type_name, *_ in cursor]
+
+    @available
+    def quote_text(self, text: str) -> str:
+        """A string literal."""
+        return quoted_text(text)
+
+    @available
+    def idempotent(self) -> str:
+        """The comment that permits running a statement again if a node failure leaves its outcome unknown."""
+        return IDEMPOTENT
+
+    @available.parse_none
+    def insert_rows(self, sql: str, agate_table: Any) -> None:
+        """Runs an INSERT once, with all rows of a seed as its parameters."""
+        with self.connections.exception_handler(sql):
+            self.connections.get_thread_connection().handle.cursor().executemany(sql, map(tuple, agate_table.rows))
