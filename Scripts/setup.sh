@@ -6,7 +6,7 @@
 #   Scripts/setup.sh check    the build tools, rsync, and a check of Python's version; downloads no Python package
 #   Scripts/setup.sh demo     the build tools, the Python packages of the manual's examples, and DuckDB's library
 #   Scripts/setup.sh test     all that, and the tools that tests call: curl, nghttp2, Prometheus, Chromium
-#   Scripts/setup.sh engines  python, and what the Python client's slow tests run: Dask, Ray, Spark, Java
+#   Scripts/setup.sh engines  python, and what the Python client's slow tests run: Dask, Ray, Spark, Java, dbt, dlt, Ibis, Superset
 #   Scripts/setup.sh eslint   ESLint
 #   Scripts/setup.sh package  as for the demo, and what makes and checks Debian packages
 #   Scripts/setup.sh chaos    build and python, and what makes networks and cuts them: iproute2
@@ -92,19 +92,20 @@ python_interpreter() {
     install_missing
 }
 
-# python_environment SET…: .venv with the packages of Scripts/requirements-SET.txt.
+# python_environment SET…: $venv, by default .venv, with the packages of Scripts/requirements-SET.txt.
 python_environment() {
-    local files=() options=() set
+    local venv=${venv:-.venv} files=() options=() set
     for set; do
         files+=("Scripts/requirements-$set.txt")
         options+=(--requirement "Scripts/requirements-$set.txt")
     done
     python_interpreter
-    if ! is_recent .venv/bin/python; then
-        say "creating .venv"
-        "$python" -m venv --clear .venv
+    if ! is_recent "$venv/bin/python"; then
+        say "creating $venv"
+        is_recent "$python" || python=.venv/bin/python
+        "$python" -m venv --clear "$venv"
     fi
-    if ! .venv/bin/python - "${files[@]}" <<'PYTHON'
+    if ! "$venv/bin/python" - "${files[@]}" <<'PYTHON'
 import fileinput
 import sys
 from importlib.metadata import PackageNotFoundError, version
@@ -118,9 +119,9 @@ for line in fileinput.input():
         sys.exit(1)
 PYTHON
     then
-        say "installing ${files[*]} into .venv"
+        say "installing ${files[*]} into $venv"
         # Python compiles the few modules that are imported; pip would compile all of them.
-        .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-compile "${options[@]}"
+        "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile "${options[@]}"
     fi
 }
 
@@ -210,6 +211,9 @@ check)
     ;;
 engines)
     python_environment demo test engines
+    # Their requirements conflict with those of the other tests.
+    venv=.build/python/tools python_environment tools
+    venv=.build/python/superset python_environment superset
     [ "$(uname)" != Linux ] || need default-jre-headless command -v java
     install_missing
     ;;

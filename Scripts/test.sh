@@ -70,7 +70,7 @@ end_to_end_tests() { (cd Tests/EndToEnd && "$MARBLE_PYTHON" -m pytest "$@" 9>&-)
 
 prepare() {
     step "setup" Scripts/setup.sh test || return
-    [ "$mode" != all ] || step "setup of Dask, Ray and Spark" Scripts/setup.sh engines
+    [ "$mode" != all ] || step "setup of the Python tools" Scripts/setup.sh engines
     step "format" Scripts/format.sh lint
     step "lint" .venv/bin/python Scripts/lint.py
     return 0

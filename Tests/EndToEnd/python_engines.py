@@ -1,13 +1,13 @@
 """Runs an engine in local mode against three nodes: `python_engines.py dask|ray|spark FOLDER`.
 
-test_python_parallel.py starts it in a network namespace. Each engine reads a snapshot, with a node killed after the
-read was planned, and copies it to a table without a key, with a task that fails after it has written its rows.
+test_python_parallel.py starts it in a network namespace. Each engine runs its recipe. It then reads a snapshot, with a
+node killed after the read was planned, and copies it to a table without a key, with a task that fails after it has
+written its rows.
 """
 
 import datetime
 import decimal
 import os
-import subprocess
 import sys
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,9 +15,9 @@ from pathlib import Path
 import marbledb
 import numpy as np
 import pyarrow as pa
+import recipes
 from marbledb._parallel_write import ParallelWrite
 from rig.client import act
-from rig.cluster import Cluster
 
 FOLDER = sys.argv[2]
 COUNT = 200_000
@@ -58,6 +58,10 @@ class Scenario:
         self.db.write("source", SOURCE, primary_key="id")
         self.db.write("types", TYPES)
 
+    def run_recipe(self, engine):
+        recipes.run_recipe(engine)
+        assert self.db.read(f"from_{engine.lower()}").to_pydict() == {"id": [1, 2], "price": [9.5, 7.25]}
+
     def disturb(self):
         """Changes the table, and kills the first node, at which some endpoints are located."""
         self.db.sql("delete from source where id < 1000")
@@ -93,6 +97,7 @@ def run_dask(scenario):
     import marbledb.dask as adapter
 
     with distributed.Client(n_workers=2, threads_per_worker=1, host="127.0.0.1", dashboard_address=None):
+        scenario.run_recipe("Dask")
         frame = adapter.read_table(scenario.nodes, "source", partitions=3)
         filtered = adapter.read_table(scenario.nodes, "source", where="n = ?", params=[3])
         assert frame.npartitions == 3
@@ -114,6 +119,7 @@ def run_ray(scenario):
 
     ray.init(num_cpus=2, include_dashboard=False, object_store_memory=256 << 20, _node_ip_address="127.0.0.1")
     try:
+        scenario.run_recipe("Ray")
         dataset = adapter.read_table(scenario.nodes, "source", partitions=3)
         scenario.disturb()
         with scenario.pushed_down(COUNT // 10):
@@ -150,7 +156,7 @@ def run_spark(scenario):
         .config(map={"spark.ui.enabled": False, "spark.ui.showConsoleProgress": False})
         .getOrCreate()
     )
-    adapter.register(spark)
+    scenario.run_recipe("Spark")
     spark.dataSource.register(Crashing)
 
     def reader():
@@ -178,11 +184,7 @@ def run_spark(scenario):
 
 
 if __name__ == "__main__":
-    links = subprocess.run(["ip", "-brief", "link", "show", "up"], check=True, capture_output=True, text=True).stdout
-    assert [each.split()[0] for each in links.splitlines()] == ["lo"], (
-        "run this only in a namespace with loopback alone"
-    )
-    with Cluster(Path(FOLDER, "cluster")) as running:
+    with recipes.cluster_of_the_manual(FOLDER) as running:
         started = Scenario(running)
         {"dask": run_dask, "ray": run_ray, "spark": run_spark}[sys.argv[1]](started)
         started.check_copies()

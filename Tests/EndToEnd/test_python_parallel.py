@@ -3,18 +3,14 @@
 import datetime
 import decimal
 import importlib.util
-import os
 import pickle
-import shutil
-import subprocess
 import sys
-import tempfile
-from pathlib import Path
 
 import marbledb
 import numpy as np
 import pyarrow as pa
 import pytest
+import recipes
 from marbledb import _parallel_write, _pushdown, _reading
 from marbledb._parallel_read import ParallelRead
 from marbledb._parallel_write import ParallelWrite
@@ -168,27 +164,11 @@ def test_a_comparison_that_could_differ_is_not_pushed(column, value):
     assert _pushdown.is_in(pa.field("x", column), [value]) is None
 
 
-# Ray probes the metadata addresses of clouds when it starts. The process namespace ends whatever an engine leaves behind.
-ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-LOOPBACK = ["sh", "-c", 'export PATH=$PATH:/usr/sbin:/sbin; ip link set lo up && exec "$@"', "sh"]
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize(("engine", "package"), [("dask", "distributed"), ("ray", "ray"), ("spark", "pyspark")])
 def test_an_engine_reads_and_writes(tmp_path, engine, package):
-    if not shutil.which("unshare") or subprocess.run([*ISOLATED, *LOOPBACK, "true"], capture_output=True).returncode:
+    if not recipes.can_isolate():
         pytest.skip("the engines run in a network namespace, which requires user namespaces and iproute2")
     if importlib.util.find_spec(package) is None:
         pytest.skip(f"{package} isn't installed; `make test-all` installs it")
-    paths = os.pathsep.join(str(ROOT / each) for each in ("Scripts", "clients/python/src"))
-    # The engines leave files in both folders, and Ray's socket paths must be short.
-    with tempfile.TemporaryDirectory() as home:
-        done = subprocess.run(
-            [*ISOLATED, *LOOPBACK, sys.executable, Path(__file__).with_name("python_engines.py"), engine, tmp_path],
-            cwd=tmp_path,
-            env={**os.environ, "PYTHONPATH": paths, "HOME": home, "TMPDIR": home},
-            capture_output=True,
-            text=True,
-            timeout=900,
-        )
-    assert done.returncode == 0, done.stdout[-4000:] + done.stderr[-6000:]
+    recipes.run_isolated(sys.executable, "python_engines.py", engine, tmp_path, ROOT / "clients/python/src")

@@ -1,0 +1,28 @@
+"""dbt, dlt, Ibis and Superset, with the package marbledb installed from its wheel. python_tools.py has the scenarios."""
+
+import shutil
+
+import pytest
+import recipes
+from rig.processes import ROOT
+from test_python_package import SOURCE, pip
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("package")
+    shutil.copytree(SOURCE, folder / "source", ignore=shutil.ignore_patterns("build", "*.egg-info"))
+    pip("install", "--target", folder / "installed", folder / "source")
+    return folder / "installed"
+
+
+@pytest.mark.parametrize("tool", ["dbt", "dlt", "ibis", "superset"])
+def test_a_tool_runs_its_recipe_and_survives_a_node(tmp_path, installed, tool):
+    python = ROOT / ".build/python" / ("superset" if tool == "superset" else "tools") / "bin/python"
+    if not python.exists():
+        pytest.skip(f"{tool} isn't installed; `make test-all` installs it")
+    if not recipes.can_isolate():
+        pytest.skip("the tools run in a network namespace, which requires user namespaces and iproute2")
+    recipes.run_isolated(python, "python_tools.py", tool, tmp_path, installed)
