@@ -226,6 +226,13 @@ def test_a_change_feed_has_the_whole_deleted_row(node, table, options):
     assert copy_by_changes(node, table, where="b < 3") == [(2, 2)]
 
 
+def test_an_error_does_not_suggest_an_internal_column(node, table):
+    sql(node, f"create table {table} (a int)")
+    with pytest.raises(pa.ArrowInvalid, match="rowid") as refusal:
+        sql(node, f"delete from {table} where rowid = 1")
+    assert "marble" not in str(refusal.value)
+
+
 def test_streams_still_cannot_delete_without_a_key(node, table):
     write(node, table, pa.table({"a": [1]}))
     with pytest.raises(REFUSED, match="no primary key"):

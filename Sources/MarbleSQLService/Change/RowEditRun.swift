@@ -41,8 +41,7 @@ struct RowEditRun {
         let search = try await SQLEditSearch(edit, of: table, sourceColumns: sourceColumns())
         let rowCountMax: Int = min(sql.host.statementRowCountMax, byteCountMax / rowByteCountMin)
         let request: SQLRowSearch = search.search(rowCountMax: rowCountMax)
-        let found: ArrowRecordBatch = try await sql.findRows(
-            request.text, request.change, parameters, in: scope)
+        let found: ArrowRecordBatch = try await find(request, parameters)
         guard found.rowCount <= rowCountMax else {
             throw SQLService.statementTooLarge(limit: "\(rowCountMax) rows")
         }
@@ -52,6 +51,20 @@ struct RowEditRun {
             rows: edit.returning.map { _ in
                 found.select(Array(search.identityColumns.upperBound..<found.columns.count))
             })
+    }
+
+    private func find(_ search: SQLRowSearch, _ parameters: ArrowRecordBatch?) async throws
+        -> ArrowRecordBatch
+    {
+        do {
+            return try await sql.findRows(search.text, search.change, parameters, in: scope)
+        } catch var error as FlightError {
+            // DuckDB suggests the column with the rows' numbers for a name that it doesn't find.
+            error.message.replace(
+                #/"[^"\n]*marble:row", |(?:, |\nCandidate bindings: )"[^"\n]*marble:row"/#, with: ""
+            )
+            throw error
+        }
     }
 
     /// How many bytes of the commit a change takes at least.
@@ -73,8 +86,7 @@ struct RowEditRun {
             source.parameterCount == 0
             ? nil
             : parameters.map { $0.select(Array($0.columns.indices.prefix(source.parameterCount))) }
-        return try await sql.findRows(request.text, request.change, used, in: scope)
-            .schema.fields.map(\.name)
+        return try await find(request, used).schema.fields.map(\.name)
     }
 
     private func write(_ found: ArrowRecordBatch, of search: SQLEditSearch) async throws {
