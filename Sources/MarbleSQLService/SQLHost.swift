@@ -10,6 +10,8 @@ package protocol SQLHost: Sendable {
     var database: Database { get }
     /// What the caller that is being served may do.
     var access: TableAccess { get set }
+    /// Evaluates the checks and defaults of writes.
+    var expressions: any ExpressionEngine { get }
     /// The release, as drivers show it.
     var version: String { get }
     /// How many bytes of rows one statement may change.
@@ -59,11 +61,11 @@ package protocol SQLHost: Sendable {
     @discardableResult
     func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64
 
-    /// Upserts the batches of an Arrow stream one by one, creating the table if necessary, and returns how many rows they had.
+    /// Writes the batches of an Arrow stream one by one, creating the table if necessary, and returns how many rows they had.
     ///
     /// - Parameter produce: sends the stream's messages, beginning with its schema.
     func load(
-        into table: String,
+        into table: String, operation: RowOperation,
         _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
     ) async throws -> Int64
 }

@@ -19,6 +19,8 @@ package final class SQLTables: FlightService {
     private struct State {
         var states: [UInt64: Opened] = [:]
         var lastID: UInt64 = 0
+        /// The only tables of the statements that evaluate expressions, by their tokens.
+        var rows: [String: DatabaseState] = [:]
         /// The sources of the statements that are in the SQL process, by their tokens.
         var sources: [String: (source: StatementSource, host: any SQLHost)] = [:]
         /// The refusals of names that statements have asked for, by their tokens.
@@ -43,6 +45,16 @@ package final class SQLTables: FlightService {
         {
             throw state.withLockedValue { $0.denials[token] } ?? error
         }
+    }
+
+    /// Lets the SQL process read one state, and nothing of the database, while `body` runs.
+    func exposing<Result>(rows: DatabaseState, _ body: (_ token: String) async throws -> Result)
+        async rethrows -> Result
+    {
+        let token = "\(UInt64.random(in: .min ... .max))"
+        state.withLockedValue { $0.rows[token] = rows }
+        defer { state.withLockedValue { $0.rows[token] = nil } }
+        return try await body(token)
     }
 
     /// Lets go of all states: the process that asked for them has ended.
@@ -90,7 +102,19 @@ package final class SQLTables: FlightService {
         return names?.filter { !withheld.contains($0.exact) }
     }
 
+    private func open(_ rows: DatabaseState, for token: String) throws -> SQLState {
+        let tables: [SQLState.Table] = rows.outlines.map {
+            SQLState.Table(
+                name: $0.name, schema: Data(ArrowIPC.encodeEncapsulatedSchema($0.schema)),
+                rowCount: $0.rowCount, isCountedByScan: false, hasRemoteRows: false)
+        }
+        return SQLState(id: try add(.snapshot(rows, nil), for: token), index: 0, tables: tables)
+    }
+
     private func open(_ request: SQLStateRequest) async throws -> SQLState {
+        if let token = request.transaction, let rows = state.withLockedValue({ $0.rows[token] }) {
+            return try open(rows, for: token)
+        }
         guard let token = request.transaction,
             let (source, host) = state.withLockedValue({ $0.sources[token] })
         else { throw Self.ended }
@@ -145,7 +169,7 @@ package final class SQLTables: FlightService {
     /// Keeps tables open, unless the statement has ended while they were captured: nothing would close them then.
     private func add(_ opened: Opened, for token: String) throws -> UInt64 {
         try state.withLockedValue { state in
-            guard state.sources[token] != nil else { throw Self.ended }
+            guard state.sources[token] != nil || state.rows[token] != nil else { throw Self.ended }
             state.lastID += 1
             state.states[state.lastID] = opened
             return state.lastID

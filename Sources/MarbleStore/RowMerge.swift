@@ -7,6 +7,10 @@ package struct RowMerge: Sendable {
     /// The table's positions of the batch's columns, and of the others.
     private let given: [Int]
     private let omitted: [Int]
+    /// The table's positions of the batch's columns that only new rows take.
+    private let initial: [Int]
+    /// The columns that an existing row keeps.
+    private var kept: [Int] { omitted + initial }
     /// The batch's positions of the key's columns, in key order.
     package let keyColumns: [Int]
 
@@ -16,11 +20,14 @@ package struct RowMerge: Sendable {
     /// The result is divided into batches of about this size.
     private static let batchByteCountMax: Int = 64 << 20
 
-    /// - Parameter given: the positions of the batch's columns in `schema`, ascending. They include the key's.
-    package init(_ given: [Int], of schema: ArrowSchema, keyColumns: [Int]) {
+    /// - Parameters:
+    ///   - given: the positions of the batch's columns in `schema`, ascending. They include the key's.
+    ///   - initial: those among them that existing rows don't take.
+    package init(_ given: [Int], initial: [Int] = [], of schema: ArrowSchema, keyColumns: [Int]) {
         let isGiven = Set(given)
         self.schema = schema
         self.given = given
+        self.initial = initial
         omitted = schema.fields.indices.filter { !isGiven.contains($0) }
         self.keyColumns = keyColumns.compactMap { given.firstIndex(of: $0) }
     }
@@ -33,7 +40,7 @@ package struct RowMerge: Sendable {
 
     /// About how many bytes the omitted columns add to a row, judging by their types alone.
     package var estimatedByteCount: Int {
-        omitted.reduce(0) { $0 + (schema.fields[$1].type.fixedValueByteCount ?? 256) }
+        kept.reduce(0) { $0 + (schema.fields[$1].type.fixedValueByteCount ?? 256) }
     }
 
     /// The whole rows, in the order of the batch. For the store's writer.
@@ -81,7 +88,8 @@ package struct RowMerge: Sendable {
     ) throws(StoreError) -> [Merged] {
         guard batch.rowCount > 0 else { return [] }
         do {
-            guard !omitted.isEmpty else {
+            let kept: [Int] = kept
+            guard !kept.isEmpty else {
                 return [(try batch.with(schema: schema), batch.valueByteCount)]
             }
             let (places, capture) = try find(ChunkKeys(of: batch, columns: keyColumns))
@@ -92,20 +100,23 @@ package struct RowMerge: Sendable {
                 )
             }
             var gather = ArrowGather(
-                schema: schema.select(omitted), byteCountMax: Self.batchByteCountMax)
-            // A row of nulls is the first source if a key is new.
-            if places.contains(where: { $0 == nil }) { _ = try gather.addSource(nulls()) }
+                schema: schema.select(kept), byteCountMax: Self.batchByteCountMax)
+            // The values of new rows are the first source if a key is new.
+            if places.contains(where: { $0 == nil }) {
+                _ = try gather.addSource(newRows(of: batch))
+            }
             var found: ArraySlice<ScanStep> = places.compactMap { $0?.step }[...]
             var steps: ArraySlice<ScanStep> = []
             var result: [Merged] = []
             for (row, place) in places.enumerated() {
                 if place != nil, steps.isEmpty {
                     steps = try gather.addSources(
-                        for: &found, columns: omitted, byteCountMax: Self.batchByteCountMax,
+                        for: &found, columns: kept, byteCountMax: Self.batchByteCountMax,
                         noting: lookups, capture.rows(at:))
                 }
                 let step: ScanStep? = place == nil ? nil : steps.removeFirst()
-                gather.append(source: step?.chunk ?? 0, rows: step?.rows ?? 0..<1)
+                let newRow: Int = initial.isEmpty ? 0 : row
+                gather.append(source: step?.chunk ?? 0, rows: step?.rows ?? newRow..<newRow + 1)
                 guard gather.isFull || row + 1 == places.count else { continue }
                 let added: ArrowRecordBatch = try gather.finish()
 
@@ -127,23 +138,24 @@ package struct RowMerge: Sendable {
     private static let tooLarge = StoreError(
         .rowsTooLarge, "the rows that the batch merges into are too large for one write")
 
-    /// One row in which the omitted columns are null.
-    private func nulls() throws -> ArrowRecordBatch {
+    /// The kept columns for new keys: one row of nulls, or as many rows as the batch has if some columns are initial.
+    private func newRows(of batch: ArrowRecordBatch) throws -> ArrowRecordBatch {
         var byteCountMax: Int = .max
-        let columns: ArrowSchema = schema.select(omitted)
+        let nulls: [ArrowArray] = try schema.select(omitted).fields.map {
+            try ArrowConversion.nulls(
+                initial.isEmpty ? 1 : batch.rowCount, of: $0.type, name: $0.name,
+                byteCountMax: &byteCountMax)
+        }
         return try ArrowRecordBatch(
-            schema: columns,
-            columns: columns.fields.map {
-                try ArrowConversion.nulls(
-                    1, of: $0.type, name: $0.name, byteCountMax: &byteCountMax)
-            })
+            schema: schema.select(kept),
+            columns: nulls + batch.select(initial.compactMap { given.firstIndex(of: $0) }).columns)
     }
 
     private func whole(_ rows: ArrowRecordBatch, _ added: ArrowRecordBatch) throws(ArrowError)
         -> ArrowRecordBatch
     {
         var columns = [ArrowArray](repeating: rows.columns[0], count: schema.fields.count)
-        for (position, column) in zip(given + omitted, rows.columns + added.columns) {
+        for (position, column) in zip(given + kept, rows.columns + added.columns) {
             columns[position] = column
         }
         return try ArrowRecordBatch(schema: schema, columns: columns)

@@ -143,7 +143,7 @@ final class Table: Sendable {
         case .allColumns: schema
         case .keyColumns: keySchema
         case .sortedKeyColumns: sortedKeySchema
-        case .someColumns(let positions): schema.select(positions)
+        case .someColumns(let positions, _): schema.select(positions)
         }
     }
 
@@ -155,7 +155,8 @@ final class Table: Sendable {
         case .sortedKeyColumns:
             let sorted = keyPositions.sorted()
             return keyPositions.compactMap { sorted.firstIndex(of: $0) }
-        case .someColumns(let positions): return keyPositions.compactMap(positions.firstIndex(of:))
+        case .someColumns(let positions, _):
+            return keyPositions.compactMap(positions.firstIndex(of:))
         }
     }
 

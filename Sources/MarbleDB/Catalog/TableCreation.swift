@@ -1,9 +1,10 @@
-import MarbleArrow
+package import MarbleArrow
 package import NIOCore
 
 /// What a node has to know about a command that creates a table.
 package struct TableCreation: Sendable {
     package let name: String
+    package let schema: ArrowSchema
     package let isPartitioned: Bool
     /// The keys of the schema's metadata that look like table options, but aren't.
     package let unknownOptions: [String]
@@ -26,6 +27,7 @@ package struct TableCreation: Sendable {
             let (schema, _) = try? TableDefinition.decodeSchema(command.schemaMessage, subject: "")
         else { return nil }
         name = command.name
+        self.schema = schema
         isPartitioned = command.partitioning != nil
         unknownOptions = schema.metadata.entries.map(\.key).filter {
             $0.utf8.starts(with: "marble.".utf8) && !Self.options.contains($0)

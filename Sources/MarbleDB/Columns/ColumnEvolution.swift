@@ -38,14 +38,18 @@ extension Table {
     ///
     /// - Throws: `dataLoss` if the table never had such columns.
     func layout(_ layout: BatchLayout, writtenAs id: UInt64) throws(DatabaseError) -> BatchLayout {
-        guard case .someColumns(let positions) = layout else { return layout }
+        guard case .someColumns(let positions, let initial) = layout else { return layout }
         let version: ColumnVersion? = id == writeID ? nil : columns(writtenAs: id)
         let given = Set(positions)
         guard positions.allSatisfy((version?.schema ?? schema).fields.indices.contains),
-            (version?.keyColumns ?? keyPositions).allSatisfy(given.contains)
+            (version?.keyColumns ?? keyPositions).allSatisfy({
+                given.contains($0) && !initial.contains($0)
+            })
         else { throw DatabaseError(.dataLoss, "a command's columns don't match its table") }
         guard let sources = version?.sources else { return layout }
-        return .someColumns(sources.indices.filter { sources[$0].map(given.contains) ?? false })
+        return .someColumns(
+            sources.indices.filter { sources[$0].map(given.contains) ?? false },
+            initial: sources.indices.filter { sources[$0].map { initial.contains($0) } ?? false })
     }
 
     /// A batch with the columns of a former write ID as one with the current columns. It has the effect that it would have had

@@ -92,12 +92,14 @@ package final class CommandBuilder: Sendable {
     }
 
     /// A writer that continues a stream of another leader, with the columns that the table had when that stream began. Nil if the
-    /// table has been dropped, emptied or rewritten since.
+    /// table has been dropped, emptied or rewritten since, or if it has checks, which apply only to its current columns.
     package func resumedWriter(table name: String, schemaMessage: ByteBuffer, writeID: UInt64)
         throws(DatabaseError) -> TableWriter?
     {
         let catalog: Catalog = catalog.current
-        guard let table = try catalog.table(named: name), catalog.byID[writeID] === table else {
+        guard let table = try catalog.table(named: name), catalog.byID[writeID] === table,
+            table.writeID == writeID || table.options.checks.isEmpty
+        else {
             return nil
         }
         let (schema, _) = try TableDefinition.decodeSchema(
@@ -105,11 +107,12 @@ package final class CommandBuilder: Sendable {
         return try writer(to: table.outline(writtenAs: writeID), schema: schema)
     }
 
-    private func writer(to outline: Table, schema: ArrowSchema) throws(DatabaseError) -> TableWriter
+    private func writer(to outline: Table, schema: ArrowSchema, input: TableWriter.Input = .raw)
+        throws(DatabaseError) -> TableWriter
     {
         try TableWriter(
             table: outline, schema: schema, configuration: configuration, features: features,
-            isRefused: isRefused,
+            input: input, isRefused: isRefused, isApplied: sequencer.hasApplied,
             currentTable: { [catalog] in catalog.current.byID[$0] }, tableIDs: tableIDs)
     }
 
@@ -474,6 +477,12 @@ package final class CommandBuilder: Sendable {
         if let publication = commit.publication {
             return .one(try publishTableCommand(publication))
         }
+        // Its statements have tested its rows, and it is refused if their tables have changed since.
+        var commit: Commit = commit
+        for position in commit.writes.indices {
+            commit.writes[position].testedTableID =
+                commit.reads.tables[commit.writes[position].table]?.id
+        }
         if commit.emptiedTables.isEmpty, commit.writes.count == 1, let write = commit.writes.first,
             try !isRemoval(write)
         {
@@ -502,9 +511,13 @@ package final class CommandBuilder: Sendable {
     }
 
     private func writer(for write: TableWrite) throws(DatabaseError) -> TableWriter {
-        try writer(
-            table: write.table,
-            schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(write.rows.schema)))
+        let table: Table = try catalog.find(write.table)
+        let (schema, _) = try TableDefinition.decodeSchema(
+            ByteBuffer(bytes: ArrowIPC.encodeSchema(write.rows.schema)),
+            subject: "the stream to table \"\(table.name)\"")
+        return try writer(
+            to: table.outline(writtenAs: table.writeID), schema: schema,
+            input: write.input(for: table))
     }
 
     private func writeIDs(of tables: [String]) throws(DatabaseError) -> [UInt64] {

@@ -185,7 +185,9 @@ enum BatchLayout: Sendable, Equatable {
     /// The primary key's, in the order that they have in the table.
     case sortedKeyColumns
     /// Those at some positions of the table, ascending, which include the primary key's. Only for a merge.
-    case someColumns([Int])
+    ///
+    /// The `initial` ones among them hold defaults, which only new rows take. They require `RaftFeatures.sqlObjects`.
+    case someColumns([Int], initial: [Int] = [])
 
     /// - Parameter columns: the positions that a merge has; nil for another operation.
     init?(rawValue: UInt8, columns: [Int]? = nil) {
@@ -194,6 +196,11 @@ enum BatchLayout: Sendable, Equatable {
         case (1, nil): self = .keyColumns
         case (2, nil): self = .sortedKeyColumns
         case (3, let columns?): self = .someColumns(columns)
+        case (4, let bits?):
+            let given: [Int] = bits.filter { $0 % 2 == 0 }.map { $0 / 2 }
+            let initial: [Int] = bits.filter { $0 % 2 == 1 }.map { $0 / 2 }
+            guard !initial.isEmpty, Set(given).isSuperset(of: initial) else { return nil }
+            self = .someColumns(given, initial: initial)
         default: return nil
         }
     }
@@ -203,13 +210,20 @@ enum BatchLayout: Sendable, Equatable {
         case .allColumns: 0
         case .keyColumns: 1
         case .sortedKeyColumns: 2
-        case .someColumns: 3
+        case .someColumns: initialColumns.isEmpty ? 3 : 4
         }
     }
 
-    /// The positions of `someColumns` as they are encoded: a count of words, and one bit per column. Empty for other layouts.
+    var initialColumns: [Int] {
+        if case .someColumns(_, let initial) = self { initial } else { [] }
+    }
+
+    /// The positions of `someColumns` as they are encoded: a count of words, and one bit per column, or two if some are
+    /// initial. Empty for other layouts.
     var columnWords: [UInt64] {
-        guard case .someColumns(let positions) = self else { return [] }
+        guard case .someColumns(let given, let initial) = self else { return [] }
+        let positions: [Int] =
+            initial.isEmpty ? given : (given.map { 2 * $0 } + initial.map { 2 * $0 + 1 }).sorted()
         var words = [UInt64](repeating: 0, count: (positions.last ?? 0) / 64 + 1)
         for position in positions { words[position / 64] |= 1 << UInt64(position % 64) }
         return [UInt64(words.count)] + words

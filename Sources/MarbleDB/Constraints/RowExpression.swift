@@ -89,9 +89,9 @@ package struct RowExpression: Sendable {
         return String(decoding: text + bytes[start...], as: UTF8.self)
     }
 
-    /// A name in double quotes.
-    static func quoted(_ name: String) -> String {
-        let quote = UInt8(ascii: "\"")
+    /// A name in double quotes, or a string in single ones.
+    static func quoted(_ name: String, by mark: Unicode.Scalar = "\"") -> String {
+        let quote = UInt8(ascii: mark)
         let content: [UInt8] = name.utf8.flatMap { $0 == quote ? [$0, $0] : [$0] }
         return String(decoding: [quote] + content + [quote], as: UTF8.self)
     }

@@ -31,6 +31,13 @@ final class WriteSequencer: Sendable {
         sessions.withLock { $0.hasRefused(session: session, sequence: sequence) }
     }
 
+    func hasApplied(session: String, sequence: UInt64) -> Bool {
+        sessions.withLock { sessions in
+            (try? sessions.outcome(session: session, sequence: sequence)).map { $0.failure == nil }
+                ?? false
+        }
+    }
+
     /// What decides whether a write is carried out.
     struct Origin {
         var streamID: UInt64?

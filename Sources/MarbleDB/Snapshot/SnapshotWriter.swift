@@ -60,6 +60,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
             ? SnapshotFormat.streamIncrement : 0
         let objectsIncrement: UInt32 =
             !objects.isEmpty || tables.contains(where: \.table.usesSQLObjects)
+                || stagedBatch?.layout.initialColumns.isEmpty == false
             ? SnapshotFormat.objectsIncrement : 0
         var header = ByteBuffer()
         header.writeMultipleIntegers(

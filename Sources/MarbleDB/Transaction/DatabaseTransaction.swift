@@ -16,6 +16,8 @@ package struct TableWrite: Sendable {
     package var table: String
     package var operation: RowOperation
     package var rows: ArrowRecordBatch
+    /// The write ID of the table whose checks the rows have passed.
+    var testedTableID: UInt64?
 
     package init(table: String, operation: RowOperation, rows: ArrowRecordBatch) {
         self.table = table
@@ -248,7 +250,7 @@ package struct DatabaseTransaction: Sendable {
         }
         let writer = try TableWriter(
             table: table, schema: write.rows.schema, configuration: database.configuration,
-            tableIDs: { _ in [] })
+            input: write.input(for: table), tableIDs: { _ in [] })
         guard let payload = try writer.encode(write),
             case .write(let command) = try CommandDecoder.decode(payload)
         else { throw DatabaseError(.internalError, "a batch could not be encoded as a write") }
@@ -330,6 +332,10 @@ extension TableWriter {
 }
 
 extension TableWrite {
+    func input(for table: Table) -> TableWriter.Input {
+        testedTableID == table.writeID ? .tested : .raw
+    }
+
     fileprivate var options: ByteBuffer {
         JSONWriter.object { $0.member("operation", operation.rawValue) }
     }

@@ -21,7 +21,16 @@ struct WriteFootprint: Sendable {
         /// Nil if the rows can't be decoded.
         var batch: ArrowRecordBatch? {
             decoded.withLock { decoded in
-                if decoded == nil { decoded = try? table.batch(command) }
+                if decoded == nil {
+                    decoded = try? table.batch(command)
+                    // With its defaults, a merge can have all columns, and must not pass for whole rows.
+                    if let rows = decoded, !command.layout.initialColumns.isEmpty {
+                        decoded = rows.select(
+                            table.sortedKeySchema.fields.compactMap {
+                                rows.schema.index(of: $0.name)
+                            })
+                    }
+                }
                 return decoded
             }
         }

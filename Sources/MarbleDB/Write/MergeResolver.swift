@@ -11,11 +11,11 @@ struct MergeResolver {
 
     init(_ command: WriteCommand, to table: Table) throws(DatabaseError) {
         guard
-            case .someColumns(let given) = try table.layout(
+            case .someColumns(let given, let initial) = try table.layout(
                 command.layout, writtenAs: command.tableID)
         else { throw DatabaseError(.dataLoss, "a command's columns don't match its table") }
         self.table = table
-        merge = RowMerge(given, of: table.schema, keyColumns: table.keyPositions)
+        merge = RowMerge(given, initial: initial, of: table.schema, keyColumns: table.keyPositions)
     }
 
     /// Whether the rows of a distributed table can refuse a merge.

@@ -8,6 +8,8 @@ struct StreamColumns {
         var layout: BatchLayout
         /// Nil if the batch's bytes are kept as they are.
         var conversion: ArrowBatchConversion?
+        /// The columns that are appended to the batch before its conversion.
+        var defaults: [ColumnDefault] = []
     }
 
     /// For upserts and inserts.
@@ -16,6 +18,8 @@ struct StreamColumns {
     let keys: Result<Way, DatabaseError>
     /// Whether the stream has nothing to merge into, because it would create a table that has no key or only a key.
     private var lacksTable: Bool = false
+    /// Of the columns that the stream omits.
+    private(set) var defaults: [ColumnDefault] = []
 
     /// Throws `failedPrecondition`, naming the column, if the table can't take the stream's columns.
     ///
@@ -34,11 +38,18 @@ struct StreamColumns {
             return
         }
         try Self.check(schema, of: table)
-        let isMissing = { (field: ArrowField) in schema.index(of: field.name) == nil }
-        let hasKeyOnly = table.isKeyed && schema.fields.count == table.primaryKey.count
+        let defaults: [ColumnDefault] = ColumnDefault.omitted(by: schema, in: table.typedSchema)
+        self.defaults = defaults
+        let defaulted = Set(defaults.map(\.field.name))
+        let isMissing = { (field: ArrowField) in
+            schema.index(of: field.name) == nil && !defaulted.contains(field.name)
+        }
+        let omittedKey: DatabaseError? = Self.omittedKey(in: schema, of: table)
+        let hasKeyOnly =
+            table.isKeyed && omittedKey == nil && schema.fields.count == table.primaryKey.count
         if let missing = table.keySchema.fields.first(where: isMissing) {
             throw Self.misfit(table, "column \"\(missing.name)\" of the primary key is missing")
-        } else if hasKeyOnly, table.schema.fields.count > table.primaryKey.count {
+        } else if hasKeyOnly, table.schema.fields.contains(where: isMissing) {
             // All other columns would become null, where perhaps only the operation was forgotten.
             rows = .failure(Self.keyOnly(table))
         } else if let missing = table.schema.fields.first(where: { !$0.nullable && isMissing($0) })
@@ -48,10 +59,12 @@ struct StreamColumns {
             guard table.isKeyed else { throw error }
             rows = .failure(error)
         } else {
-            rows = .success(try Self.way(schema, to: table, .allColumns))
+            rows = .success(try Self.way(schema, to: table, .allColumns, adding: defaults))
         }
         if !table.isKeyed {
             keys = .failure(Self.noKey(table))
+        } else if let omittedKey {
+            keys = .failure(omittedKey)
         } else if Self.hasSameBytes(schema, as: table.sortedKeySchema) {
             keys = .success(Way(layout: .sortedKeyColumns))
         } else {
@@ -60,7 +73,11 @@ struct StreamColumns {
     }
 
     /// For merges, which write only the stream's columns. Most streams never need it.
-    func mergeWay(_ schema: ArrowSchema, of table: Table) throws(DatabaseError) -> Way {
+    ///
+    /// - Parameter addsDefaults: whether all members can give new rows the defaults of omitted columns.
+    func mergeWay(_ schema: ArrowSchema, of table: Table, addsDefaults: Bool) throws(DatabaseError)
+        -> Way
+    {
         guard !lacksTable else { throw Catalog.noTable(JSONValue.quoted(table.name)) }
         guard table.isKeyed else {
             throw DatabaseError(
@@ -69,7 +86,19 @@ struct StreamColumns {
                 reason: .noPrimaryKey)
         }
         let positions: [Int] = schema.fields.compactMap { table.schema.index(of: $0.name) }
-        return try Self.way(schema, to: table, .someColumns(positions.sorted()))
+        if let omittedKey = Self.omittedKey(in: schema, of: table) { throw omittedKey }
+        let defaults: [ColumnDefault] = addsDefaults ? defaults : []
+        let initial: [Int] = defaults.compactMap { table.schema.index(of: $0.field.name) }
+        return try Self.way(
+            schema, to: table, .someColumns((positions + initial).sorted(), initial: initial),
+            adding: defaults)
+    }
+
+    /// The refusal of an operation that finds rows by their keys, for which a default is no substitute.
+    private static func omittedKey(in schema: ArrowSchema, of table: Table) -> DatabaseError? {
+        table.primaryKey.first { schema.index(of: $0) == nil }.map {
+            misfit(table, "column \"\($0)\" of the primary key is missing")
+        }
     }
 
     /// Names and bytes agree, in order. Whether nulls are allowed is not compared: each batch's nulls
@@ -124,13 +153,15 @@ struct StreamColumns {
     }
 
     private static func way(
-        _ schema: ArrowSchema, to table: Table, _ layout: BatchLayout
+        _ schema: ArrowSchema, to table: Table, _ layout: BatchLayout,
+        adding defaults: [ColumnDefault] = []
     ) throws(DatabaseError) -> Way {
         let target = table.schema(of: layout)
         if hasSameBytes(schema, as: target) { return Way(layout: layout) }
         do throws(ArrowError) {
-            let conversion = try ArrowBatchConversion(from: schema, to: target)
-            return Way(layout: layout, conversion: conversion)
+            let conversion = try ArrowBatchConversion(
+                from: ArrowSchema(schema.fields + defaults.map(\.field)), to: target)
+            return Way(layout: layout, conversion: conversion, defaults: defaults)
         } catch {
             throw misfit(table, error.message)
         }

@@ -10,13 +10,30 @@ import Synchronization
 /// Create one writer per stream, from the stream's schema; it may be used from any thread. If the
 /// stream's column types differ from the table's, as is common with data from other tools, the
 /// values are converted.
+///
+/// Omitted columns get their defaults, and rows are tested against the table's `CHECK` constraints.
+/// If one of these expressions needs DuckDB, the writer refuses the batch.
 public final class TableWriter: Sendable {
+    /// How far the batches are when the writer gets them.
+    enum Input {
+        /// As a client sends them.
+        case raw
+        /// They satisfy the table's checks.
+        case tested
+        /// They are results of a `StreamEvaluator`, and have the table's columns.
+        case evaluated
+    }
+
     /// What makes the table as the stream needs it; nil if it is. Until that has been applied, and another
     /// writer made, `encode` only checks batches: what it returns is not to be proposed.
     package let preparation: TablePreparation?
 
     /// `StreamDivider.optionKey`.
     let groupsBatches: Bool
+    /// Nil if the table has no checks, or the batches have been tested.
+    let enforcer: CheckEnforcer?
+    private let input: Input
+    private let configuration: DatabaseConfiguration
     private let target: Table
     private let columns: StreamColumns
     private let binaryUUIDs: BinaryUUIDs?
@@ -35,18 +52,28 @@ public final class TableWriter: Sendable {
     private let tableIDs: @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     /// Whether a session's sequence was refused and may be tried again.
     private let isRefused: @Sendable (String, UInt64) -> Bool
+    /// Whether a session's sequence has taken effect.
+    private let isApplied: @Sendable (String, UInt64) -> Bool
     /// The table that has a write ID now. `target` is only its outline, which has no rows and misses later splits.
     private let currentTable: @Sendable (UInt64) -> Table?
 
     init(
         table: Table, schema: ArrowSchema, configuration: DatabaseConfiguration,
-        preparation: TablePreparation? = nil, features: MemberFeatures? = nil,
+        preparation: TablePreparation? = nil, features: MemberFeatures? = nil, input: Input = .raw,
         isRefused: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
+        isApplied: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
         currentTable: @escaping @Sendable (UInt64) -> Table? = { _ in nil },
         tableIDs: @escaping @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     ) throws(DatabaseError) {
         self.tableIDs = tableIDs
         self.isRefused = isRefused
+        self.isApplied = isApplied
+        self.input = input
+        self.configuration = configuration
+        enforcer =
+            input == .raw
+            ? CheckEnforcer(table.options.checks, schema: table.typedSchema, table: table.name)
+            : nil
         self.currentTable = currentTable
         self.preparation = preparation
         self.features = features
@@ -208,6 +235,8 @@ public final class TableWriter: Sendable {
         var message: Message
         var layout: BatchLayout
         var options: WriteOptions
+        /// The checks that DuckDB has yet to evaluate.
+        var untested: [TableCheck] = []
     }
 
     /// False for an empty message. One that says something, but not about a batch, is refused.
@@ -227,8 +256,13 @@ public final class TableWriter: Sendable {
     /// for the batches to come.
     ///
     /// What a table keeps is not compressed: it is read far more often than it is written.
+    ///
+    /// - Parameters:
+    ///   - hasEngine: whether the caller has DuckDB evaluate what needs it.
+    ///   - evaluatedDefaults: the batch's values of `evaluatedColumns`.
     private func check(
-        _ message: Message, _ appMetadata: ByteBuffer, byteCountMax: Int
+        _ message: Message, _ appMetadata: ByteBuffer, byteCountMax: Int, hasEngine: Bool = false,
+        evaluatedDefaults: ArrowRecordBatch? = nil
     ) throws(DatabaseError) -> Checked? {
         guard try hasBatch(message, appMetadata) else { return nil }
         if streamSchema.hasDictionaries, try readDictionary(message) { return nil }
@@ -244,8 +278,12 @@ public final class TableWriter: Sendable {
         }
         let way: StreamColumns.Way = try way(for: options.operation)
         var message = message
-        if way.conversion != nil || binaryUUIDs != nil {
-            message = try convert(message, by: way.conversion, byteCountMax: byteCountMax)
+        if way.conversion != nil || binaryUUIDs != nil, input != .evaluated {
+            if evaluatedDefaults == nil, let omitted = way.defaults.first(where: \.needsEngine) {
+                throw lacksEngine(for: "the DEFAULT of column \"\(omitted.field.name)\"")
+            }
+            message = try convert(
+                message, by: way, evaluatedDefaults: evaluatedDefaults, byteCountMax: byteCountMax)
         }
         var header = try target.decode(header: ArrowBuffer(message.header))
         try checkByteCount(message, rowCount: header.rowCount, byteCountMax)
@@ -259,11 +297,27 @@ public final class TableWriter: Sendable {
         }
         var batch = try target.decode(
             header: header, body: ArrowBuffer(message.body), layout: way.layout)
-        if !declaredValues.isEmpty, let normal = try normalized(batch, for: options.operation) {
+        if !declaredValues.isEmpty, input != .evaluated,
+            let normal = try normalized(batch, for: options.operation)
+        {
             (batch, message) = (normal, ArrowIPC.encodeRecordBatch(normal).buffers)
             try checkByteCount(message, rowCount: batch.rowCount, byteCountMax)
         }
-        return Checked(batch: batch, message: message, layout: way.layout, options: options)
+        var checked = Checked(batch: batch, message: message, layout: way.layout, options: options)
+        if let enforcer, options.operation != .delete {
+            checked.untested = try enforcer.test(batch, layout: way.layout)
+            if !hasEngine, let check = checked.untested.first {
+                throw lacksEngine(for: "the CHECK constraint \"\(check.name)\"")
+            }
+        }
+        return checked
+    }
+
+    private func lacksEngine(for subject: String) -> DatabaseError {
+        DatabaseError(
+            .failedPrecondition,
+            "table \"\(target.name)\": \(subject) requires DuckDB, which this write doesn't use; write the rows with do_put or SQL"
+        )
     }
 
     /// The batch with the stored spellings of declared types; nil if it has them. Of a delete, only the key counts.
@@ -293,7 +347,8 @@ public final class TableWriter: Sendable {
         if let known = mergeWay.withLock({ $0 }) { return known }
         try features?.require(.streamTables, for: "the operation merge")
         let way: StreamColumns.Way = try columns.mergeWay(
-            binaryUUIDs?.schema ?? streamSchema, of: target)
+            binaryUUIDs?.schema ?? streamSchema, of: target,
+            addsDefaults: features?.contains(.sqlObjects) ?? true)
         mergeWay.withLock { $0 = way }
         return way
     }
@@ -314,7 +369,8 @@ public final class TableWriter: Sendable {
 
     /// A batch with the table's columns and types.
     private func convert(
-        _ message: Message, by conversion: ArrowBatchConversion?, byteCountMax: Int
+        _ message: Message, by way: StreamColumns.Way, evaluatedDefaults: ArrowRecordBatch?,
+        byteCountMax: Int
     ) throws(DatabaseError) -> Message {
         let header = try target.decode(header: ArrowBuffer(message.header))
         return try reading { (dictionaries) throws(ArrowError) in
@@ -322,9 +378,11 @@ public final class TableWriter: Sendable {
                 header: header, body: ArrowBuffer(message.body), schema: streamSchema,
                 dictionaries: &dictionaries, uncompressedByteCountMax: byteCountMax)
             var byteCountMax = byteCountMax
-            let rows: ArrowRecordBatch = try binaryUUIDs?.convert(batch) ?? batch
+            let rows: ArrowRecordBatch = try ColumnDefault.adding(
+                way.defaults, to: binaryUUIDs?.convert(batch) ?? batch,
+                evaluated: evaluatedDefaults, byteCountMax: byteCountMax)
             return ArrowIPC.encodeRecordBatch(
-                try conversion?.convert(rows, byteCountMax: &byteCountMax) ?? rows)
+                try way.conversion?.convert(rows, byteCountMax: &byteCountMax) ?? rows)
         }.buffers
     }
 
@@ -371,5 +429,74 @@ public final class TableWriter: Sendable {
             "table \"\(target.name)\": the batch has \(byteCount) bytes, the limit is "
                 + "\(byteCountMax); send smaller batches, with pyarrow "
                 + "write_table(table, max_chunksize=\(max(Int(fitting), 1)))")
+    }
+}
+
+// MARK: For a StreamEvaluator
+
+extension TableWriter {
+    /// Whether a `StreamEvaluator` has to see the batches first.
+    package var needsEngine: Bool {
+        columns.defaults.contains(where: \.needsEngine) || enforcer?.evaluated.isEmpty == false
+    }
+
+    /// The writer for the results of this writer's `StreamEvaluator`.
+    package func afterEvaluation() throws(DatabaseError) -> TableWriter {
+        try TableWriter(
+            table: target, schema: streamSchema, configuration: configuration,
+            preparation: preparation, features: features, input: .evaluated, isRefused: isRefused,
+            currentTable: currentTable, tableIDs: tableIDs)
+    }
+
+    var hasDictionaries: Bool { streamSchema.hasDictionaries }
+
+    /// The omitted columns whose defaults need DuckDB.
+    var evaluatedColumns: ArrowSchema {
+        ArrowSchema(columns.defaults.filter(\.needsEngine).map(\.field)).allowingNulls
+    }
+
+    /// For how many rows a message needs `evaluatedColumns`; nil if it doesn't need them. The batch is validated first, so that
+    /// a count that it merely declares costs nothing.
+    func rowCountForDefaults(in message: StreamEvaluator.Message) throws(DatabaseError) -> Int? {
+        guard columns.defaults.contains(where: \.needsEngine),
+            case .recordBatch(let header)? = try? ArrowIPC.decodeMessage(
+                header: ArrowBuffer(message.header))
+        else { return nil }
+        let defaults: [ColumnDefault] = try way(for: options(of: message).operation).defaults
+        guard !defaults.isEmpty else { return nil }
+        return try reading { (dictionaries) throws(ArrowError) in
+            let rowCount: Int = try ArrowIPC.decodeRecordBatch(
+                header: header, body: ArrowBuffer(message.body), schema: streamSchema,
+                dictionaries: &dictionaries, uncompressedByteCountMax: batchByteCountMax
+            ).rowCount
+            try ColumnDefault.checkSize(
+                of: defaults, rowCount: rowCount, byteCountMax: batchByteCountMax)
+            return rowCount
+        }
+    }
+
+    func checked(_ message: StreamEvaluator.Message, evaluatedDefaults: ArrowRecordBatch?)
+        throws(DatabaseError) -> Checked?
+    {
+        try check(
+            (message.header, message.body), message.appMetadata, byteCountMax: batchByteCountMax,
+            hasEngine: true, evaluatedDefaults: evaluatedDefaults)
+    }
+
+    /// A batch without rows that gets the first outcome of a session's write; nil unless that write has taken effect.
+    func emptyRetry(of message: StreamEvaluator.Message) -> StreamEvaluator.Message? {
+        guard let options = try? options(of: message), let session = options.session,
+            isApplied(session, options.sequence), let way = try? way(for: options.operation)
+        else { return nil }
+        var empty: StreamEvaluator.Message = message
+        (empty.header, empty.body) =
+            ArrowIPC.encodeRecordBatch(.empty(target.schema(of: way.layout))).buffers
+        return empty
+    }
+
+    private func options(of message: StreamEvaluator.Message) throws(DatabaseError) -> WriteOptions
+    {
+        message.appMetadata.readableBytes == 0
+            ? WriteOptions() : try WriteOptions(appMetadata: message.appMetadata)
     }
 }

@@ -8,12 +8,12 @@ struct ColumnClauses {
     private static let refusals: [String: (name: String, remedy: String)] = [
         "COLLATE": ("COLLATE for a column", "specify the collation where values are compared"),
 
-        "FOREIGN": ("FOREIGN KEY", constraints),
-        "REFERENCES": ("FOREIGN KEY (REFERENCES)", constraints),
+        "FOREIGN": ("FOREIGN KEY", supportedConstraints),
+        "REFERENCES": ("FOREIGN KEY (REFERENCES)", supportedConstraints),
         "USING": ("USING for a column", "omit the clause"),
         "AS": ("a GENERATED column", "compute the value in queries"),
     ]
-    private static let constraints =
+    static let supportedConstraints =
         "the supported constraints are NOT NULL, PRIMARY KEY, UNIQUE and CHECK"
 
     /// DuckDB's functions that return another value for each row.
@@ -74,14 +74,8 @@ struct ColumnClauses {
             .first { functions.contains($0.sqlKey) }
     }
 
-    /// The default of an added column is evaluated once for all existing rows.
-    func checkDefault(_ range: Range<Int>) throws(FlightError) {
-        for position in range where tokens.isSymbol(position + 1, "(") {
-            guard let name = tokens.name(position), Self.volatileFunctions.contains(name.sqlKey)
-            else { continue }
-            throw .unsupported(
-                "ADD COLUMN with the volatile DEFAULT \(name)()",
-                "add the column without a default, then fill it with UPDATE")
-        }
+    /// Whether an expression has another value for each row.
+    func isVolatile(_ range: Range<Int>) -> Bool {
+        call(of: Self.volatileFunctions, in: range) != nil
     }
 }

@@ -188,6 +188,17 @@ package struct SQLAlteration: Sendable, Equatable {
     package var defaultValue: String?
     /// The column that has this default.
     var defaultColumn: String?
+    /// Whether that default has another value for each row.
+    var hasVolatileDefault = false
+    /// Whether an added column is `NOT NULL`. That isn't part of `text` either.
+    package var isRequired = false
+    /// Set instead of `text` for a change of a default or a constraint.
+    package var constraint: SQLConstraintChange?
+
+    /// Whether the table's rows have to be copied.
+    package var rebuildsTable: Bool {
+        if case .addPrimaryKey? = constraint { true } else { hasVolatileDefault }
+    }
 
     /// The statements that alter the temporary table. A default is set separately, because DuckDB 1.5 expands `ADD COLUMN`
     /// with any default but a plain literal to several statements.

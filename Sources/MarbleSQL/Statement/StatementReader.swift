@@ -395,6 +395,12 @@ struct StatementReader {
         if let options = try TableClauses(tokens: tokens).options(changedAt: action) {
             return .options(table: table, options, ifExists: ifExists)
         }
+        let constraints = ConstraintClauses(tokens: tokens)
+        if let change = try constraints.change(at: action) {
+            return .alter(
+                SQLAlteration(table: table, ifExists: ifExists, text: "", constraint: change))
+        }
+        let notNull: Int? = tokens.isWord(action, "ADD") ? constraints.notNull(from: action) : nil
         let word = tokens.tokens[action].kind
         position += 1
         _ = skip("COLUMN")
@@ -405,7 +411,8 @@ struct StatementReader {
             isField
             || (position..<end).contains {
                 tokens.tokens[$0].depth == 0
-                    && (tokens.areWords($0, ["NOT", "NULL"]) || tokens.isSymbol($0, ",")
+                    && (tokens.areWords($0, ["NOT", "NULL"]) && $0 != notNull
+                        || tokens.isSymbol($0, ",")
                         || tokens.isWord($0, "PRIMARY", "UNIQUE", "CHECK", "REFERENCES", "USING"))
             }
         let isType = tokens.isWord(position + 1, "TYPE") || tokens.isWord(position + 2, "DATA")
@@ -415,7 +422,7 @@ struct StatementReader {
         else {
             throw .unsupported(
                 "ALTER TABLE … \(tokens.text(action..<end))",
-                "ALTER TABLE can add, drop and rename columns, change their types, and rename the table or partition it, or set and reset its options"
+                "ALTER TABLE can add, drop and rename columns, change their types, defaults and NOT NULL, add a primary key, and rename the table or partition it, or set and reset its options"
             )
         }
         let clauses = ColumnClauses(tokens: tokens)
@@ -423,12 +430,17 @@ struct StatementReader {
         let clause = word == .word("ADD") ? tokens.first(["DEFAULT"], from: position) : nil
         var alteration = SQLAlteration(
             table: table, ifExists: ifExists,
-            text: "ALTER TABLE \(SQLChange.target) \(tokens.text(action..<(clause ?? end)))")
+            text:
+                "ALTER TABLE \(SQLChange.target) \(tokens.text(action..<min(clause ?? end, notNull ?? end)))"
+        )
+        alteration.isRequired = notNull != nil
         if let clause {
-            try clauses.checkDefault(clause + 1..<end)
+            let expression: Range<Int> =
+                clause + 1..<(notNull.flatMap { $0 > clause ? $0 : nil } ?? end)
+            alteration.hasVolatileDefault = clauses.isVolatile(expression)
             _ = skip("IF", "NOT", "EXISTS")
             alteration.defaultColumn = tokens.name(position)
-            alteration.defaultValue = tokens.text(clause + 1..<end)
+            alteration.defaultValue = tokens.text(expression)
         }
         return .alter(alteration)
     }

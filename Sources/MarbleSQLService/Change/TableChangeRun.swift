@@ -174,7 +174,7 @@ struct TableChangeRun: Sendable {
         try await sql.commitImplicitly(transaction, context)
         let search = search(creation, result: "SELECT * FROM \(SQLChange.target)")
         return try await publication.run { stagingTable, scope in
-            try await host.load(into: stagingTable) { send in
+            try await host.load(into: stagingTable, operation: .upsert) { send in
                 var decoder = FlightBatchDecoder(validation: .structure)
                 let request = try SQLRequest(
                     sql: creation.text, change: search, parameters: parameters)
@@ -212,6 +212,7 @@ struct TableChangeRun: Sendable {
 
     /// DuckDB alters a table with the same columns and one row of nulls: what has changed, the table's columns follow.
     private func perform(_ alteration: SQLAlteration) async throws {
+        guard !alteration.rebuildsTable else { return try await rebuild(by: alteration) }
         // The commit stays outside of the retries: a conflict there is the transaction's, and ends it.
         if transaction != nil {
             guard let change = try await change(of: sql.table(alteration.table), by: alteration)
@@ -226,10 +227,45 @@ struct TableChangeRun: Sendable {
         }
     }
 
+    /// Adds a primary key, or a column whose default differs from row to row.
+    private func rebuild(by alteration: SQLAlteration) async throws {
+        func definition(of table: DatabaseState.TableOutline) async throws -> TableRebuild
+            .Definition?
+        {
+            let altered = ConstraintAlteration(sql: sql, table: table)
+            if case .addPrimaryKey(let columns)? = alteration.constraint {
+                return try altered.addingPrimaryKey(columns)
+            }
+            guard case .alter(_, let schema, _, _, _)? = try await change(of: table, by: alteration)
+            else { return nil }
+            return try altered.rebuilt(schema.fields, primaryKey: table.primaryKey)
+        }
+        let table: DatabaseState.TableOutline = try sql.table(alteration.table)
+        guard let expected = try await definition(of: table) else { return }
+        try await commitTransaction(before: expected.creation(of: table.name))
+        try await TableRebuild(host: host, context: context).run(table.name) { table in
+            try await definition(of: table)
+                ?? ConstraintAlteration(sql: sql, table: table).rebuilt(
+                    table.schema.fields, primaryKey: table.primaryKey)
+        }
+    }
+
     /// Nil if the columns stay as they are.
     private func change(
         of table: DatabaseState.TableOutline, by alteration: SQLAlteration
     ) async throws -> CatalogChange? {
+        let altered = ConstraintAlteration(sql: sql, table: table)
+        switch alteration.constraint {
+        case .setDefault(let column, let expression)?:
+            return try await altered.settingDefault(of: column, to: expression)
+        case .setNullable(let column, let isNullable)?:
+            return try altered.settingNullable(column, to: isNullable)
+        case .addPrimaryKey?, nil: break
+        }
+        var defaultValue: String? = alteration.defaultValue
+        if let text = defaultValue, (try? RowExpression(text)) == nil {
+            defaultValue = try await altered.storedDefault(after: alteration.steps)
+        }
         let target = SQLChange.target
         func rows(_ steps: [String]) async throws -> ArrowRecordBatch {
             try await sql.findRows(
@@ -246,7 +282,7 @@ struct TableChangeRun: Sendable {
         }
         let columns = SQLColumnChanges(
             table.schema, from: before.schema, to: after.schema,
-            defaultValue: alteration.defaultValue)
+            defaultValue: defaultValue, isRequired: alteration.isRequired)
         guard columns.schema != table.schema else { return nil }
         let schema = ArrowSchema(
             sql.namedTypes.noted(in: columns.schema.fields, definedBy: alteration.text),
@@ -273,8 +309,10 @@ struct SQLColumnChanges {
     /// - Parameters:
     ///   - table: what the table has, whose types may be others than DuckDB's.
     ///   - defaultValue: the `DEFAULT` of an added column.
+    ///   - isRequired: whether an added column is `NOT NULL`.
     init(
-        _ table: ArrowSchema, from before: ArrowSchema, to after: ArrowSchema, defaultValue: String?
+        _ table: ArrowSchema, from before: ArrowSchema, to after: ArrowSchema,
+        defaultValue: String?, isRequired: Bool = false
     ) {
         var fields: [ArrowField] = []
         let keepsCount = before.fields.count == after.fields.count
@@ -284,6 +322,7 @@ struct SQLColumnChanges {
             guard let old else {
                 var added = field
                 added.sqlDefault = defaultValue
+                added.nullable = !isRequired
                 fields += FlightSQLColumn.removed(from: ArrowSchema([added])).fields
                 continue
             }

@@ -102,7 +102,7 @@ struct IngestRun: Sendable {
     private func load(
         _ messages: some AsyncSequence<FlightData, any Error>, into table: String
     ) async throws -> Int64 {
-        try await sql.host.load(into: table) { send in
+        try await sql.host.load(into: table, operation: .upsert) { send in
             for try await data in messages { try await send(data) }
         }
     }
@@ -125,7 +125,7 @@ struct IngestRun: Sendable {
                     "the transaction would change more than \(DatabaseTransaction.byteCountMax) bytes of rows, which is the limit; ingest the rows outside a transaction, or use the mode replace"
                 )
             }
-            return try await sql.host.load(into: ingest.table) { send in
+            return try await sql.host.load(into: ingest.table, operation: .upsert) { send in
                 for data in stream.messages { try await send(data) }
                 while let data = try await iterator.next(isolation: #isolation) {
                     try await send(data)

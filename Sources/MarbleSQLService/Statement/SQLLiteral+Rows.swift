@@ -129,12 +129,17 @@ extension SQLInsert {
         let types: [LiteralColumn] = fields.map(LiteralColumn.init)
         var sources = [Int?](repeating: nil, count: fields.count)
         for (source, position) in positions.enumerated() { sources[position ?? 0] = source }
+        // Nil for a default that DuckDB has to evaluate.
+        let defaults: [ArrowValue?] = zip(fields, sources).map { field, source in
+            guard source == nil, let omitted = ColumnDefault(field) else { return ArrowValue.null }
+            return omitted.value
+        }
         for row in 0..<(parameters?.rowCount ?? 1) {
             for literals in values {
                 for (column, source) in sources.enumerated() {
                     guard let source else {
-                        guard fields[column].sqlDefault == nil else { return nil }
-                        rows.columns[column].appendNull()
+                        guard let value = defaults[column] else { return nil }
+                        rows.columns[column].append(value)
                         continue
                     }
                     let type: LiteralColumn = types[column]

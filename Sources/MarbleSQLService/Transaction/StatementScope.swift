@@ -173,7 +173,9 @@ final class StatementScope: Sendable {
         _ rows: ArrowRecordBatch, _ operation: RowOperation, to table: DatabaseState.TableOutline
     ) async throws -> Int? {
         guard rows.rowCount > 0 else { return 0 }
-        let write = TableWrite(table: table.name, operation: operation, rows: rows)
+        let write: TableWrite = try await database.enforcingConstraints(
+            on: TableWrite(table: table.name, operation: operation, rows: rows), to: table,
+            engine: host.expressions)
         guard state.withLockedValue({ $0.buffersWrites }) else {
             state.withLockedValue { $0.write = (write, table) }
             return nil

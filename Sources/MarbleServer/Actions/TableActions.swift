@@ -174,6 +174,9 @@ struct TableActions: Sendable {
         let command = try database.commands.redefineTableCommand(
             name: name, schemaMessage: message, renamed: formerNames, defaults: defaults,
             columnsUnchangedSince: unchangedSince.map { UInt64($0) })
+        try await writes.expressions.validateExpressions(
+            in: database.columns(withNewDefaultsIn: message, of: name, renamed: formerNames),
+            table: name)
         return Self.answer(table: name, index: try await writes.commit(command).index)
     }
 
@@ -208,7 +211,12 @@ struct TableActions: Sendable {
                     .invalidArgument,
                     "\"operation\" must be upsert, insert or delete, not \"\(name)\"")
             }
-            parts.append(TableWrite(table: table, operation: operation, rows: rows))
+            var write = TableWrite(table: table, operation: operation, rows: rows)
+            if database.hasTable(named: table) {
+                write = try await database.enforcingConstraints(
+                    on: write, to: database.outline(of: table), engine: writes.expressions)
+            }
+            parts.append(write)
         }
         guard tables == nil || index != nil else {
             throw FlightError(.invalidArgument, "\"unchanged_tables\" needs \"unchanged_since\"")

@@ -39,11 +39,6 @@ final class NodeServices: Sendable {
             logger: logging.logger(.flightClient))
         router = LeaderRouter(configuration: configuration, clients: clients)
         let barrier = ReadBarrier(router)
-        writes = WriteService(database, router: router, barrier: barrier, logger: logger)
-        let clusterReads = ClusterReads(database: database, router: router, barrier: barrier)
-        let tableReads = TableReads(clusterReads)
-        shardReads = ShardReadService(clusterReads, tables: tableReads)
-
         let sqlMetrics = SQLMetrics(factory: metrics)
         let statements = RunningStatements(timeout: configuration.sql.timeout) {
             sqlMetrics.record($0, $1)
@@ -53,6 +48,14 @@ final class NodeServices: Sendable {
         sqlProcess = SQLProcess(
             configuration.sql, dataDirectory: configuration.dataDirectory, tables: sql.tables,
             logger: logger)
+
+        writes = WriteService(
+            database, router: router, barrier: barrier,
+            expressions: SQLExpressionEngine(tables: sql.tables, process: sqlProcess),
+            logger: logger)
+        let clusterReads = ClusterReads(database: database, router: router, barrier: barrier)
+        let tableReads = TableReads(clusterReads)
+        shardReads = ShardReadService(clusterReads, tables: tableReads)
 
         settings = LiveSettings(
             database, router: router, sqlProcess: sqlProcess, statements: statements,

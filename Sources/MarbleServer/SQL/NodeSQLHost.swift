@@ -33,6 +33,8 @@ struct NodeSQLHost: SQLHost {
 
     var version: String { MarbleVersion.current }
 
+    var expressions: any ExpressionEngine { router.writes.expressions }
+
     /// A statement's rows are in memory several times on their way to the log, so they get a quarter of the budget for rows.
     var statementByteCountMax: Int {
         min(settings.read { $0.messageByteCountMax }, database.memoryLimit / 4)
@@ -194,19 +196,23 @@ struct NodeSQLHost: SQLHost {
     /// A bulk load is an ordinary `do_put` stream, with its pipelining, backpressure, type conversions and
     /// continuation across changes of leader.
     func load(
-        into table: String,
+        into table: String, operation: RowOperation,
         _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
     ) async throws -> Int64 {
         let call = try router.writes.router.ownClient().doPut()
         async let answers = call.remainingResponses()
         var isFirst = true
+        let options: ByteBuffer =
+            operation == .upsert
+            ? ByteBuffer() : JSONWriter.object { $0.member("operation", operation.rawValue) }
         do {
             try await produce { data in
                 // What a client sends beside its rows is for Flight SQL.
-                try await call.writer.write(
-                    FlightData(
-                        descriptor: isFirst ? .path([table]) : nil, dataHeader: data.dataHeader,
-                        dataBody: data.dataBody))
+                var message = FlightData(
+                    descriptor: isFirst ? .path([table]) : nil, dataHeader: data.dataHeader,
+                    dataBody: data.dataBody)
+                if !isFirst { message.appMetadata = options }
+                try await call.writer.write(message)
                 isFirst = false
             }
             call.finishWriting()

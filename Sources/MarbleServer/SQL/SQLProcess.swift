@@ -9,7 +9,7 @@ internal import NIOCore
 
 /// The process that runs a node's SQL: started with the first statement, and again after it has ended. A statement that
 /// takes all its memory, or meets a fault of DuckDB's, ends this process and not the node.
-actor SQLProcess {
+actor SQLProcess: SQLEngineProcess {
     private struct Running {
         var settings: NodeSQL
         var process: Process

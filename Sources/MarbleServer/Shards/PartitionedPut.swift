@@ -5,7 +5,7 @@ internal import NIOCore
 
 /// A `do_put` stream to a partitioned table, on the node that the client has called: answers each batch with a PutResult when it
 /// is committed, and reads no faster than that.
-final class PartitionedPut: @unchecked Sendable {
+final class PartitionedPut: BatchSink, @unchecked Sendable {
     // Sendable because the splitter's thread carries it; the state is only touched on the stream's event loop.
 
     private let stream: FlightStream
@@ -22,6 +22,7 @@ final class PartitionedPut: @unchecked Sendable {
     /// Ends the stream once the batches before it are answered.
     private var failure: FlightError?
     private var hasInputEnded = false
+    private var inputRefusal: FlightError?
     /// `StreamDivider.Group.rowCounts` of the writes that haven't been answered.
     private var groups = CircularBuffer<[Int]>()
     /// Whether batches should wait for others while earlier ones are in flight.
@@ -64,8 +65,8 @@ final class PartitionedPut: @unchecked Sendable {
         proceed()
     }
 
-    func inputEnded() {
-        hasInputEnded = true
+    func inputEnded(refusal: FlightError? = nil) {
+        (hasInputEnded, inputRefusal) = (true, refusal)
         proceed()
     }
 
@@ -122,7 +123,7 @@ final class PartitionedPut: @unchecked Sendable {
             take(output)
         }
         if committer.count == 0, failure != nil || hasInputEnded && splitter.isIdle {
-            return finish(failure)
+            return finish(failure ?? inputRefusal)
         }
         let byteCount = splitter.byteCount + committer.byteCount
         if byteCount < budgetedByteCount {

@@ -8,7 +8,7 @@ internal import NIOCore
 ///
 /// Lives on the stream's event loop; Raft's answers are handed to it once for all entries that were applied
 /// together.
-final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
+final class LeaderPut: BatchSink, RaftProposalOwner, @unchecked Sendable {
     // Sendable because Raft holds it as the proposals' owner; the state is only touched on the loop.
 
     /// Reading pauses when so many bytes of one stream are proposed and not yet answered, in addition to its `PutWindow`.
@@ -58,6 +58,7 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
     private(set) var window = PutWindow(now: .now())
     private var failure: (batch: UInt64, error: FlightError)?
     private var hasInputEnded = false
+    private var inputRefusal: FlightError?
     private var isClosed = false
     /// Whether it has paused reading from the client.
     private(set) var isPaused = false
@@ -145,8 +146,8 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
         if failure == nil, !isClosed { write(messages[...]) }
     }
 
-    func inputEnded() {
-        hasInputEnded = true
+    func inputEnded(refusal: FlightError? = nil) {
+        (hasInputEnded, inputRefusal) = (true, refusal)
         proceed()
     }
 
@@ -247,7 +248,8 @@ final class LeaderPut: RaftProposalOwner, @unchecked Sendable {
         }
         if inFlightCount == 0, hasInputEnded, !isHolding {
             isClosed = true
-            return stream.finish(nil)
+            guard let error = inputRefusal?.inBatch(nextBatch) else { return stream.finish(nil) }
+            return error.reason == .noLeader ? handOver(error) : stream.finish(error)
         }
         let marks = window.watermarks(isBudgetSpent: budget.isSpent)
         let isFull =

@@ -35,6 +35,8 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     private let flightSQL: FlightSQLService
     private let isForwarded: Bool
     private var state = State.waiting
+    /// Precedes the `leading` or `partitioned` put if the table's defaults or checks need DuckDB.
+    private var evaluation: PutEvaluation?
     /// What came before the stream had a handler.
     private var held: [FlightData] = []
     private var heldByteCount = 0
@@ -81,6 +83,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     }
 
     private func endInput(with error: FlightError) {
+        if let evaluation { return evaluation.end(error) }
         switch state {
         case .leading(let put): put.end(error)
         case .forwarding(let put): put.end(error)
@@ -99,6 +102,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         denial = batchAccess?.admit(&messages)
         defer { if let denial { endInput(with: denial) } }
         replay?.append(messages)
+        if let evaluation { return evaluation.received(messages) }
         switch state {
         case .leading(let put): put.received(&messages)
         case .forwarding(let put): put.received(&messages)
@@ -118,6 +122,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     func flightStreamInputEnded(_ stream: FlightStream) {
         guard denial == nil else { return }
         hasInputEnded = true
+        if let evaluation { return evaluation.inputEnded() }
         switch state {
         case .leading(let put): put.inputEnded()
         case .forwarding(let put): put.inputEnded()
@@ -140,6 +145,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     }
 
     func flightStream(_ stream: FlightStream, closed error: FlightError?) {
+        evaluation.take()?.cancel()
         switch state {
         case .leading(let put): put.closed()
         case .forwarding(let put): put.clientClosed()
@@ -274,6 +280,14 @@ extension PutStream {
         if case .here(let writer, _) = route, writer.preparation != nil {
             return awaitBatch(for: writer)
         }
+        var route: PutRoute = route
+        var evaluator: StreamEvaluator?
+        if case .here(let writer, let raft) = route, writer.needsEngine {
+            evaluator = StreamEvaluator(writer, engine: writes.expressions)
+            do throws(DatabaseError) { route = .here(try writer.afterEvaluation(), raft) } catch {
+                return end(FlightError(error))
+            }
+        }
         var messages: [FlightData] = []
         swap(&messages, &held)
         let preambleCount = (messages.firstIndex { $0.dataHeader.readableBytes > 0 } ?? -1) + 1
@@ -294,8 +308,7 @@ extension PutStream {
                     : nil)
             state = .partitioned(put)
             messages.removeFirst(preambleCount)
-            put.received(&messages)
-            if hasInputEnded { put.inputEnded() }
+            begin(put, with: &messages, after: evaluator)
         case .here(let writer, let raft):
             let put = LeaderPut(
                 stream: stream, writer: writer, raft: raft, writes: writes,
@@ -306,8 +319,7 @@ extension PutStream {
             state = .leading(put)
             // The schema was read already, and with it what came before it.
             messages.removeFirst(preambleCount)
-            if !messages.isEmpty { put.received(&messages) }
-            if hasInputEnded { put.inputEnded() }
+            begin(put, with: &messages, after: evaluator)
         case .leader(let client, let leader):
             guard let replay else {
                 preconditionFailure("a forwarded stream is never forwarded again")
@@ -323,12 +335,27 @@ extension PutStream {
             put.received(&messages)
             if hasInputEnded { put.inputEnded() }
         }
+        // An evaluation resumes reading itself.
+        guard evaluation == nil else { return }
         switch state {
         case .leading(let put) where !put.isPaused: stream.resumeReading()
         case .partitioned(let put) where !put.isPaused: stream.resumeReading()
         case .forwarding(let put) where !put.isClientPaused: stream.resumeReading()
         default: break
         }
+    }
+
+    private func begin(
+        _ sink: any BatchSink, with messages: inout [FlightData], after evaluator: StreamEvaluator?
+    ) {
+        guard let evaluator else {
+            if !messages.isEmpty { sink.received(&messages) }
+            if hasInputEnded { sink.inputEnded(refusal: nil) }
+            return
+        }
+        evaluation = PutEvaluation(stream: stream, evaluator: evaluator, sink: sink)
+        evaluation?.received(messages)
+        if hasInputEnded { evaluation?.inputEnded() }
     }
 
     /// Waits for the first batch before the table is created or altered, so that nothing changes for a
@@ -353,6 +380,17 @@ extension PutStream {
         heldByteCount += messages.reduce(0) { $0 + $1.byteCount + MemoryLayout<FlightData>.size }
         isChecking = true
         stream.pauseReading()
+        guard !writer.needsEngine else {
+            let evaluator = StreamEvaluator(writer, engine: writes.expressions)
+            return stream.eventLoop.makeFutureWithTask {
+                for message in messages {
+                    let output: StreamEvaluator.Output = await evaluator.evaluate([.init(message)])
+                    if let failure = output.failure { throw failure }
+                    if !output.batches.isEmpty { return true }
+                }
+                return false
+            }.whenComplete { self.checked($0, by: writer) }
+        }
         NIOThreadPool.singleton.runIfActive(eventLoop: stream.eventLoop) {
             try messages.contains { message in
                 try writer.check(
@@ -401,6 +439,7 @@ extension PutStream {
     ///   - error: what the client receives otherwise.
     ///   - tableID: the write ID of the table, if the leader had accepted the stream.
     private func handOver(_ error: FlightError, table: String, tableID: UInt64?) {
+        evaluation.take()?.cancel()
         if case .ended = state { return }
         guard denial == nil else { return end(error) }
         guard let replay else {

@@ -1,4 +1,5 @@
 internal import Logging
+internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
@@ -11,6 +12,7 @@ final class WriteService: Sendable {
     let router: LeaderRouter
     let barrier: ReadBarrier
     let gate: WriteGate
+    let expressions: any ExpressionEngine
     let budget = WriteBudget()
     let largePutTurns = TurnQueue()
     let puts = OpenPuts()
@@ -22,7 +24,11 @@ final class WriteService: Sendable {
     /// How long streams may continue after the node was told to stop.
     private static let lastWritesLimit = Duration.seconds(2)
 
-    init(_ database: Database, router: LeaderRouter, barrier: ReadBarrier, logger: Logger) {
+    init(
+        _ database: Database, router: LeaderRouter, barrier: ReadBarrier,
+        expressions: any ExpressionEngine, logger: Logger
+    ) {
+        self.expressions = expressions
         self.logger = logger
         self.database = database
         self.router = router
@@ -65,8 +71,12 @@ final class WriteService: Sendable {
     /// Proposes a command, and throws the error that its outcome holds, if it failed.
     @discardableResult
     func commit(_ command: ByteBuffer) async throws -> WriteReceipt {
+        let creation = TableCreation(command: command)
+        if let creation {
+            try await expressions.validateExpressions(in: creation.schema, table: creation.name)
+        }
         let receipt = try await leaderWrites(router.raft()).propose(command)
-        if let creation = TableCreation(command: command) { await created(creation) }
+        if let creation { await created(creation) }
         return receipt
     }
 
@@ -199,6 +209,8 @@ final class WriteService: Sendable {
                 table: table, schemaMessage: schema,
                 canAlter: raft.memberFeatures.contains(.writeStreams))
             guard isValid, let preparation = writer.preparation else { return writer }
+            try await expressions.validateExpressions(
+                in: ArrowSchema(preparation.addedColumns), table: table)
             do {
                 try await commit(preparation.command)
             } catch let error as DatabaseError where error.code == .alreadyExists {

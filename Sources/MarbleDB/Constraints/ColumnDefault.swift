@@ -1,0 +1,129 @@
+package import MarbleArrow
+package import NIOCore
+
+/// What a column gets in a write that omits it.
+package struct ColumnDefault: Sendable {
+    let field: ArrowField
+    /// One row with the value; nil if DuckDB has to evaluate the expression.
+    private let constant: ArrowRecordBatch?
+
+    static let metadataKey: String = "marble.default"
+
+    /// Nil for a column whose default is null.
+    package init?(_ field: ArrowField) {
+        guard let text = field.metadata[Self.metadataKey], text.lowercased() != "null" else {
+            return nil
+        }
+        self.field = field
+        constant = Self.constant(text, for: field)
+    }
+
+    /// The defaults of a table's columns that a stream lacks.
+    static func omitted(by stream: ArrowSchema, in table: ArrowSchema) -> [ColumnDefault] {
+        table.fields.compactMap { stream.index(of: $0.name) == nil ? ColumnDefault($0) : nil }
+    }
+
+    var needsEngine: Bool { constant == nil }
+
+    /// Nil if DuckDB has to evaluate the expression.
+    package var value: ArrowValue? { constant?.columns[0].value(at: 0) }
+
+    private static func constant(_ text: String, for field: ArrowField) -> ArrowRecordBatch? {
+        var position: Int = 0
+        guard field.isPlain, let expression = try? RowExpression(text),
+            let literal = PlainLiteral(expression, at: &position, for: field.type),
+            expression.token(position) == nil
+        else { return nil }
+        var rows = ArrowRecordBatchBuilder(schema: ArrowSchema([field]))
+        switch (literal, field.type) {
+        case (.string(let value), _): rows.columns[0].append(.text(value))
+        case (.bool(let value), _): rows.columns[0].append(.bool(value))
+        case (.number(let digits), .float64):
+            guard let value = Double(digits) else { return nil }
+            rows.columns[0].append(.double(value))
+        case (.number(let digits), .decimal128(let precision, let scale)):
+            guard let number = ExactNumber(digits),
+                case .at(let value) = number.place(scale: Int(scale)),
+                number.digits.isEmpty
+                    || number.digits.count + number.exponent + Int(scale) <= Int(precision)
+            else { return nil }
+            rows.columns[0].append(.decimal(value))
+        case (.number(let digits), _):
+            guard let value = Int64(digits) else { return nil }
+            rows.columns[0].append(.int(value))
+        }
+        // DuckDB reports a value that doesn't fit.
+        return try? rows.makeBatch()
+    }
+
+    /// A batch followed by the columns of some defaults.
+    ///
+    /// - Parameter evaluated: the values of those that need DuckDB, with the columns' names and types.
+    static func adding(
+        _ defaults: [ColumnDefault], to batch: ArrowRecordBatch, evaluated: ArrowRecordBatch?,
+        byteCountMax: Int
+    ) throws(ArrowError) -> ArrowRecordBatch {
+        guard !defaults.isEmpty else { return batch }
+        try checkSize(of: defaults, rowCount: batch.rowCount, byteCountMax: byteCountMax)
+        var (fields, columns) = (batch.schema.fields, batch.columns)
+        for omitted in defaults {
+            let repeated: ArrowRecordBatch? = try omitted.constant?.take(
+                rows: repeatElement(0, count: batch.rowCount))
+            guard let column = repeated?.columns[0] ?? evaluated?.column(omitted.field.name) else {
+                preconditionFailure("the default of \(omitted.field.name) wasn't evaluated")
+            }
+            fields.append(omitted.field)
+            columns.append(column)
+        }
+        // Nulls are checked against the table's columns afterwards.
+        return try ArrowRecordBatch(schema: ArrowSchema(fields).allowingNulls, columns: columns)
+    }
+
+    /// Throws if the defaults of so many rows certainly exceed a size.
+    static func checkSize(of defaults: [ColumnDefault], rowCount: Int, byteCountMax: Int)
+        throws(ArrowError)
+    {
+        let rowByteCount: Int = defaults.reduce(0) { sum, omitted in
+            guard case .text(let text)? = omitted.value else {
+                return sum + (omitted.field.type.byteWidth ?? 4)
+            }
+            return sum + 4 + text.utf8.count
+        }
+        guard rowCount > byteCountMax / max(rowByteCount, 4) else { return }
+        throw ArrowError(
+            .limitExceeded,
+            "with the defaults of its omitted columns, the batch exceeds \(byteCountMax) bytes; send smaller batches"
+        )
+    }
+}
+
+extension ArrowSchema {
+    /// The same columns, all nullable, without the schema's metadata.
+    var allowingNulls: ArrowSchema {
+        ArrowSchema(
+            fields.map { ArrowField($0.name, $0.type, nullable: true, metadata: $0.metadata) })
+    }
+}
+
+extension Database {
+    /// The columns of a table's next schema whose defaults differ from the current ones.
+    ///
+    /// - Parameter renamed: the former names of columns, by their new ones.
+    package func columns(
+        withNewDefaultsIn schemaMessage: ByteBuffer, of name: String, renamed: [String: String]
+    )
+        throws(DatabaseError) -> ArrowSchema
+    {
+        let current: ArrowSchema = try catalog.find(name).schema
+        let (next, _) = try TableDefinition.decodeSchema(
+            schemaMessage, subject: "table \"\(name)\"")
+        return ArrowSchema(
+            next.fields.filter { field in
+                let former: ArrowField? = current.index(of: renamed[field.name] ?? field.name).map {
+                    current.fields[$0]
+                }
+                return field.metadata[ColumnDefault.metadataKey]
+                    != former?.metadata[ColumnDefault.metadataKey]
+            })
+    }
+}

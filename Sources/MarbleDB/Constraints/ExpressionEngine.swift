@@ -1,0 +1,80 @@
+package import MarbleArrow
+import MarbleQuery
+import MarbleStore
+import NIOCore
+
+/// A row that makes the expression of a `CHECK` false.
+package struct CheckViolation: Sendable {
+    var check: TableCheck
+    /// One row with at least the check's columns.
+    var row: ArrowRecordBatch
+
+    package init(check: TableCheck, row: ArrowRecordBatch) {
+        self.check = check
+        self.row = row
+    }
+}
+
+/// Evaluates the `CHECK` and `DEFAULT` expressions that only DuckDB understands.
+package protocol ExpressionEngine: Sendable {
+    /// The defaults of columns for some new rows, each evaluated once per row. The types may differ from the columns'.
+    func defaults(of columns: ArrowSchema, rowCount: Int) async throws -> ArrowRecordBatch
+
+    /// Nil if all rows satisfy all checks.
+    func violation(of checks: [TableCheck], in rows: ArrowRecordBatch) async throws
+        -> CheckViolation?
+
+    /// Throws unless each check is a valid expression of its own columns, which are among `columns`.
+    func bind(_ checks: [TableCheck], to columns: ArrowSchema) async throws
+}
+
+extension ExpressionEngine {
+    /// Throws unless the checks and defaults that a schema declares can be evaluated. Simple ones don't reach DuckDB.
+    package func validateExpressions(in schema: ArrowSchema, table: String) async throws {
+        let declaresTypes: Bool =
+            schema.metadata[TableOptions.Name.sqlTypes.metadataKey]?.lowercased() == "true"
+        let schema: ArrowSchema = (declaresTypes ? schema : schema.withoutDeclaredTypes)
+            .withoutDictionaries
+        let evaluated: [ArrowField] = schema.fields.filter {
+            ColumnDefault($0)?.needsEngine == true
+        }
+        for field in evaluated {
+            do throws(RowExpression.Flaw) {
+                _ = try RowExpression(field.metadata[ColumnDefault.metadataKey] ?? "")
+            } catch {
+                throw TableConstraints.refusal(
+                    table, "the DEFAULT of column \"\(field.name)\" \(error.text)")
+            }
+        }
+        if !evaluated.isEmpty {
+            _ = try await defaults(of: ArrowSchema(evaluated).allowingNulls, rowCount: 0)
+        }
+        let checks: [TableCheck] = try TableConstraints(declaredIn: schema, table: table).checks
+        guard let enforcer = CheckEnforcer(checks, schema: schema, table: table),
+            !enforcer.evaluated.isEmpty
+        else { return }
+        try await bind(
+            enforcer.evaluated,
+            to: enforcer.columns(for: enforcer.evaluated, of: .empty(schema)).schema)
+    }
+}
+
+extension DatabaseState {
+    /// A state whose only table has the rows of a batch, so that statements can read them.
+    package init(rows: ArrowRecordBatch, named name: String) throws(DatabaseError) {
+        let definition = try TableDefinition(
+            name: name,
+            schemaMessage: ByteBuffer(
+                bytes: ArrowIPC.encodeSchema(ArrowSchema(rows.schema.fields))),
+            primaryKey: [],
+            options: TableOptions([.sqlTypes: "true"], schema: rows.schema, table: name))
+        let table = Table(id: 0, definition: definition, store: StoreConfiguration())
+        var capture = TableCapture.empty
+        do throws(StoreError) {
+            if rows.rowCount > 0 { try capture.upsert(rows, keyColumns: []) }
+        } catch {
+            throw DatabaseError(error, table: name)
+        }
+        self.init(index: 0, tables: [name: (table, capture)])
+    }
+}

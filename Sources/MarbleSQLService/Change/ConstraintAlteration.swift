@@ -1,0 +1,95 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+
+/// Derives a table's next definition from an `ALTER TABLE` that changes a default or a constraint.
+struct ConstraintAlteration {
+    let sql: SQLService
+    let table: DatabaseState.TableOutline
+
+    /// Nil if the table stays as it is.
+    func settingDefault(of column: String, to expression: String?) async throws -> CatalogChange? {
+        var fields: [ArrowField] = table.schema.fields
+        let position: Int = try position(of: column)
+        fields[position].sqlDefault = nil
+        if let expression {
+            fields[position].sqlDefault = try await storedDefault(
+                after: [
+                    "ALTER TABLE \(SQLChange.target) ALTER \(fields[position].name.sqlName) SET DEFAULT \(expression)"
+                ])
+        }
+        return change(to: fields)
+    }
+
+    /// Nil if the table stays as it is.
+    func settingNullable(_ column: String, to isNullable: Bool) throws -> CatalogChange? {
+        var fields: [ArrowField] = table.schema.fields
+        let position: Int = try position(of: column)
+        guard !table.primaryKey.contains(fields[position].name) else {
+            guard isNullable else { return nil }
+            throw FlightError(
+                .failedPrecondition,
+                "column \"\(column)\" belongs to the primary key of table \"\(table.name)\", so it can't allow nulls"
+            )
+        }
+        fields[position].nullable = isNullable
+        return change(to: fields)
+    }
+
+    func addingPrimaryKey(_ columns: [String]) throws -> TableRebuild.Definition {
+        guard table.primaryKey.isEmpty else {
+            throw FlightError(
+                .failedPrecondition,
+                "table \"\(table.name)\" already has the primary key (\(table.primaryKey.joined(separator: ", "))), and a table can have only one"
+            )
+        }
+        var fields: [ArrowField] = table.schema.fields
+        let positions: [Int] = try columns.map(position)
+        for position in positions { fields[position].nullable = false }
+        return try rebuilt(fields, primaryKey: positions.map { fields[$0].name })
+    }
+
+    /// The table with other columns or a first primary key, and with its options and its partitioning.
+    func rebuilt(_ fields: [ArrowField], primaryKey: [String]) throws -> TableRebuild.Definition {
+        let schema: ArrowSchema = try withStatus { () throws(DatabaseError) in
+            try table.successorSchema(fields: fields, primaryKey: primaryKey)
+        }
+        return TableRebuild.Definition(schema: schema, primaryKey: primaryKey)
+    }
+
+    /// The only default that some statements give a copy of the table, as DuckDB prints it.
+    func storedDefault(after steps: [String]) async throws -> String? {
+        let target: String = SQLChange.target
+        let rows: ArrowRecordBatch = try await sql.findRows(
+            "INSERT INTO \(target) DEFAULT VALUES",
+            SQLRowChange(
+                preparations: [SQLRowSearch.target(like: table, columns: nil)], steps: steps,
+                result:
+                    "SELECT column_default FROM system.main.duckdb_columns() WHERE table_name = '\(target)' AND column_default IS NOT NULL",
+                reads: nil, tables: [table.name]),
+            nil, in: nil)
+        guard rows.rowCount > 0, case .text(let text) = rows.columns[0].value(at: 0) else {
+            return nil
+        }
+        return text
+    }
+
+    private func position(of column: String) throws(FlightError) -> Int {
+        guard
+            let position = table.schema.index(of: column)
+                ?? table.schema.fields.firstIndex(where: { $0.name.sqlKey == column.sqlKey })
+        else {
+            throw FlightError(
+                .invalidArgument, "table \"\(table.name)\" has no column \"\(column)\"")
+        }
+        return position
+    }
+
+    private func change(to fields: [ArrowField]) -> CatalogChange? {
+        guard fields != table.schema.fields else { return nil }
+        return .alter(
+            table: table.name, schema: ArrowSchema(fields, metadata: table.schema.metadata),
+            renamed: [:], defaults: nil, writeID: table.id)
+    }
+}

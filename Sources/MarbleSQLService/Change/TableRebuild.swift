@@ -1,0 +1,46 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+
+/// Gives a table a definition that needs its rows to be written again. They are copied into a staging table, which then replaces
+/// the table, so their number isn't limited. If the table is written meanwhile, the copy is repeated while writes wait.
+struct TableRebuild: Sendable {
+    /// What the table becomes. Columns that it doesn't have yet get their defaults.
+    struct Definition: Sendable {
+        var schema: ArrowSchema
+        var primaryKey: [String]
+
+        func creation(of table: String) -> CatalogChange {
+            .create(table: table, schema: schema, primaryKey: primaryKey)
+        }
+    }
+
+    let host: any SQLHost
+    let context: FlightCallContext
+
+    /// - Parameter define: derives the new definition from the table, in each attempt.
+    func run(
+        _ name: String, define: (DatabaseState.TableOutline) async throws -> Definition
+    ) async throws {
+        let publication = TablePublication(
+            host: host, name: name, isReplacing: true, context: context)
+        _ = try await publication.run { stagingTable, scope in
+            let state: DatabaseState = try await scope.snapshot(of: [name])
+            let table: DatabaseState.TableOutline = try scope.table(name)
+            scope.recordScan(of: table, condition: nil)
+            try await host.apply(define(table).creation(of: stagingTable), context)
+            let rowCount: Int64 = try await host.load(into: stagingTable, operation: .insert) {
+                send in
+                try await send(FlightData(schema: ArrowSchema(table.schema.fields)))
+                try await SnapshotRows(state, of: host.database)
+                    .scan(ScanRequest(table: table.name)) { try await send(FlightData(batch: $0)) }
+            }
+            // A change of options keeps the table's ID, so the commit wouldn't notice it.
+            try await host.linearize()
+            guard (try? host.database.outline(of: name))?.options == table.options else {
+                throw StatementScope.altered(name)
+            }
+            return rowCount
+        }
+    }
+}

@@ -1,0 +1,135 @@
+internal import Foundation
+package import MarbleArrow
+package import MarbleDB
+package import MarbleFlight
+internal import MarbleSQL
+internal import NIOCore
+
+/// The process that runs a node's SQL.
+package protocol SQLEngineProcess: Sendable {
+    /// Runs `body` with a client of the process.
+    func call<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result
+}
+
+/// Has DuckDB evaluate `CHECK` and `DEFAULT` expressions. Its statements pass the allow list like a client's, and see no table but
+/// the rows that they are given.
+package struct SQLExpressionEngine: ExpressionEngine {
+    private let tables: SQLTables
+    private let process: any SQLEngineProcess
+
+    private static let table: String = "marble_written"
+    /// As large as a batch can be.
+    private static let resultByteCountMax: Int = 1 << 30
+
+    package init(tables: SQLTables, process: any SQLEngineProcess) {
+        self.tables = tables
+        self.process = process
+    }
+
+    package func defaults(of columns: ArrowSchema, rowCount: Int) async throws -> ArrowRecordBatch {
+        // An insert must name a column.
+        var filler: String = "marble_row"
+        while columns.fields.contains(where: { $0.name.sqlKey == filler.sqlKey }) { filler += "_" }
+        let target: String = SQLChange.target
+        let change = SQLRowChange(
+            preparations: [
+                "CREATE TEMP TABLE \(target) AS SELECT *, true AS \(filler) FROM \(Self.table) LIMIT 0"
+            ] + columns.settingDefaults(of: target),
+            result: "SELECT * EXCLUDE (\(filler)) FROM \(target)", reads: nil, tables: [Self.table])
+        let state = try DatabaseState(rows: .empty(columns), named: Self.table)
+        let values: ArrowRecordBatch = try await run(
+            SQLRequest(
+                sql: "INSERT INTO \(target) (\(filler)) SELECT true FROM range(\(rowCount))",
+                change: change), on: state, evaluating: "a DEFAULT")
+        let outline: DatabaseState.TableOutline = try state.outline(of: Self.table)
+        return try await outline.withValuesOfTexts(outline.withDurations(values), nil)
+    }
+
+    package func violation(of checks: [TableCheck], in rows: ArrowRecordBatch) async throws
+        -> CheckViolation?
+    {
+        let conditions: [String] = checks.map(Self.violation)
+        let cases: [String] = conditions.enumerated().map { "WHEN \($1) THEN \($0)" }
+        let query: String = """
+            SELECT CAST(CASE \(cases.joined(separator: " ")) ELSE 0 END AS BIGINT) AS marble_check, * \
+            FROM \(Self.table) WHERE \(conditions.joined(separator: " OR ")) LIMIT 1
+            """
+        let found: ArrowRecordBatch = try await run(
+            SQLRequest(sql: query), on: DatabaseState(rows: rows, named: Self.table),
+            evaluating: Self.subject(checks))
+        guard found.rowCount > 0 else { return nil }
+        var check: TableCheck = checks[0]
+        if case .int(let position) = found.columns[0].value(at: 0),
+            checks.indices.contains(Int(position))
+        {
+            check = checks[Int(position)]
+        }
+        return CheckViolation(check: check, row: found.select(Array(1..<found.columns.count)))
+    }
+
+    package func bind(_ checks: [TableCheck], to columns: ArrowSchema) async throws {
+        let state = try DatabaseState(rows: .empty(columns), named: Self.table)
+        for check in checks {
+            let list: String =
+                check.columns.isEmpty ? "1" : check.columns.map(\.sqlName).joined(separator: ", ")
+            _ = try await run(
+                SQLRequest(
+                    sql:
+                        "SELECT 1 FROM (SELECT \(list) FROM \(Self.table)) WHERE \(Self.violation(check))"
+                ), on: state, evaluating: Self.subject([check]))
+        }
+    }
+
+    /// As in DuckDB's own tables, only a value that converts to 0 is a violation.
+    private static func violation(_ check: TableCheck) -> String {
+        "CAST((\(check.expression)) AS INTEGER) = 0"
+    }
+
+    private static func subject(_ checks: [TableCheck]) -> String {
+        "the CHECK constraint "
+            + checks.prefix(8).map { "\"\($0.name)\"" }.joined(separator: " or ")
+    }
+
+    private func run(_ request: SQLRequest, on state: DatabaseState, evaluating subject: String)
+        async throws -> ArrowRecordBatch
+    {
+        do {
+            return try await tables.exposing(rows: state) { token in
+                var request: SQLRequest = request
+                request.transaction = token
+                let ticket = FlightTicket(try ByteBuffer(json: request))
+                return try await RunningStatements.interruptibly {
+                    try await process.call { try await Self.rows(of: ticket, from: $0) }
+                }
+            }
+        } catch var error as FlightError {
+            // The rest shows the generated statement.
+            let message: Substring = error.message[
+                ..<(error.message.range(of: "\n\nLINE ")?.lowerBound ?? error.message.endIndex)]
+            error.message = "\(subject) can't be evaluated: \(message)"
+            throw error
+        }
+    }
+
+    private static func rows(of ticket: FlightTicket, from client: FlightClient) async throws
+        -> ArrowRecordBatch
+    {
+        var decoder = FlightBatchDecoder(validation: .structure)
+        var batches: [ArrowRecordBatch] = []
+        var byteCount: Int = 0
+        for try await data in try await client.doGet(ticket) {
+            guard let batch = try decoder.decode(data), batch.rowCount > 0 else { continue }
+            byteCount += batch.byteCount
+            guard byteCount <= resultByteCountMax else {
+                throw FlightError(
+                    .resourceExhausted,
+                    "its values exceed \(resultByteCountMax) bytes; send smaller batches")
+            }
+            batches.append(batch)
+        }
+        guard let schema = decoder.schema else {
+            throw FlightError(.internal, "the SQL process returned no result")
+        }
+        return batches.isEmpty ? .empty(schema) : try .concatenate(batches)
+    }
+}
