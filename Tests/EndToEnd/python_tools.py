@@ -194,10 +194,13 @@ def run_superset(cluster, db):
     os.environ["SUPERSET_CONFIG_PATH"] = str(Path("superset_config.py").resolve())
     import superset
     from flask_appbuilder import Model
+    from sqlalchemy import event
     from superset.app import create_app
 
     app = create_app()
     with app.app_context():
+        # Superset commits each of its permissions by itself.
+        event.listen(superset.db.engine, "checkout", lambda sqlite, *_: sqlite.execute("pragma synchronous = off"))
         Model.metadata.create_all(superset.db.engine)
         superset.appbuilder.add_permissions(update_perms=True)
         superset.security_manager.sync_role_definitions()
