@@ -1,10 +1,11 @@
 """Reflects schemas, tables and views from the catalog functions."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
 from sqlalchemy import exc
-from sqlalchemy.engine import default, reflection
+from sqlalchemy.engine import default
 
 from ._sql_text import quoted_name, unquoted
 from ._sqlalchemy_types import type_of
@@ -36,19 +37,28 @@ class _Relation:
     definition: str | None
 
 
+def _cached(kw: dict[str, Any], key: object, read: Callable[[], Any]) -> Any:
+    """Uses the inspector's cache. SQLAlchemy 1.4's decorator for that fails on functions with annotations."""
+    if (cache := kw.get("info_cache")) is None:
+        return read()
+    if key not in cache:
+        cache[key] = read()
+    return cache[key]
+
+
 class ReflectingDialect(default.DefaultDialect):
     """The methods that `sqlalchemy.inspect` calls. An inspector runs each query once per schema."""
 
-    @reflection.cache
-    def _listing(self, connection: Any, query: str, schema: str, **kw: Any) -> dict[tuple[bool, str], list[Any]]:
-        """The rows of a query, by whether their table is temporary, and by its name."""
-        rows: dict[tuple[bool, str], list[Any]] = {}
-        for row in connection.connection._catalog(query, schema):
-            rows.setdefault((row["database_name"] == "temp", row["table_name"]), []).append(row)
-        return rows
-
     def _list(self, connection: Any, query: str, schema: str | None, kw: dict[str, Any]) -> Any:
-        return self._listing(connection, query, schema or _DEFAULT_SCHEMA, info_cache=kw.get("info_cache"))
+        """The rows of a query, by whether their table is temporary, and by its name."""
+
+        def read() -> dict[tuple[bool, str], list[Any]]:
+            rows: dict[tuple[bool, str], list[Any]] = {}
+            for row in connection.connection._catalog(query, schema or _DEFAULT_SCHEMA):
+                rows.setdefault((row["database_name"] == "temp", row["table_name"]), []).append(row)
+            return rows
+
+        return _cached(kw, (query, schema), read)
 
     def _relation(self, connection: Any, name: str, schema: str | None, kw: dict[str, Any]) -> _Relation:
         """Like SQL, prefers a temporary table, and ignores the case of the name unless a table has exactly this one."""
@@ -75,10 +85,9 @@ class ReflectingDialect(default.DefaultDialect):
     def _get_default_schema_name(self, connection: Any) -> str:
         return _DEFAULT_SCHEMA
 
-    @reflection.cache
     def get_schema_names(self, connection: Any, **kw: Any) -> list[str]:
         query = "select schema_name from duckdb_schemas() where database_name = 'memory' order by all"
-        return [each["schema_name"] for each in connection.connection._catalog(query)]
+        return [each["schema_name"] for each in _cached(kw, query, lambda: connection.connection._catalog(query))]
 
     def has_schema(self, connection: Any, schema_name: str, **kw: Any) -> bool:
         names = self.get_schema_names(connection, info_cache=kw.get("info_cache"))
@@ -109,12 +118,11 @@ class ReflectingDialect(default.DefaultDialect):
             raise exc.NoSuchTableError(f"{view_name} is a table, not a view")
         return definition
 
-    @reflection.cache
     def get_columns(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> list[Any]:
         name = ".".join(quoted_name(each) for each in (schema, table_name) if each is not None)
         self._relation(connection, table_name, schema, kw)
         try:
-            columns = connection.connection._catalog(f"describe {name}")
+            columns = _cached(kw, ("describe", name), lambda: connection.connection._catalog(f"describe {name}"))
         except TableNotFoundError as error:
             raise exc.UnreflectableTableError(f"can't describe {name}: {error}") from error
         return [
