@@ -419,6 +419,24 @@ def test_any_node_reads_any_endpoint_and_the_pin_is_then_released(node, constant
     wait_until(lambda: pin not in pins(), 30, "the pin is released")
 
 
+def test_schemas_views_and_temporary_tables_work_on_distributed_tables(cluster, node, table):
+    sql(node, f"create schema {table}")
+    divided, _ = create_twins(node, f"{table}.t")
+    sql(node, f"create view {table}.v as from t_p where kind = 3")
+    expected = sql(node, f"from {table}.t_o where kind = 3")
+    assert sql(cluster.nodes[0], f"from {table}.v") == expected
+    info = flight_of(node, f"from {divided} where {divided}.kind = 3", endpoints=64)
+    assert len(info.endpoints) > 1
+    assert rows_of(pa.concat_tables(read_endpoint(node, each) for each in info.endpoints)) == expected
+    with adbc.connect(node.location, autocommit=True) as connection, connection.cursor() as cursor:
+        cursor.execute(f"create temp table own partitioned by (*) as from {table}.v")
+        cursor.execute("from own")
+        assert rows_of(cursor.fetch_arrow_table()) == expected
+    sql(node, f"drop schema {table} cascade")
+    assert not [each for each in act(node, "tables")["tables"] if each["name"].startswith(f"{table}.")]
+    wait_placed(node)
+
+
 def test_a_divided_query_can_be_cancelled(node, constant_twins):
     info = flight_of(node, f"select * from {constant_twins[0]}", endpoints=64)
     serialized, length = info.serialize(), bytearray()
