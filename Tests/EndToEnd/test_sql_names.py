@@ -101,7 +101,7 @@ create recursive view counted (n) as select 1 union all select n + 1 from counte
 """
 STATEMENTS = """
 from s.t; from memory.s.t; from "u 2".T; from memory.t; from memory.main.t; from main.t; table s.t; from x: s.t select x.a
-from s.t t(z); select t.a, t from s.t; select t.* from s.t; from nowhere.t; from other.s.t; from s.nothing; select s.t.* from s.t
+from s.t t(z); from s.t"x" select x.a; select t.a, t from s.t; select t.* from s.t; from nowhere.t; from other.s.t; from s.nothing; select s.t.* from s.t
 select s.t.a, memory.s.t.a, memory.t.a, s.t.t2.c from s.t; select memory.main.t.a, main.t.a from t
 select s.t.a, t.n from s.t; select s.t.a, "U 2".t.a from s.t, "U 2".t; select t.b from s.t, "U 2".t; select t.a from s.t, "U 2".t
 select s.t.a from s.t x; select s.t.a from "U 2".t; select s.t.a from s.s; select (select s.t.a from (select 1 a) t) x from s.t
@@ -218,6 +218,20 @@ def test_ingestion_goes_to_its_schema_or_session(node, sql, s, table):
                     cursor.adbc_ingest(table, pa.table({"a": [value]}), mode=mode, **place)
         assert execute(connection, f"from {table}") == [(0,), (0,)]
         assert sql(f"from {table} union all from {s}.{table} order by a") == [(1,), (1,), (2,), (2,)]
+
+
+def test_a_table_is_not_published_in_a_schema_that_was_dropped_meanwhile(node, sql, s):
+    def batches():
+        yield pa.record_batch({"a": [1]})
+        wait_until(lambda: len(logged(node, "create_table")) > creations, 30, "the rows are staged")
+        sql(f"drop schema {s} cascade")
+
+    sql(f"from {s}.t")
+    creations = len(logged(node, "create_table"))
+    rows = pa.RecordBatchReader.from_batches(pa.schema({"a": pa.int64()}), batches())
+    with driver(node) as connection, connection.cursor() as cursor, pytest.raises(adbc.Error, match="no schema"):
+        cursor.adbc_ingest("t", rows, mode="replace", db_schema_name=s)
+    assert f"{s}.t" not in listed(node)
 
 
 # Views

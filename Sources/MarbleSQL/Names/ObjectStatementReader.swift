@@ -46,6 +46,13 @@ struct ObjectStatementReader {
             return .createSchema(name, ifExists)
         }
         let isTemporary: Bool = tokens.takeTemporary(at: &position)
+        if skip("MATERIALIZED", "VIEW") {
+            throw .unsupported("CREATE MATERIALIZED VIEW", "use CREATE OR REPLACE TABLE … AS")
+        }
+        if skip("SECURE", "VIEW") {
+            throw .unsupported(
+                "CREATE SECURE VIEW", "a view runs with the permissions of its reader")
+        }
         let isRecursive: Bool = skip("RECURSIVE")
         guard skip("VIEW") else { return nil }
         let ifExists: SQLObjectChange.IfExists = try takeIfExists(isReplacing: isReplacing)
@@ -151,7 +158,10 @@ struct ObjectStatementReader {
 
     /// The same, or the catalog alone.
     private func usedSchema(_ parts: [String]) throws(FlightError) -> String {
-        parts.map(\.sqlKey) == [SQLCatalog.name.sqlKey]
+        guard parts.first?.sqlKey != SQLCatalog.temporaryName.sqlKey else {
+            throw .unsupported("temp as the default schema", "use CREATE TEMPORARY TABLE")
+        }
+        return parts.map(\.sqlKey) == [SQLCatalog.name.sqlKey]
             ? SQLCatalog.defaultSchema : try schema(parts)
     }
 

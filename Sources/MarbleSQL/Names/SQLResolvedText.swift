@@ -65,7 +65,8 @@ package struct SQLResolvedText: Sendable {
             if let text = replacement(
                 for: reference, relation.stored, alias: alias, isHidden: isHidden)
             {
-                replacements.append((reference.range, text))
+                // A quoted alias may follow without a space.
+                replacements.append((reference.range, text + " "))
             }
         }
         guard !replacements.isEmpty else { return }

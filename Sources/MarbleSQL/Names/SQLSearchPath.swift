@@ -19,12 +19,6 @@ package struct SQLSearchPath: Sendable {
         var stored: String
         var catalog: String = SQLCatalog.name
         var schema: String = SQLCatalog.defaultSchema
-
-        /// Whether a column reference may have these names before the relation's own.
-        func accepts(qualifiers: [[UInt8]]) -> Bool {
-            [[schema.sqlKey], [catalog.sqlKey], [catalog.sqlKey, schema.sqlKey]].contains(
-                qualifiers)
-        }
     }
 
     /// What the names before a relation's own stand for.

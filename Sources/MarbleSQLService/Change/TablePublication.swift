@@ -1,6 +1,7 @@
 internal import Foundation
 internal import MarbleDB
 internal import MarbleFlight
+internal import MarbleSQL
 
 /// Creates or replaces a table atomically: fills a hidden staging table, and then has one log entry give it its name. Readers
 /// see the old rows or the new ones, and a failure leaves the old table.
@@ -16,6 +17,7 @@ struct TablePublication: Sendable {
         _ fill: (_ stagingTable: String, StatementScope) async throws -> Int64
     ) async throws -> Int64 {
         var stagingTable: String?
+        let schema: String = host.database.qualifiedName(ofStored: name).schema
         do {
             return try await Autocommit(host: host, context: context).run { scope in
                 if let earlier = stagingTable { await discard(earlier) }
@@ -23,6 +25,7 @@ struct TablePublication: Sendable {
                 stagingTable = staged
                 let rowCount = try await fill(staged, scope)
                 try Task.checkCancellation()
+                try await checkExists(schema)
                 // Other tables may change: the new table is a copy of their snapshot, and no write to them is lost.
                 let reads = try await scope.reads()?.only(name) ?? ReadSet(index: 0)
                 let publication = Commit.Publication(
@@ -35,6 +38,15 @@ struct TablePublication: Sendable {
             guard var named = error as? FlightError else { throw error }
             named.message.replace(stagingTable, with: name)
             throw named
+        }
+    }
+
+    /// Throws if the table's schema was dropped while the rows were written. The table would then appear in `main`.
+    private func checkExists(_ schema: String) async throws {
+        guard schema != QualifiedName.defaultSchema else { return }
+        try await host.linearize()
+        guard host.database.catalogObjects.object(.schema, named: schema) != nil else {
+            throw SQLSearchPath.noSchema(schema)
         }
     }
 

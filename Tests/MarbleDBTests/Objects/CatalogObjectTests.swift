@@ -30,7 +30,8 @@ import Testing
         #expect(restored.stateHash() != earlier)
     }
 
-    @Test func `a table can't take the name of a view that was defined after its proposal`() throws {
+    @Test func `a table can't take the name of a view that was defined after its proposal`() throws
+    {
         let creation: ByteBuffer = try log.database.createTableCommand(
             name: "v", schemaMessage: DatabaseFixtures.schemaMessage(DatabaseFixtures.schema),
             primaryKey: [])
