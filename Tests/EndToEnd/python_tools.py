@@ -232,7 +232,7 @@ def run_superset(cluster, db):
     tables = api(f"database/{database}/tables/?q=(schema_name:shop)")["result"]
     assert [(each["value"], each["type"]) for each in tables] == [("large", "view"), ("sales", "table")]
     metadata = api(f"database/{database}/table_metadata/?name=sales&schema=shop")
-    assert metadata["primaryKey"]["column_names"] == ["id"] and "by_day" in [x["name"] for x in metadata["indexes"]]
+    assert metadata["columns"][0]["type"] == "UUID" and "by_day" in [x["name"] for x in metadata["indexes"]]
 
     def sql_lab(statement):
         return api("sqllab/execute/", database_id=database, sql=statement, runAsync=False, queryLimit=10)["data"]
