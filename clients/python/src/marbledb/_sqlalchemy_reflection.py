@@ -119,8 +119,9 @@ class ReflectingDialect(default.DefaultDialect):
         return definition
 
     def get_columns(self, connection: Any, table_name: str, schema: str | None = None, **kw: Any) -> list[Any]:
-        name = ".".join(quoted_name(each) for each in (schema, table_name) if each is not None)
-        self._relation(connection, table_name, schema, kw)
+        relation = self._relation(connection, table_name, schema, kw)
+        path = "temp" if relation.is_temporary else "memory", schema or _DEFAULT_SCHEMA, relation.name
+        name = ".".join(map(quoted_name, path))
         try:
             columns = _cached(kw, ("describe", name), lambda: connection.connection._catalog(f"describe {name}"))
         except TableNotFoundError as error:
