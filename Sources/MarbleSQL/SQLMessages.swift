@@ -62,8 +62,8 @@ package struct SQLRequest: Codable, Sendable {
 package struct SQLRowChange: Codable, Sendable {
     /// Statements that make the temporary table, if the statement itself doesn't.
     package var preparations: [String]
-    /// The table whose rows `steps` may read as `SQLExistingRows.view`.
-    package var existing: SQLExistingRows?
+    /// The rows that `steps` may read as views.
+    package var existing: [SQLExistingRows] = []
     /// The table whose rows the statement may read as `SQLNumberedRows.view`.
     package var numberedTable: String?
     /// Statements between the one that fills the temporary table and `result`.
@@ -76,11 +76,10 @@ package struct SQLRowChange: Codable, Sendable {
     package var tables: [String]
 
     package init(
-        preparations: [String], existing: SQLExistingRows? = nil, steps: [String] = [],
+        preparations: [String], steps: [String] = [],
         result: String, reads: String?, tables: [String]
     ) {
         self.preparations = preparations
-        self.existing = existing
         self.steps = steps
         self.result = result
         self.reads = reads
@@ -90,12 +89,18 @@ package struct SQLRowChange: Codable, Sendable {
 
 /// Rows of a table that have the keys of those in the temporary one; others may be among them.
 package struct SQLExistingRows: Codable, Sendable {
-    package static let view = "marble_existing"
-
+    package var view: String
     package var table: String
+    /// The columns of the primary key, or of a `UNIQUE` constraint.
     package var keys: [String]
+    /// So many keys are looked for one by one.
+    package var keyCountMax: Int = 64
+    /// Whether the view has the columns of `SQLNumberedRows`.
+    package var isNumbered: Bool = false
 
-    package init(table: String, keys: [String]) {
+    /// - Parameter number: distinguishes the views of a statement.
+    package init(table: String, keys: [String], number: Int) {
+        view = "marble_existing_\(number)"
         self.table = table
         self.keys = keys
     }

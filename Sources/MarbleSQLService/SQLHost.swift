@@ -86,6 +86,7 @@ package enum CatalogChange: Sendable {
     case partition(table: String, by: String)
     /// An option without a text is reset.
     case options(table: String, [(name: String, text: String?)])
+    case index(table: String, IndexChange)
     /// `renamed` has the former names of columns by their new names; `defaults` has one row with the values of new columns.
     /// `writeID` identifies the columns from which `schema` was derived.
     case alter(
@@ -109,6 +110,8 @@ extension CatalogChange {
             _ = try database.commands.redefineTableCommand(
                 name: table, schemaMessage: ByteBuffer(encapsulating: schema), renamed: renamed,
                 defaults: defaults)
+        case .index(let table, let change):
+            _ = try database.commands.setOptionsCommand(name: table, OptionChange(change))
         case .options(let table, let values):
             _ = try database.commands.setOptionsCommand(
                 name: table, OptionChange(values, table: table))

@@ -5,6 +5,7 @@ package import MarbleDB
 package import MarbleFlight
 internal import MarbleJSON
 package import MarbleSQL
+internal import MarbleStore
 package import NIOCore
 
 /// What a node keeps for its clients' SQL.
@@ -282,7 +283,7 @@ package struct SQLService: Sendable {
         if case .object(.use) = change {} else { try transaction?.checkWritable() }
         do {
             switch change {
-            case .object, .type, .create, .drop, .alter, .rename, .partition, .options:
+            case .object, .type, .create, .drop, .alter, .rename, .partition, .options, .index:
                 try await host.linearize()
                 let (sql, statement) = try rebind(statement, ticket, in: nil)
                 let run = TableChangeRun(
@@ -398,7 +399,7 @@ package struct SQLService: Sendable {
         return table.map { ($0, state) }
     }
 
-    /// The result of a query for one row by its key; nil for any other query.
+    /// The result of a query for one row by its key, or for a few rows by an index; nil for any other query.
     private func pointRead(
         _ statement: ParsedStatement, _ parameters: ArrowRecordBatch?, in scope: StatementScope?
     ) async throws -> (schema: ArrowSchema, batches: [ArrowRecordBatch])? {
@@ -411,8 +412,14 @@ package struct SQLService: Sendable {
         guard let (table, state) = try await captured(query.table, in: scope),
             let request = query.request(for: table, parameters)
         else { return nil }
-        scope?.recordScan(of: table, condition: request.condition, parameters: request.parameters)
+        let hasKey: Bool = query.hasKey(of: table)
+        guard hasKey || state.remote?.hasShards(of: table.name) != true else { return nil }
         let scan = try database.scan(request, of: state)
+        // DuckDB streams a large result, and can be interrupted during a long scan.
+        guard hasKey || scan.extent.rowCount <= 1 << 16 && scan.extent.byteCount <= 16 << 20 else {
+            return nil
+        }
+        scope?.recordScan(of: table, condition: request.condition, parameters: request.parameters)
         var batches: [ArrowRecordBatch] = []
         while let batch = try scan.next() { batches.append(batch) }
         if batches.isEmpty {
@@ -426,7 +433,9 @@ package struct SQLService: Sendable {
         _ query: SQLPointQuery, _ parameters: ArrowRecordBatch?,
         of table: DatabaseState.TableOutline
     ) async throws -> (schema: ArrowSchema, batches: [ArrowRecordBatch])? {
-        guard let request = query.request(for: table, parameters) else { return nil }
+        guard query.hasKey(of: table), let request = query.request(for: table, parameters) else {
+            return nil
+        }
         var isAltered: Bool { (try? self.table(table.name))?.id != table.id }
         do {
             let schema = try database.schema(of: request)

@@ -181,7 +181,7 @@ def test_a_key_may_be_named_with_its_accent_encoded_differently(node, table):
 REFUSED_CLAUSES = {
     "create table {0}_new (a int, check (1 = 0))": "CHECK",
     "create table {0}_new (a int check (false))": "CHECK",
-    "create table {0}_new (a int unique)": "UNIQUE",
+    "alter table {0} add column a int unique": "unique",
     "create table {0}_new (a int references {0} (id))": "FOREIGN KEY",
     "create table {0}_new (a int, b as (a + 1))": "GENERATED",
     "create table {0}_new (a int using compression rle)": "USING",
@@ -190,7 +190,7 @@ REFUSED_CLAUSES = {
     "create table temp.{0}_new (a int)": "temporary",
     "create or replace table if not exists {0}_new (a int)": "IF NOT EXISTS",
     "create materialized view {0}_new as select 1": "CREATE MATERIALIZED VIEW",
-    "create unique index i on {0} (n)": "CREATE UNIQUE INDEX",
+    "create unique index i on {0} (n) where n > 0": "WHERE",
     "copy {0} from 'a.csv'": "COPY",
     "alter table {0} add column a varchar collate nocase": "COLLATE",
     "alter table {0} alter n type varchar collate nocase": "COLLATE",

@@ -124,7 +124,7 @@ import Testing
 
     @Test(arguments: [
         ("update t set (a, b) = (1, 2, 3)", "SET"),
-        ("insert into t values (1) on conflict do update set id = 2", "primary key"),
+        ("insert into t values (1) on conflict on constraint c do nothing", "ON CONSTRAINT"),
         ("alter table t add column a int not null", "add column a int not null"),
         ("alter table t alter a set default 1", "set default"),
         ("alter table t add primary key (a)", "primary key"),
@@ -148,7 +148,7 @@ import Testing
         switch change {
         case .insert(let insert):
             #expect(insert.text == "INSERT INTO marble_target select 1 from a join b on a.c = b.c")
-            #expect(insert.conflict == "on conflict (id) do nothing")
+            #expect(insert.conflict?.target == ["id"] && insert.conflict?.action == "do nothing")
         case .update(let rows), .delete(let rows): #expect(!rows.query.contains("returning"))
         default: #expect(Bool(false))
         }

@@ -123,9 +123,9 @@ extension Catalog {
 extension Database {
     /// The stored names of the tables in a schema that have an index with a name. There are several if a table was created from
     /// the Arrow schema of another.
-    package func tables(withIndex name: QualifiedName) -> [String] {
-        var beside: QualifiedName = name
-        beside.name = "_"
-        return catalog.current.tables(withIndex: name.name, beside: beside.stored).map(\.name)
+    ///
+    /// - Parameter prefix: what the stored names in the schema, or of a session's temporary tables, begin with.
+    package func tables(withIndex name: String, prefix: String) -> [String] {
+        catalog.current.tables(withIndex: name, beside: prefix + "_").map(\.name)
     }
 }

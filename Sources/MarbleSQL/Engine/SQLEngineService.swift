@@ -152,9 +152,16 @@ package final class SQLEngineService: FlightService {
             let tables = try ordered.map {
                 try node.source($0, of: state, comparisons: syntax.conditions[$0.name] ?? [])
             }
-            let existing = try ordered.first {
-                $0.name.lowercased() == change?.existing?.table.lowercased()
-            }.map { try node.source($0, of: state, comparisons: []) }
+            let existing: [(SQLExistingRows, NodeTable)] = try (change?.existing ?? []).compactMap {
+                rows in
+                guard
+                    let table = ordered.first(where: {
+                        $0.name.lowercased() == rows.table.lowercased()
+                    })
+                else { return nil }
+                let source: NodeTable = try node.source(table, of: state, comparisons: [])
+                return (rows, rows.isNumbered ? source.numbered : source)
+            }
             let numbered: NodeTable? = tables.first {
                 $0.name.lowercased() == change?.numberedTable?.lowercased()
             }?.numbered

@@ -18,7 +18,7 @@ final class SQLQuery: @unchecked Sendable {
     /// Of parameters with numbers, which a change may have in both of its statements, those of each.
     private let numbers: [[Int]]?
     /// What `SQLRowChange.existing` means.
-    private let existing: NodeTable?
+    private let existing: [(SQLExistingRows, NodeTable)]
     /// Whether a table has an `ENUM`, whose values results have as the table's strings.
     private let readsEnums: Bool
     /// Whether the connection has begun its read-only transaction.
@@ -26,8 +26,6 @@ final class SQLQuery: @unchecked Sendable {
     private let isCancelled = NIOLockedValueBox(false)
     private var resultParameters: ArrowRecordBatch?
     private static let batchCountAtOnce = 8
-    /// So many keys are looked for one by one.
-    private static let soughtKeyCountMax = 64
 
     /// - Parameters:
     ///   - definitions: for each table, its definition if the statement only describes it.
@@ -36,7 +34,8 @@ final class SQLQuery: @unchecked Sendable {
     /// - Throws: `invalidArgument` with DuckDB's message for a statement that it can't run.
     init(
         _ sql: String, change: SQLRowChange?, tables: [NodeTable], definitions: [SQLCatalog.Table?],
-        existing: NodeTable?, numbered: NodeTable?, catalog: SQLCatalog?, names: SQLRequestNames?,
+        existing: [(SQLExistingRows, NodeTable)], numbered: NodeTable?, catalog: SQLCatalog?,
+        names: SQLRequestNames?,
         types: [SQLNamedType],
         database: SQLDatabase
     ) throws(FlightError) {
@@ -75,7 +74,7 @@ final class SQLQuery: @unchecked Sendable {
                 guard tables.count > 1 else { throw error }
             }
         }
-        if let existing { try show(existing, as: SQLExistingRows.view) }
+        for (rows, table) in existing { try show(table, as: rows.view) }
         if let numbered { try show(numbered, as: numbered.name) }
         for preparation in change?.preparations ?? [] { try connection.run(preparation) }
         if let catalog {
@@ -217,9 +216,7 @@ final class SQLQuery: @unchecked Sendable {
     /// Goes on to the rows that the statement has found for a write.
     func startReadingChange() throws(FlightError) {
         guard let change else { return }
-        if let existing, let keys = change.existing?.keys {
-            existing.narrow(to: try condition(ofKeys: keys))
-        }
+        for (rows, table) in existing { table.narrow(to: try condition(of: rows)) }
         for step in change.steps {
             try naming { () throws(FlightError) in try connection.run(step) }
         }
@@ -232,17 +229,18 @@ final class SQLQuery: @unchecked Sendable {
 
     /// What rows of a table meet that have the keys of the new rows, in the syntax of `where`; nil where that isn't easily
     /// said.
-    private func condition(ofKeys keys: [String]) throws(FlightError) -> String? {
-        let names = keys.map(\.sqlName)
+    private func condition(of rows: SQLExistingRows) throws(FlightError) -> String? {
+        let names = rows.keys.map(\.sqlName)
+        let isComplete: String = names.map { "\($0) IS NOT NULL" }.joined(separator: " AND ")
         let search = try SQLStatement(
-            "SELECT DISTINCT \(names.joined(separator: ", ")) FROM \(SQLChange.target) LIMIT \(Self.soughtKeyCountMax + 1)",
+            "SELECT DISTINCT \(names.joined(separator: ", ")) FROM \(SQLChange.target) WHERE \(isComplete) LIMIT \(rows.keyCountMax + 1)",
             on: connection)
         try search.start()
         var batches: [ArrowRecordBatch] = []
         while let batch = try search.next() { batches.append(batch) }
-        guard (1...Self.soughtKeyCountMax).contains(batches.reduce(0, { $0 + $1.rowCount })) else {
-            return nil
-        }
+        let keyCount: Int = batches.reduce(0) { $0 + $1.rowCount }
+        guard keyCount > 0 else { return "false" }
+        guard keyCount <= rows.keyCountMax else { return nil }
         let conditions = names.indices.compactMap { column -> String? in
             let values = batches.flatMap { batch in
                 (0..<batch.rowCount).map { SQLConstant(batch.columns[column], row: $0)?.text }

@@ -21,6 +21,7 @@ package enum SQLChange: Sendable, Equatable {
     case partition(table: String, by: SQLPartitionKey, ifExists: Bool)
     /// Options are set or reset.
     case options(table: String, [SQLTableOption], ifExists: Bool)
+    case index(SQLIndexChange)
     case object(SQLObjectChange)
     case type(SQLTypeChange)
     /// ``SQLTransactionMode`` has its options.
@@ -39,6 +40,7 @@ package enum SQLChange: Sendable, Equatable {
         case .update(let rows), .delete(let rows): rows.table
         case .truncate(let table, _), .drop(let table, _): table
         case .create(let creation): creation.table
+        case .index(let change): change.table
         case .object(let change): change.view
         case .type(let change): change.name
         }
@@ -89,8 +91,12 @@ package enum SQLChange: Sendable, Equatable {
             tokens: tokens, position: start, isDescribed: isDescribed,
             path: tokens.isWord(start, "CREATE", "DROP", "ALTER", "TRUNCATE")
                 ? path : SQLSearchPath())
+        if start == 0, !tokens.isUnbalanced, let change = try IndexReader.statement(reader) {
+            self = .index(change)
+            return
+        }
         switch tokens.tokens.indices.contains(start) ? tokens.tokens[start].kind : nil {
-        case .word("INSERT"): self = .insert(try reader.insert(keys))
+        case .word("INSERT"): self = .insert(try reader.insert())
         case .word("UPDATE"): self = try reader.update(keys, defaults)
         case .word("DELETE"): self = try reader.delete(keys)
         case .word("TRUNCATE"): self = .truncate(table: try reader.truncate(), isDelete: false)
@@ -146,7 +152,7 @@ package struct SQLInsert: Sendable, Equatable {
     /// Whether rows whose keys are there are left out.
     package var isIgnoring = false
     /// The `ON CONFLICT` that says so, or how such rows are updated.
-    package var conflict: String?
+    package var conflict: SQLConflictClause?
     package var text: String
     /// What is wanted of the written rows.
     package var returning: String?

@@ -6,7 +6,7 @@ struct StatementReader {
     var position: Int
     /// Whether only the parameters' types are wanted.
     private let isDescribed: Bool
-    private let path: SQLSearchPath
+    let path: SQLSearchPath
     private let start: Int
     /// Where the statement ends, as far as it isn't taken yet.
     private var end: Int
@@ -24,14 +24,14 @@ struct StatementReader {
     /// What stands before the statement: its `WITH`.
     private var prefix: String { start > 0 ? tokens.text(0..<start) + " " : "" }
 
-    private mutating func skip(_ words: String...) -> Bool {
+    mutating func skip(_ words: String...) -> Bool {
         guard tokens.areWords(position, words) else { return false }
         position += words.count
         return true
     }
 
     /// The stored name of an existing table.
-    private mutating func name() throws(FlightError) -> String {
+    mutating func name() throws(FlightError) -> String {
         let parts: [String] = try nameParts()
         return try path.existing(parts)
     }
@@ -101,9 +101,7 @@ struct StatementReader {
 
     // MARK: Statements
 
-    mutating func insert(
-        _ keys: (String) throws(FlightError) -> [String]?
-    ) throws(FlightError) -> SQLInsert {
+    mutating func insert() throws(FlightError) -> SQLInsert {
         position += 1
         let isReplacing = skip("OR", "REPLACE")
         var isIgnoring = !isReplacing && skip("OR", "IGNORE")
@@ -118,7 +116,7 @@ struct StatementReader {
                 "name the columns in parentheses after the table name")
         }
         let returning = try takeReturning()
-        var conflict: String?
+        var conflict: SQLConflictClause?
         let conflictStart = (position..<end).first {
             tokens.isWord($0, "ON") && tokens.isWord($0 + 1, "CONFLICT")
                 && tokens.tokens[$0].depth == 0
@@ -127,14 +125,16 @@ struct StatementReader {
             guard !isReplacing, !isIgnoring else {
                 throw .syntax("OR REPLACE and OR IGNORE can't be combined with ON CONFLICT")
             }
-            conflict = tokens.text(conflictStart..<end)
+            conflict = try SQLConflictClause(tokens, conflictStart..<end)
             if let set = tokens.first(["SET"], from: conflictStart), set < end {
                 let valuesEnd = tokens.first(["WHERE"], from: set) ?? end
                 for item in tokens.items(set + 1..<min(valuesEnd, end)) {
-                    // Setting a key to the conflicting key changes nothing.
-                    for (column, value) in try assignments(item)
-                    where !isExcluded(column.name, value) {
-                        try checkKey(column.name, of: table, keys(table) ?? [])
+                    for (column, value) in try assignments(item) {
+                        if isExcluded(column.name, value) {
+                            conflict?.copiedColumns.append(column.name)
+                        } else {
+                            conflict?.computedColumns.append(column.name)
+                        }
                     }
                 }
             }
@@ -389,6 +389,10 @@ struct StatementReader {
         guard action < end else {
             throw .syntax("expected an action after the table name in ALTER TABLE")
         }
+        var indexReader = IndexReader(self)
+        if let change = try indexReader.addUnique(to: table, ifExists: ifExists) {
+            return .index(change)
+        }
         if let key = try TableClauses(tokens: tokens).partitionKey(setAt: action) {
             return .partition(table: table, by: key, ifExists: ifExists)
         }
@@ -483,17 +487,6 @@ struct StatementReader {
         }
         position = close + 1
         return columns
-    }
-
-    private func checkKey(
-        _ column: String, of table: String, _ keys: [String]
-    ) throws(FlightError) {
-        guard !keys.contains(where: { $0.sqlKey == column.sqlKey }) else {
-            throw FlightError(
-                .failedPrecondition,
-                "\"\(column)\" belongs to the primary key of table \"\(table)\", which can't be updated; delete the row, and insert another"
-            )
-        }
     }
 
     private typealias Assignment = (column: (name: String, text: String), value: Range<Int>)

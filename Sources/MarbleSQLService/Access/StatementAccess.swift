@@ -52,6 +52,8 @@ struct StatementAccess: Sendable {
             return try access.require(change.requiredRole, schema: name, for: Self.subject)
         default: break
         }
+        // Only the catalog knows the index's table, which is checked when it is found.
+        if case .index(.drop) = change { return }
         guard let table = change.table else {
             return try access.requireClusterWide(change.requiredRole, for: Self.subject)
         }

@@ -50,7 +50,8 @@ struct RowChangeRun: Sendable {
     private func perform(_ insert: SQLInsert) async throws -> SQLChangeResult {
         let table = try scope.table(insert.table)
         let search = try SQLRowSearch(insert, of: table)
-        let operation: RowOperation = insert.isReplacing || search.isDependent ? .upsert : .insert
+        let isUpsert: Bool = insert.isReplacing || search.conflicts?.kind == .upsert
+        let operation: RowOperation = isUpsert ? .upsert : .insert
         if !search.isDependent, let rows = insert.rows(for: table, parameters) {
             return try await write(rows, operation, to: table)
         }
@@ -58,10 +59,29 @@ struct RowChangeRun: Sendable {
         let found = try await sql.findRows(search.text, search.change, parameters, in: scope)
         // Each run must see the rows of the runs before it.
         if hasSeveralRuns, scope.hasScanned(table) { return try await performEach() }
+        if case .edit(let edit)? = search.conflicts?.kind {
+            return try await write(found, as: edit, to: table, returns: insert.returning != nil)
+        }
         let (rows, returned) = Self.split(found, at: table, returns: insert.returning != nil)
         let stored = try await storedForm(
-            of: rows, in: table, keepsStoredValues: search.isDependent)
+            of: rows, in: table, keepsStoredValues: search.conflicts?.kind == .upsert)
         return try await write(stored, operation, to: table, returning: returned)
+    }
+
+    /// Writes the rows that an `INSERT` has found, some of which take the place of rows with other keys.
+    private func write(
+        _ found: ArrowRecordBatch, as edit: SQLEdit, to table: DatabaseState.TableOutline,
+        returns: Bool
+    ) async throws -> SQLChangeResult {
+        let search = try SQLEditSearch(edit, of: table)
+        if found.rowCount > 0 {
+            try await RowEditRun(sql: sql, edit: edit, table: table, parameters: nil, scope: scope)
+                .write(found, of: search)
+        }
+        return SQLChangeResult(
+            rowCount: Int64(found.rowCount),
+            rows: returns
+                ? SQLConflictPlan.returned(found, from: search.identityColumns.upperBound) : nil)
     }
 
     private func perform(_ rows: SQLRows, _ operation: RowOperation) async throws -> SQLChangeResult

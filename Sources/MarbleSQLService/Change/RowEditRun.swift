@@ -89,7 +89,8 @@ struct RowEditRun {
         return try await find(request, used).schema.fields.map(\.name)
     }
 
-    private func write(_ found: ArrowRecordBatch, of search: SQLEditSearch) async throws {
+    /// Writes the changes that a search has found.
+    func write(_ found: ArrowRecordBatch, of search: SQLEditSearch) async throws {
         let clauses = try [Int](found.columns[search.clauseColumn])
         let removing: [Int] = clauses.indices.filter { edit.clauses[clauses[$0]].action.removesRow }
         let identities: ArrowRecordBatch = try found.select(Array(search.identityColumns))

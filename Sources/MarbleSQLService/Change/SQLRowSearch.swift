@@ -9,60 +9,21 @@ struct SQLRowSearch {
     var change: SQLRowChange
     /// Whether the rows depend on those that are there.
     var isDependent: Bool
+    /// Nil unless an `INSERT` has to look for conflicting rows.
+    var conflicts: SQLConflictPlan?
 
     init(_ insert: SQLInsert, of table: DatabaseState.TableOutline) throws(FlightError) {
-        let (target, keys) = (SQLChange.target, table.primaryKey)
+        let target: String = SQLChange.target
         let name = insert.alias ?? table.name.sqlName
-        let names = table.schema.fields.map(\.name)
-        // With a conflict clause, DuckDB 1.5 silently drops the values of a column that is named in another case.
-        let columns =
-            insert.columns?.map { column in names.first { $0.sqlKey == column.sqlKey } ?? column }
-            ?? names
         text = insert.text
         change = SQLRowChange(
             preparations: [Self.target(like: table, columns: nil)]
                 + table.schema.settingDefaults(of: target),
             result: "SELECT \(name).*\(Self.list(insert.returning)) FROM \(target) AS \(name)",
             reads: insert.reads, tables: [table.name])
-        let isPartial = columns.count < table.schema.fields.count
-        isDependent = insert.conflict != nil || insert.isIgnoring || insert.isReplacing && isPartial
-        guard !keys.isEmpty else {
-            guard !isDependent, !insert.isReplacing else {
-                throw FlightError(
-                    .failedPrecondition,
-                    "table \"\(table.name)\" has no primary key, so rows can't conflict; use a plain INSERT"
-                )
-            }
-            return
-        }
-        guard isDependent else { return }
-        // In a table of only the rows with these keys, DuckDB decides what becomes of them.
-        let key = keys.map(\.sqlName).joined(separator: ", ")
-        let list = columns.map(\.sqlName).joined(separator: ", ")
-        let mode = insert.isReplacing ? "OR REPLACE " : insert.conflict == nil ? "OR IGNORE " : ""
-        change.existing = SQLExistingRows(table: table.name, keys: keys)
-        change.steps = [
-            "CREATE TEMP TABLE marble_rows AS SELECT * FROM \(SQLExistingRows.view) LIMIT 0"
-        ]
-        change.steps += table.schema.settingDefaults(of: "marble_rows")
-        change.steps += [
-            "ALTER TABLE marble_rows ADD PRIMARY KEY (\(key))",
-            "INSERT INTO marble_rows SELECT * FROM \(SQLExistingRows.view) SEMI JOIN \(target) USING (\(key))",
-        ]
-        // Of new rows with the same key, DuckDB would silently use only the first.
-        var source = target
-        if insert.isReplacing {
-            source =
-                "(FROM \(target) WHERE rowid IN (SELECT max(rowid) FROM \(target) GROUP BY \(key)))"
-        } else if !insert.isIgnoring {
-            change.steps.append(
-                "SELECT error('ON CONFLICT DO UPDATE can''t change a row twice, and several new rows have the same key; combine them first') FROM \(target) GROUP BY \(key) HAVING count(*) > 1"
-            )
-        }
-        change.result = """
-            INSERT \(mode)INTO marble_rows AS \(name) (\(list)) SELECT \(list) FROM \(source) \
-            \(insert.conflict ?? "") RETURNING *\(Self.list(insert.returning))
-            """
+        conflicts = try SQLConflictPlan(insert, of: table)
+        isDependent = conflicts != nil
+        conflicts?.complete(&change)
     }
 
     /// - Parameter rowCountMax: the search ends once it has found one row more; nil for no limit.

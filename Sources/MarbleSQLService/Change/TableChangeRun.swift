@@ -55,6 +55,8 @@ struct TableChangeRun: Sendable {
                 rowCount = try await apply(.options(table: table.name, values))
             }
             return rowCount
+        case .index(let change):
+            try await IndexChangeRun(sql: sql) { try await apply($0) }.perform(change)
         case .alter(let alteration):
             try await ifThere(alteration.ifExists) { try await perform(alteration) }
         default: throw FlightError(.internal, "the statement changes no table")

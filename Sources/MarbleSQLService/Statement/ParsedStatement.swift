@@ -42,7 +42,7 @@ extension SQLChange {
         case .type(let change): change.onlyCreates ? .writer : .admin
         case .create(let creation): creation.isReplacing ? .admin : .writer
         case .truncate(_, let isDelete): isDelete ? .writer : .admin
-        case .drop, .alter, .rename, .partition, .options: .admin
+        case .drop, .alter, .rename, .partition, .options, .index: .admin
         }
     }
 

@@ -248,7 +248,14 @@ extension ArrowArray {
 }
 
 extension SQLPointQuery {
-    /// What finds the row; nil if DuckDB has to.
+    /// Whether it finds at most one row, in a known shard.
+    func hasKey(of table: DatabaseState.TableOutline) -> Bool { hasValues(for: table.primaryKey) }
+
+    private func hasValues(for columns: [String]) -> Bool {
+        !columns.isEmpty && columns.allSatisfy { column in values.contains { $0.column == column } }
+    }
+
+    /// What finds the rows; nil if DuckDB has to.
     func request(
         for table: DatabaseState.TableOutline, _ parameters: ArrowRecordBatch?
     ) -> ScanRequest? {
@@ -261,11 +268,14 @@ extension SQLPointQuery {
                     $0.name == name && $0.type.isKept && $0.declaredType != .timeWithZone
                 }
             }),
-            !table.primaryKey.isEmpty,
-            table.primaryKey.allSatisfy({ key in values.contains { $0.column == key } })
+            hasKey(of: table)
+                || (table.options.unique + table.options.indexes).contains(where: {
+                    hasValues(for: $0.columns)
+                })
         else { return nil }
         var request = ScanRequest(table: table.name)
         request.columns = columns
+        request.isUnordered = true
         var conditions: [String] = []
         for (column, literal) in values {
             guard let position = schema.index(of: column),

@@ -186,8 +186,12 @@ final class StatementScope: Sendable {
         do {
             return try state.withLockedValue { try $0.transaction?.apply(prepared) }
         } catch let error as DatabaseError where error.reason == .duplicateKey {
-            // The client has learned that one of these keys exists.
-            if let keys = try? table.keys(of: rows) { record { $0.add(keys: keys, of: table) } }
+            // The client has learned that one of these keys or unique values exists.
+            if !table.options.unique.isEmpty {
+                record { $0.add(scanOf: table, condition: nil) }
+            } else if let keys = try? table.keys(of: rows) {
+                record { $0.add(keys: keys, of: table) }
+            }
             throw error
         }
     }

@@ -163,6 +163,12 @@ struct NodeSQLHost: SQLHost {
             return (.alterTable, body(table) { $0.member("rename_to", name) })
         case .partition(let table, let key):
             return (.alterTable, body(table) { $0.member("partition_by", key) })
+        case .index(let table, let change):
+            let request = body(table) { writer in
+                writer.key(change.kind.rawValue)
+                writer.json(ByteBuffer(string: change.json))
+            }
+            return (.alterTable, request)
         case .options(let table, let values):
             let request = body(table) { writer in
                 writer.key("set")

@@ -1,0 +1,209 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+
+/// How an `INSERT` resolves conflicts with existing rows: by `ON CONFLICT`, `OR IGNORE` or `OR REPLACE`.
+///
+/// Its steps begin with the new rows in `SQLChange.target`. A conflict with a constraint that the statement doesn't resolve is left
+/// to the write, which fails.
+struct SQLConflictPlan {
+    enum Kind: Equatable {
+        /// The result has the rows that conflict with none.
+        case ignore
+        /// The result has the rows that replace those with their primary keys.
+        case upsert
+        /// The result has the columns of a `SQLEditSearch` before those of `RETURNING`.
+        case edit(SQLEdit)
+    }
+
+    let kind: Kind
+    private let insert: SQLInsert
+    private let table: DatabaseState.TableOutline
+    /// The columns of the constraints whose conflicts are resolved.
+    private let constraints: [[String]]
+    /// Those that the statement has values for, as the table spells them.
+    private let columns: [String]
+
+    private static let rows: String = "marble_rows"
+    private static let hiddenPrefix: String = "marble:"
+    /// 0 for an updated row, and 1 for a new one.
+    private static let clauseColumn: String = "marble:clause".sqlName
+    /// Distinguishes the new rows with a null in the constraint's columns, of which DuckDB 1.5 would keep only one.
+    private static let nullColumn: String = "marble:null".sqlName
+    /// An index finds so many values.
+    private static let indexedValueCountMax: Int = 1000
+
+    /// Nil if the statement resolves no conflicts, or if an upsert of its rows does.
+    init?(_ insert: SQLInsert, of table: DatabaseState.TableOutline) throws(FlightError) {
+        guard insert.conflict != nil || insert.isIgnoring || insert.isReplacing else { return nil }
+        let names: [String] = table.schema.fields.map(\.name)
+        // With a conflict clause, DuckDB 1.5 silently drops the values of a column that is named in another case.
+        func spelled(_ column: String) -> String {
+            names.first { $0.sqlKey == column.sqlKey } ?? column
+        }
+        let key: [String] = table.primaryKey
+        (self.insert, self.table) = (insert, table)
+        let columns: [String] = insert.columns?.map(spelled) ?? names
+        self.columns = columns
+        constraints = try Self.constraints(for: insert, of: table, spelled)
+        let isByKey: Bool = constraints == [key]
+        let computed: [String] = insert.conflict?.computedColumns.map(spelled) ?? []
+        if isByKey, !computed.contains(where: { key.contains($0) }) {
+            if insert.isReplacing, columns.count == names.count { return nil }
+            kind = .upsert
+        } else if insert.isIgnoring {
+            kind = .ignore
+        } else {
+            let updated: [String]? = insert.conflict.map { computed + $0.copiedColumns }
+            kind = .edit(SQLEdit(resolvingConflictsOf: insert, updating: updated ?? columns))
+        }
+        guard kind == .upsert || !names.contains(where: { $0.sqlKey == "rowid".sqlKey }) else {
+            throw FlightError(
+                .unimplemented,
+                "this conflict clause isn't supported on table \"\(table.name)\", which has a column named rowid; rename the column"
+            )
+        }
+    }
+
+    private static func constraints(
+        for insert: SQLInsert, of table: DatabaseState.TableOutline, _ spelled: (String) -> String
+    ) throws(FlightError) -> [[String]] {
+        let all: [[String]] =
+            (table.primaryKey.isEmpty ? [] : [table.primaryKey])
+            + table.options.unique.map(\.columns)
+        guard !all.isEmpty else {
+            throw FlightError(
+                .failedPrecondition,
+                "table \"\(table.name)\" has no primary key or UNIQUE constraint, so rows can't conflict; use a plain INSERT"
+            )
+        }
+        let listed: String = all.map { "(\($0.joined(separator: ", ")))" }.joined(separator: ", ")
+        guard let target = insert.conflict?.target?.map(spelled) else {
+            guard all.count > 1, !insert.isIgnoring else { return all }
+            throw FlightError(
+                .invalidArgument,
+                "table \"\(table.name)\" has several UNIQUE or PRIMARY KEY constraints, so updating a conflicting row needs a conflict target; use ON CONFLICT (…) DO UPDATE with one of \(listed)"
+            )
+        }
+        guard let found = all.first(where: { Set($0) == Set(target) }) else {
+            throw FlightError(
+                .invalidArgument,
+                "the conflict target (\(target.joined(separator: ", "))) isn't a UNIQUE or PRIMARY KEY constraint of table \"\(table.name)\"; specify one of \(listed)"
+            )
+        }
+        return [found]
+    }
+
+    /// Sets what follows the statement that finds the new rows.
+    func complete(_ change: inout SQLRowChange) {
+        let isNumbered: Bool = table.primaryKey.isEmpty && kind != .ignore
+        change.existing = constraints.enumerated().map { number, columns in
+            var existing = SQLExistingRows(table: table.name, keys: columns, number: number)
+            existing.isNumbered = isNumbered
+            if columns != table.primaryKey { existing.keyCountMax = Self.indexedValueCountMax }
+            return existing
+        }
+        switch kind {
+        case .ignore: change.steps = ignoringSteps(change.existing)
+        case .upsert: upsert(&change, change.existing[0].view)
+        case .edit: edit(&change, change.existing[0].view)
+        }
+    }
+
+    /// The rows of the result that `RETURNING` asks for, in which a star also stands for the plan's own columns.
+    static func returned(_ rows: ArrowRecordBatch, from start: Int) -> ArrowRecordBatch {
+        rows.select(
+            (start..<rows.columns.count).filter {
+                !rows.schema.fields[$0].name.hasPrefix(hiddenPrefix)
+            })
+    }
+
+    // MARK: Steps
+
+    private var target: String { SQLChange.target }
+
+    private static func list(_ columns: [String]) -> String {
+        columns.map(\.sqlName).joined(separator: ", ")
+    }
+
+    private static func isComplete(_ columns: [String]) -> String {
+        columns.map { "\($0.sqlName) IS NOT NULL" }.joined(separator: " AND ")
+    }
+
+    /// Of new rows with the same value, the first is written.
+    private func ignoringSteps(_ existing: [SQLExistingRows]) -> [String] {
+        existing.map {
+            "DELETE FROM \(target) WHERE rowid IN (SELECT \(target).rowid FROM \(target) SEMI JOIN \($0.view) USING (\(Self.list($0.keys))))"
+        }
+            + constraints.map {
+                "DELETE FROM \(target) WHERE \(Self.isComplete($0)) AND rowid NOT IN (SELECT min(rowid) FROM \(target) GROUP BY \(Self.list($0)))"
+            }
+    }
+
+    /// In a table of only the rows with these keys, DuckDB decides what becomes of them.
+    private func upsert(_ change: inout SQLRowChange, _ view: String) {
+        let key: String = Self.list(constraints[0])
+        change.steps =
+            ["CREATE TEMP TABLE \(Self.rows) AS SELECT * FROM \(view) LIMIT 0"]
+            + table.schema.settingDefaults(of: Self.rows) + [
+                "ALTER TABLE \(Self.rows) ADD PRIMARY KEY (\(key))",
+                "INSERT INTO \(Self.rows) SELECT * FROM \(view) SEMI JOIN \(target) USING (\(key))",
+            ] + refusalOfRepeats
+        let mode: String =
+            insert.isReplacing ? "OR REPLACE " : insert.conflict == nil ? "OR IGNORE " : ""
+        let clause: String = insert.conflict.map { "ON CONFLICT (\(key)) \($0.action)" } ?? ""
+        change.result = """
+            INSERT \(mode)INTO \(Self.rows) AS \(alias) (\(Self.list(columns))) \
+            SELECT \(Self.list(columns)) FROM \(target) \(filter) \(clause) RETURNING *\(returning)
+            """
+    }
+
+    /// The same in a table whose rows remember which stored rows they were.
+    private func edit(_ change: inout SQLRowChange, _ view: String) {
+        let unique: String = Self.list(constraints[0])
+        let identity: [String] =
+            table.primaryKey.isEmpty ? [SQLNumberedRows.column] : table.primaryKey
+        let identityNames: [String] = identity.indices.map { "\(Self.hiddenPrefix)\($0)".sqlName }
+        let own: String = Self.list(table.schema.fields.map(\.name))
+        let existing: String = """
+            SELECT \(own), 0 AS \(Self.clauseColumn), \
+            \(zip(identity, identityNames).map { "\($0.sqlName) AS \($1)" }.joined(separator: ", ")), \
+            0::BIGINT AS \(Self.nullColumn) FROM \(view)
+            """
+        change.steps =
+            ["CREATE TEMP TABLE \(Self.rows) AS \(existing) LIMIT 0"]
+            + table.schema.settingDefaults(of: Self.rows) + [
+                "CREATE UNIQUE INDEX marble_conflicts ON \(Self.rows) (\(unique), \(Self.nullColumn))",
+                "INSERT INTO \(Self.rows) \(existing) SEMI JOIN \(target) USING (\(unique))",
+            ] + refusalOfRepeats
+        let replacing: String = columns.map { "\($0.sqlName) = excluded.\($0.sqlName)" }
+            .joined(separator: ", ")
+        // A default may be among the constraint's values, so all columns are copied.
+        change.result = """
+            INSERT INTO \(Self.rows) AS \(alias) (\(own), \(Self.clauseColumn), \(Self.nullColumn)) \
+            SELECT \(own), 1, CASE WHEN \(Self.isComplete(constraints[0])) THEN 0 ELSE rowid + 1 END \
+            FROM \(target) \(filter) ON CONFLICT (\(unique), \(Self.nullColumn)) \
+            \(insert.conflict?.action ?? "DO UPDATE SET \(replacing)") \
+            RETURNING \(own), \(Self.clauseColumn), \(identityNames.joined(separator: ", "))\(returning)
+            """
+    }
+
+    private var alias: String { insert.alias ?? table.name.sqlName }
+
+    private var returning: String { insert.returning.map { ", \($0)" } ?? "" }
+
+    /// Of new rows with the same value, DuckDB would silently use only the first. `OR REPLACE` writes the last.
+    private var filter: String {
+        guard insert.isReplacing else { return "" }
+        return
+            "WHERE NOT (\(Self.isComplete(constraints[0]))) OR rowid IN (SELECT max(rowid) FROM \(target) GROUP BY \(Self.list(constraints[0])))"
+    }
+
+    private var refusalOfRepeats: [String] {
+        guard !insert.isReplacing, !insert.isIgnoring else { return [] }
+        return [
+            "SELECT error('ON CONFLICT DO UPDATE can''t change a row twice, and several new rows have the same key; combine them first') FROM \(target) WHERE \(Self.isComplete(constraints[0])) GROUP BY \(Self.list(constraints[0])) HAVING count(*) > 1"
+        ]
+    }
+}
