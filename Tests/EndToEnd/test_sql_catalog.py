@@ -16,6 +16,21 @@ OBJECTS = [
     "insert into songs values (1, 'a', 1.5, [], 1), (2, 'b', null, null, 2)",
     'create table "Plays ""x""" (song int, "At" timestamptz, detail struct(a int, "b c" date), primary key ("At", song))',
     "create table log (line varchar, took double)",
+    """create table checked (id uuid primary key, a int unique, b int default 1 + 2, doc json, kind enum('x', 'y'),
+       check (a > b), unique (a, b))""",
+    "create schema shop",
+    "create schema empty",
+    "create type mood as enum ('sad', 'glad')",
+    "create type shop.cents as bigint",
+    "create table shop.songs (sku bigint primary key, cents shop.cents, feel mood default 'sad', day date, note varchar)",
+    "create index by_day on shop.songs (day, cents)",
+    "create unique index by_note on shop.songs (note)",
+    # These are written as DuckDB prints them.
+    "create view shop.cheap (number) as SELECT sku, feel FROM shop.songs",
+    "create view titles as SELECT * FROM log",
+    "create view listed as SELECT table_name FROM information_schema.\"tables\"",
+    "create temp table scratch (n int primary key)",
+    "create temp view peek as SELECT n FROM scratch",
 ]
 #: What differs between any two databases.
 IDS = "columns(lambda name: name not like '%oid')"
@@ -60,6 +75,21 @@ QUERIES = [
     "select relname, contype, conkey from pg_constraint join pg_class c on c.oid = conrelid",
     "describe songs",
     "describe main.SONGS",
+    "describe checked",
+    "describe shop.songs",
+    "describe memory.shop.cheap",
+    "describe scratch",
+    "show shop.songs",
+    "show schemas",
+    "show tables from shop",
+    "show tables from empty",
+    "from listed",
+    "pragma table_info('shop.songs')",
+    "pragma table_info('shop.cheap')",
+    "pragma table_info('peek')",
+    "with d as (describe songs) select column_name, key, id from d, songs",
+    "with songs as (select 1 as n) from (describe songs), (select count(*) from main.songs)",
+    "from pragma_show('checked')",
     "show songs",
     'describe "Plays ""x"""',
     "describe select id as n, rating, id + 1, s.\"order\", line from songs s, log where id = 1",
@@ -160,6 +190,45 @@ def test_a_change_can_read_the_catalog(client, table):
         query(client, f"drop table {table}")
 
 
+def test_a_view_has_the_columns_that_its_table_gives_it_now(node, client, table):
+    def columns(name):
+        listed = "select column_name, data_type from information_schema.columns where table_name = ? order by ordinal_position"
+        found = rows(client, listed, name)
+        assert [row[1:3] for row in rows(client, "from pragma_table_info(?)", name)] == found
+        with adbc.connect(node.location, autocommit=True) as connection:
+            assert connection.adbc_get_table_schema(name).names == [column for column, _ in found]
+        return found
+
+    query(client, f"create table {table} (a int)")
+    query(client, f"create view {table}_inner as from {table}")
+    query(client, f"create view {table}_outer as from {table}_inner, (select count(*) as n from duckdb_columns())")
+    assert columns(f"{table}_outer") == [("a", "INTEGER"), ("n", "BIGINT")]
+    query(client, f"alter table {table} add column b date")
+    assert columns(f"{table}_outer") == [("a", "INTEGER"), ("b", "DATE"), ("n", "BIGINT")]
+    query(client, f"create or replace view {table}_inner as select b from {table}")
+    assert columns(f"{table}_outer") == [("b", "DATE"), ("n", "BIGINT")]
+    # A broken view doesn't break the catalog.
+    query(client, f"alter table {table} drop column b")
+    assert columns(f"{table}_inner") == [("b", "DATE")]
+    for statement in (f"drop view {table}_outer", f"drop view {table}_inner", f"drop table {table}"):
+        query(client, statement)
+
+
+def test_another_client_sees_no_temporary_objects(node, client):
+    with flight.connect(node.location, generic_options=[("grpc.use_local_subchannel_pool", 1)]) as other:
+        assert rows(other, "from duckdb_columns where database_name = 'temp' or table_name like 'marble%'") == []
+        assert metadata(other, "GetCatalogs") == [("memory",)]
+        with pytest.raises(KeyError):
+            query(other, "pragma table_info('scratch')")
+
+
+def test_unqualified_names_follow_the_default_schema(node, client):
+    with flight.connect(node.location, generic_options=[("grpc.use_local_subchannel_pool", 1)]) as other:
+        query(other, "use shop")
+        assert ("cheap",) in rows(other, "show tables")
+        assert rows(other, "pragma table_info('songs')")[0][1] == rows(other, "describe songs")[0][0] == "sku"
+
+
 def test_a_transaction_sees_the_catalog_of_its_snapshot(client, table):
     listed = f"select count(*) from information_schema.tables where table_name = '{table}'"
     [(transaction,)] = rows(client, "begin")
@@ -223,8 +292,8 @@ def metadata(client, name, **fields):
 
 
 def test_flight_sql_lists_what_information_schema_lists(client):
-    assert metadata(client, "GetCatalogs") == rows(client, "select current_catalog()")
-    schemas = "select catalog_name, schema_name from information_schema.schemata where catalog_name = 'memory' order by 2"
+    assert metadata(client, "GetCatalogs") == [*rows(client, "select current_catalog()"), ("temp",)]
+    schemas = "select catalog_name, schema_name from information_schema.schemata where catalog_name <> 'system' order by all"
     assert metadata(client, "GetDbSchemas") == rows(client, schemas)
     tables = rows(
         client, "select table_catalog, table_schema, table_name, replace(table_type, 'BASE ', '') from information_schema.tables"
