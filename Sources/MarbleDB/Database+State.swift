@@ -47,7 +47,9 @@ package struct DatabaseState: Sendable {
 
     /// The tables, by the names that they were asked for by.
     package var outlines: [TableOutline] {
-        tables.map { TableOutline($1, askedName: $0) }.sorted { $0.askedName < $1.askedName }
+        tables.keys.sorted().compactMap { name in
+            tables[name].map { TableOutline($0, askedName: name) }
+        }
     }
 
     /// The table that a name of SQL stands for. Throws `notFound`.

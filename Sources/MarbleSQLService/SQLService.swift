@@ -20,6 +20,8 @@ package final class SQLResources: Sendable {
     let returnedRows = ReturnedRows()
     let statements = StatementCache<ParsedStatement>()
     let descriptions = StatementCache<SQLService.Description>()
+    /// By the views' stored names.
+    let reboundViews = StatementCache<ViewDefinition?>()
 
     package init(
         _ database: Database, running: RunningStatements, nodeID: @escaping @Sendable () -> UInt64
@@ -618,7 +620,7 @@ package struct SQLService: Sendable {
         _ request: SQLRequest, from source: StatementSource,
         _ body: (FlightClient, _ request: ByteBuffer) async throws -> Result
     ) async throws -> Result {
-        try await resources.tables.exposing(source, of: host) { token in
+        try await resources.tables.exposing(source, of: self) { token in
             var request = request
             request.transaction = token
             if !names.views.isEmpty || session?.schemas.isEmpty == false {

@@ -22,7 +22,7 @@ package final class SQLTables: FlightService {
         /// The only tables of the statements that evaluate expressions, by their tokens.
         var rows: [String: DatabaseState] = [:]
         /// The sources of the statements that are in the SQL process, by their tokens.
-        var sources: [String: (source: StatementSource, host: any SQLHost)] = [:]
+        var sources: [String: (source: StatementSource, sql: SQLService)] = [:]
         /// The refusals of names that statements have asked for, by their tokens.
         var denials: [String: FlightError] = [:]
     }
@@ -34,11 +34,11 @@ package final class SQLTables: FlightService {
 
     /// Lets the SQL process read from a source while `body` runs, by the token that `body` receives.
     func exposing<Result>(
-        _ source: StatementSource, of host: any SQLHost,
+        _ source: StatementSource, of sql: SQLService,
         _ body: (_ token: String) async throws -> Result
     ) async throws -> Result {
         let token = "\(UInt64.random(in: .min ... .max))"
-        state.withLockedValue { $0.sources[token] = (source, host) }
+        state.withLockedValue { $0.sources[token] = (source, sql) }
         defer { state.withLockedValue { ($0.sources[token], $0.denials[token]) = (nil, nil) } }
         do { return try await body(token) } catch let error as FlightError
             where error.reason == .tableNotFound
@@ -116,8 +116,9 @@ package final class SQLTables: FlightService {
             return try open(rows, for: token)
         }
         guard let token = request.transaction,
-            let (source, host) = state.withLockedValue({ $0.sources[token] })
+            let (source, sql) = state.withLockedValue({ $0.sources[token] })
         else { throw Self.ended }
+        let host: any SQLHost = sql.host
         var request: SQLStateRequest = request
         request.tables = readable(request.tables, of: token, host)
         // The catalog and the rows are of one moment.
@@ -144,8 +145,13 @@ package final class SQLTables: FlightService {
         }
         let snapshot: DatabaseState =
             request.wantsCatalog ? try captured.only(request.tables) : captured
-        let catalog: SQLCatalog? =
-            request.wantsCatalog ? try SQLCatalog(captured, of: database, for: host.access) : nil
+        var catalog: SQLCatalog?
+        if request.wantsCatalog {
+            var builder = CatalogBuilder(sql: sql)
+            // A statement that is only described needs no columns of views, and binding a view is such a statement.
+            if case .definitions = source { builder.rebindsViews = false }
+            catalog = try await builder.catalog(of: captured)
+        }
         let rows = SnapshotRows(snapshot, of: database)
         let tables = try host.access.readableTables(of: snapshot).map { table in
             let (rowCount, isExact) = try rows.knownRowCount(of: table.askedName)

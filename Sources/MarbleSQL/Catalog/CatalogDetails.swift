@@ -21,7 +21,7 @@ final class CatalogDetails: Sendable {
     func listedColumns(of relation: SQLCatalog.Relation) throws -> [CatalogColumn] {
         let all: [[CatalogColumn]] = try allColumns.withLockedValue { known in
             if let known { return known }
-            let schemas: [ArrowSchema] = try catalog.tables.map { try $0.schema() }
+            let schemas: [ArrowSchema] = try catalog.tables.map { try $0.typedSchema() }
             let all: [[CatalogColumn]] =
                 try database.dialect.columns(of: schemas, in: database)
                 + database.dialect.columns(of: catalog.views, in: database)
@@ -38,7 +38,8 @@ final class CatalogDetails: Sendable {
     func columns(of relation: SQLCatalog.Relation) throws(FlightError) -> [CatalogColumn] {
         switch relation {
         case .table(let position):
-            try database.dialect.columns(of: [catalog.tables[position].schema()], in: database)[0]
+            try database.dialect.columns(
+                of: [catalog.tables[position].typedSchema()], in: database)[0]
         case .view(let position):
             try database.dialect.columns(of: [catalog.views[position]], in: database)[0]
         }

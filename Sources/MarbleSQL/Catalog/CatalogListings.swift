@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleStore
 
 /// The rows that a catalog adds to each of DuckDB's catalog functions.
 struct CatalogListings: Sendable {
@@ -27,13 +28,10 @@ struct CatalogListings: Sendable {
     /// An object ID that is the same for each statement and node. It is above DuckDB's own, and small enough for
     /// `pg_constraint`, which multiplies it by a million.
     private static func objectID(_ parts: String...) -> ArrowValue {
-        // FNV-1a
-        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-        for part in parts {
-            for byte in part.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
-            hash &*= 0x100_0000_01B3
-        }
-        return .int(Int64((hash ^ hash >> 32) % (1 << 43 - 1 << 32) + 1 << 32))
+        var hash = StableHash()
+        for part in parts { hash.combine(part) }
+        let range: Range<UInt64> = 1 << 32..<1 << 43
+        return .int(Int64(range.lowerBound + hash.value % UInt64(range.count)))
     }
 
     private static func objectID(of name: SQLCatalog.Name, kind: String) -> ArrowValue {

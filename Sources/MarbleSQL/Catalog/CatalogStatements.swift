@@ -57,7 +57,7 @@ extension SQLCatalog.Table {
         as name: String, on connection: SQLConnection, in database: SQLDatabase
     ) throws(FlightError) {
         let columns: [CatalogColumn] =
-            try database.dialect.columns(of: [schema()], in: database).first ?? []
+            try database.dialect.columns(of: [typedSchema()], in: database).first ?? []
         var table: SQLCatalog.Table = self
         table.checks = []
         let statements = CatalogStatements(keywords: try database.dialect.keywords(in: database))

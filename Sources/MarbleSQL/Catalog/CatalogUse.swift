@@ -1,12 +1,13 @@
-internal import MarbleArrow
 internal import MarbleJSON
 
 /// What a statement needs to know about the catalog.
 struct CatalogUse: Sendable {
     /// Whether it may list the catalog.
     private(set) var listsObjects: Bool = false
-    /// The tables that it names only inside `DESCRIBE`, by `sqlKey`.
-    private(set) var describedTables: Set<[UInt8]> = []
+    /// Whether it has a `DESCRIBE`, which needs the definitions of tables.
+    private(set) var describes: Bool = false
+    /// Whether it may need the rows of tables.
+    private(set) var readsRows: Bool = true
 
     static let listing = CatalogUse(listsObjects: true)
 
@@ -25,37 +26,33 @@ struct CatalogUse: Sendable {
 
     private init(listsObjects: Bool) { self.listsObjects = listsObjects }
 
-    init(_ trees: [SQLSyntaxTree]) {
-        listsObjects = trees.contains { tree in
+    /// - Parameters:
+    ///   - trees: the statement's own queries.
+    ///   - views: those of the views that it names.
+    init(_ trees: [SQLSyntaxTree], views: [SQLSyntaxTree]) {
+        listsObjects = (trees + views).contains { tree in
             tree.showsCatalog || !tree.schemas.isDisjoint(with: Self.schemas)
                 || !tree.functions.isDisjoint(with: Self.macros)
                 || tree.tableFunctions.contains(where: CatalogMacros.functions.contains)
                 || tree.tables.contains { Self.views.contains($0.lowercased()) }
         }
         guard trees.contains(where: { $0.nodeTypes.contains("SHOW_REF") }) else { return }
-        var described: [[UInt8]: Int] = [:]
-        for root in trees.compactMap(\.root) {
-            Self.count(in: root, isDescribed: false, &described)
-        }
-        let uses = Dictionary(grouping: trees.flatMap(\.tables)) { $0.sqlKey }
-        describedTables = Set(described.filter { uses[$0.key]?.count == $0.value }.keys)
+        var outside: Bool = trees.contains { $0.root == nil }
+        for root in trees.compactMap(\.root) { visit(root, namesTable: &outside) }
+        readsRows = outside
     }
 
-    /// Counts the references to each table inside `DESCRIBE`.
-    private static func count(
-        in value: JSONValue, isDescribed: Bool, _ counts: inout [[UInt8]: Int]
-    ) {
+    /// Looks for `DESCRIBE`, and for tables outside of it.
+    private mutating func visit(_ value: JSONValue, namesTable: inout Bool) {
         switch value {
         case .array(let elements):
-            for element in elements { count(in: element, isDescribed: isDescribed, &counts) }
+            for element in elements { visit(element, namesTable: &namesTable) }
         case .object(let members):
-            let type: String? = value["type"]?.stringValue
-            if isDescribed, type == "BASE_TABLE", let name = value["table_name"]?.stringValue {
-                counts[name.sqlKey, default: 0] += 1
-            }
-            let describes: Bool = type == "SHOW_REF" && value["show_type"]?.stringValue != "SUMMARY"
-            for member in members {
-                count(in: member.value, isDescribed: isDescribed || describes, &counts)
+            switch value["type"]?.stringValue {
+            case "BASE_TABLE": namesTable = true
+            case "SHOW_REF" where value["show_type"]?.stringValue != "SUMMARY":
+                if value["query"] != .null { describes = true }
+            default: for member in members { visit(member.value, namesTable: &namesTable) }
             }
         default: break
         }

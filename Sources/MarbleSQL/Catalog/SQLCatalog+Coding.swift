@@ -101,6 +101,7 @@ extension SQLCatalog.Table: CatalogMessage, Codable {
             case 8: unique.append(try SQLCatalog.Index(message: reader.bytes(type)))
             case 9: indexes.append(try SQLCatalog.Index(message: reader.bytes(type)))
             case 10: clauses = try reader.string(type)
+            case 11: declaresTypes = try reader.unsigned(type) != 0
             default: try name.read(number, type, from: &reader)
             }
         }
@@ -115,6 +116,7 @@ extension SQLCatalog.Table: CatalogMessage, Codable {
         writer.messages(8, unique)
         writer.messages(9, indexes)
         writer.string(10, clauses)
+        writer.flag(11, declaresTypes)
     }
 }
 

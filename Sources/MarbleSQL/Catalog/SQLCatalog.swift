@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleFlight
+internal import MarbleQuery
 package import NIOCore
 
 /// The objects that one caller may see. Catalog queries, `DESCRIBE` and Flight SQL's metadata are all answered from it.
@@ -62,6 +63,8 @@ package struct SQLCatalog: Sendable {
         var rowCount: Int
         /// What follows the columns in its `CREATE TABLE`.
         package var clauses: String = ""
+        /// Whether the types that the schema's fields declare are in effect.
+        package var declaresTypes: Bool = false
         package var checks: [Check] = []
         /// The `UNIQUE` constraints, without the unique indexes.
         package var unique: [Index] = []
@@ -90,6 +93,11 @@ package struct SQLCatalog: Sendable {
                 fields[position].nullable = false
             }
             return ArrowSchema(fields, metadata: schema.metadata)
+        }
+
+        /// The schema as scans have it.
+        func typedSchema() throws(FlightError) -> ArrowSchema {
+            declaresTypes ? try schema() : try schema().withoutDeclaredTypes
         }
 
         var primaryKeyName: String { constraintName(of: primaryKey, suffix: "pkey") }

@@ -136,12 +136,11 @@ package final class SQLEngineService: FlightService {
         let (sql, syntax) = try await parser.check(request, parameters: Self.constants(parameters))
         let views = Set<[UInt8]>(request.names?.views.map(\.name.sqlKey) ?? [])
         let names = syntax.tables.filter { !views.contains($0.sqlKey) } + (change?.tables ?? [])
-        let described: Set<[UInt8]> = syntax.catalogUse.describedTables
-            .subtracting((change?.tables ?? []).map(\.sqlKey))
         let state = try await node.open(
             SQLStateRequest(
                 tables: syntax.readsAnyTable ? nil : names, transaction: request.transaction,
-                wantsCatalog: syntax.catalogUse.listsObjects, wantsDefinitions: !described.isEmpty))
+                wantsCatalog: syntax.catalogUse.listsObjects,
+                wantsDefinitions: syntax.catalogUse.describes))
         let result: Swift.Result<Result, any Error>
         do {
             // Of tables whose names differ only in case, DuckDB sees the first: let that be the named one.
@@ -169,12 +168,12 @@ package final class SQLEngineService: FlightService {
                 tables.reduce(0) { $0 + $1.rowCount } >= Self.parallelRowCountMin
                 && syntax.conditions.isEmpty
             let database = isLarge ? parallelDatabase : database
-            let definitions: [SQLCatalog.Table?] = ordered.map {
-                described.contains($0.name.sqlKey) ? $0.definition : nil
-            }
+            let definitions: [SQLCatalog.Table?] = ordered.map(\.definition)
+            let readsRows: Bool = syntax.catalogUse.readsRows
             let query = try await threads.run {
                 try SQLQuery(
                     sql, change: change, tables: tables, definitions: definitions,
+                    readsRows: readsRows,
                     existing: existing, numbered: numbered,
                     catalog: state.catalog, names: request.names, types: request.types ?? [],
                     database: database)

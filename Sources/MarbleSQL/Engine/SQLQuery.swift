@@ -28,16 +28,15 @@ final class SQLQuery: @unchecked Sendable {
     private static let batchCountAtOnce = 8
 
     /// - Parameters:
-    ///   - definitions: for each table, its definition if the statement only describes it.
+    ///   - definitions: for each table, its definition if the statement has a `DESCRIBE`.
+    ///   - readsRows: whether it names tables outside of `DESCRIBE`.
     ///   - numbered: what `SQLRowChange.numberedTable` means.
     ///   - catalog: nil if the statement doesn't list it.
     /// - Throws: `invalidArgument` with DuckDB's message for a statement that it can't run.
     init(
         _ sql: String, change: SQLRowChange?, tables: [NodeTable], definitions: [SQLCatalog.Table?],
-        existing: [(SQLExistingRows, NodeTable)], numbered: NodeTable?, catalog: SQLCatalog?,
-        names: SQLRequestNames?,
-        types: [SQLNamedType],
-        database: SQLDatabase
+        readsRows: Bool, existing: [(SQLExistingRows, NodeTable)], numbered: NodeTable?,
+        catalog: SQLCatalog?, names: SQLRequestNames?, types: [SQLNamedType], database: SQLDatabase
     ) throws(FlightError) {
         self.database = database
         var catalogText: CatalogQueryText?
@@ -64,11 +63,13 @@ final class SQLQuery: @unchecked Sendable {
         for text in [sql] + (names?.views.map(\.query) ?? []) {
             for table in tables { try Self.checkNames(text, table) }
         }
+        var emptyTables: [NodeTable] = []
         for (table, definition) in zip(tables, definitions) {
-            // DuckDB may refuse a default or a key that a table has; the view then still has the names and types.
-            let created: Void? = try? definition?.createEmpty(
-                as: table.name, on: connection, in: database)
-            guard created == nil else { continue }
+            // DuckDB may refuse a key that a table has; the view then still has the names and types.
+            if (try? definition?.createEmpty(as: table.name, on: connection, in: database)) != nil {
+                emptyTables.append(table)
+                continue
+            }
             do throws(FlightError) { try show(table, as: table.name) } catch {
                 // One that the statement needs, it will miss.
                 guard tables.count > 1 else { throw error }
@@ -76,7 +77,6 @@ final class SQLQuery: @unchecked Sendable {
         }
         for (rows, table) in existing { try show(table, as: rows.view) }
         if let numbered { try show(numbered, as: numbered.name) }
-        for preparation in change?.preparations ?? [] { try connection.run(preparation) }
         if let catalog {
             macros = try CatalogMacros(
                 CatalogDetails(catalog, database: database),
@@ -85,6 +85,15 @@ final class SQLQuery: @unchecked Sendable {
         do throws(FlightError) {
             try names?.defineCurrentSchema(for: sql, on: connection)
             try names?.defineViews(catalog: catalog, on: connection)
+            if readsRows, !emptyTables.isEmpty {
+                sql = NestedDescriptions.evaluate(in: sql, on: connection)
+            }
+            let changed: [[UInt8]] = change?.tables.map(\.sqlKey) ?? []
+            for table in emptyTables where readsRows || changed.contains(table.name.sqlKey) {
+                try connection.run("DROP TABLE temp.main.\(table.name.sqlName)")
+                try show(table, as: table.name)
+            }
+            for preparation in change?.preparations ?? [] { try connection.run(preparation) }
             statement = try SQLStatement(
                 sql, on: connection, form: SQLResultForm(hasEnumStrings: readsEnums))
         } catch {

@@ -32,7 +32,7 @@ struct SQLSyntax: Sendable {
         tables = Set(names.map(\.exact)).map(\.text)
         readsAnyTable = all.contains(where: Self.mayReadAnyTable)
         guard !readsAnyTable else { return }
-        catalogUse = CatalogUse(all)
+        catalogUse = CatalogUse(trees + others, views: Array(views.joined()))
         // All uses of a table share one view, so a condition reaches its scan only if there is a single use. Names that merely
         // resemble each other count as one, which errs on the safe side.
         let uses = Dictionary(grouping: names) { $0.lowercased() }

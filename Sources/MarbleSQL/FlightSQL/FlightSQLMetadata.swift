@@ -46,6 +46,11 @@ package enum FlightSQLMetadata: Sendable, Equatable {
         }
     }
 
+    /// Whether the answer has the columns of tables and views.
+    package var needsColumns: Bool {
+        if case .tables(let filter) = self { filter.wantsSchemas } else { false }
+    }
+
     package var schema: ArrowSchema {
         switch self {
         case .sqlInfo: FlightSQLInfo.schema

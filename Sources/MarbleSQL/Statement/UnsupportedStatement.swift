@@ -33,6 +33,7 @@ package enum UnsupportedStatement {
         (["SEQUENCE"], "generate keys in the client, or with uuid()"),
         (["MACRO", "FUNCTION", "PROCEDURE"], "write the expression in the statement"),
         (["TRIGGER"], "subscribe to the table's changes instead"),
+        (["MATERIALIZED"], "use a view, or CREATE OR REPLACE TABLE … AS"),
         (["DATABASE"], oneCatalog),
         (["SECRET"], "statements can't access files or other services"),
         (["USER", "ROLE"], accessList),
@@ -89,6 +90,9 @@ package enum UnsupportedStatement {
             kind += 1
         }
         let isDefinition: Bool = !tokens.isWord(0, "PRAGMA", "EXPLAIN")
-        return (name(kind + 1), isDefinition ? objectRemedies[word(kind)] : nil)
+        return (
+            name(kind + 1),
+            isDefinition ? objectRemedies[word(kind)] ?? objectRemedies[word(kind - 1)] : nil
+        )
     }
 }

@@ -128,9 +128,8 @@ package struct FlightSQLService: Sendable {
             if metadata.needsCatalog {
                 // Drivers list the catalogs when they connect, which works without a leader.
                 if metadata != .catalogs { try await sql.host.linearize() }
-                let database: Database = sql.host.database
-                catalog = try SQLCatalog(
-                    database.state(of: nil), of: database, for: sql.host.access)
+                catalog = try await CatalogBuilder(sql: sql, rebindsViews: metadata.needsColumns)
+                    .catalog(of: sql.host.database.state(of: nil))
             }
             let batch = try metadata.answer(catalog, version: sql.host.version)
             try await writer.write(contentsOf: [

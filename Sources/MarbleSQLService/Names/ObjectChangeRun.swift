@@ -1,5 +1,3 @@
-internal import Foundation
-internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
@@ -102,38 +100,8 @@ struct ObjectChangeRun: Sendable {
         if !exists { try TemporaryLimits.checkRoom(for: view.name, in: database) }
         try await apply(
             .define(
-                try await definition(of: view).object(named: view.name),
+                try await ViewBinder(sql: sql).definition(of: view).object(named: view.name),
                 isReplacing: ifExists == .replace),
             ignoring: ifExists == .keep ? .objectExists : nil)
-    }
-
-    /// Has the SQL process check and bind the query.
-    private func definition(of view: SQLView) async throws -> ViewDefinition {
-        let binder: SQLService = try sql.bound(to: sql.resolver.names(ofNew: view))
-        let query: String = "SELECT * FROM \(view.name.sqlName)"
-        let schema: ArrowSchema = try await binder.describe(
-            SQLRequest(sql: query), from: .definitions
-        ).schema
-        var types: [String] = []
-        var decoder = FlightBatchDecoder(validation: .structure)
-        let request = try SQLRequest(sql: "SELECT column_type FROM (DESCRIBE \(query))")
-        try await binder.read(request, from: .definitions) { data in
-            guard let batch = try decoder.decode(data) else { return }
-            for row in 0..<batch.rowCount {
-                if case .text(let type) = batch.columns[0].value(at: row) { types.append(type) }
-            }
-        }
-        guard types.count == schema.fields.count else {
-            throw FlightError(
-                .aborted,
-                "a table of view \"\(view.name)\" was altered meanwhile; run the statement again",
-                reason: .tableAltered)
-        }
-        return ViewDefinition(
-            query: view.query, aliases: view.aliases,
-            columns: zip(schema.fields, types).map {
-                ViewDefinition.Column(name: $0.name, type: $1)
-            },
-            schema: Data(ArrowIPC.encodeEncapsulatedSchema(schema)))
     }
 }

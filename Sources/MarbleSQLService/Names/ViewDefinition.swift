@@ -22,6 +22,10 @@ struct ViewDefinition: Codable, Sendable {
     var columns: [Column]
     /// The same as an encapsulated Arrow schema.
     var schema: Data
+    /// The stored names of the tables and views that it read then, at any depth.
+    var sources: [String]
+    /// While `ViewBinder.digest` of the sources is the same, so are the columns.
+    var digest: String
 
     func arrowSchema() throws -> ArrowSchema {
         try ArrowIPC.decodeEncapsulatedSchema(ArrowBuffer(ByteBuffer(bytes: schema)))

@@ -1,0 +1,104 @@
+internal import Foundation
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+internal import NIOCore
+
+/// Describes everything in a state that a caller may read.
+struct CatalogBuilder: Sendable {
+    let sql: SQLService
+    /// Whether to determine the columns of views again if their tables have changed.
+    var rebindsViews: Bool = true
+
+    func catalog(of state: DatabaseState) async throws -> SQLCatalog {
+        let access: TableAccess = sql.host.access
+        let objects: CatalogObjects = state.objects
+        var catalog = SQLCatalog()
+        catalog.searchPath = access.session?.schemas ?? []
+        catalog.schemas = objects.all(.schema).map(\.name).filter(access.shows(schema:))
+        let rows = SnapshotRows(state, of: sql.host.database)
+        let tables: [DatabaseState.TableOutline] = access.readableTables(of: state)
+        catalog.tables = try tables.map { table in
+            SQLCatalog.Table(
+                table, name: objects.name(ofStored: table.name),
+                rowCount: try rows.knownRowCount(of: table.askedName).count)
+        }
+        func readable(_ kind: CatalogObject.Kind) -> [CatalogObject] {
+            objects.all(kind).filter { access.allows(.reader, table: $0.name) }
+        }
+        catalog.types = readable(.type).map {
+            SQLCatalog.UserType(name: objects.name(ofStored: $0.name), definition: $0.definition)
+        }
+        catalog.views = try await describe(readable(.view), over: tables, objects)
+        return catalog
+    }
+
+    private func describe(
+        _ views: [CatalogObject], over tables: [DatabaseState.TableOutline],
+        _ objects: CatalogObjects
+    ) async throws -> [SQLCatalog.View] {
+        guard !views.isEmpty else { return [] }
+        let messages = [String: ByteBuffer](tables.lazy.map { ($0.name, $0.schemaMessage) }) {
+            first, _ in first
+        }
+        var described: [SQLCatalog.View] = []
+        for view in views {
+            var definition = try ViewDefinition(view)
+            if rebindsViews,
+                let digest = ViewBinder.digest(
+                    of: definition.sources, schemaMessages: messages, objects),
+                digest != definition.digest,
+                let current = try await ViewBinder(sql: sql).rebound(
+                    SQLView(name: view.name, aliases: definition.aliases, query: definition.query))
+            {
+                definition = current
+            }
+            described.append(
+                SQLCatalog.View(
+                    name: objects.name(ofStored: view.name), aliases: definition.aliases,
+                    query: definition.query,
+                    columns: definition.columns.map { (name: $0.name, type: $0.type) },
+                    schema: Array(definition.schema)))
+        }
+        return described
+    }
+}
+
+extension CatalogObjects {
+    fileprivate func name(ofStored stored: String) -> SQLCatalog.Name {
+        let name: QualifiedName = qualifiedName(ofStored: stored)
+        return SQLCatalog.Name(
+            schema: name.schema, name: name.name, isTemporary: name.session != nil)
+    }
+}
+
+extension SQLCatalog.Table {
+    /// - Parameter name: nil for the stored name.
+    init(_ table: DatabaseState.TableOutline, name: SQLCatalog.Name? = nil, rowCount: Int) {
+        self.init(
+            name: name ?? SQLCatalog.Name(name: table.name), schemaMessage: table.schemaMessage,
+            primaryKey: table.primaryKey, rowCount: rowCount)
+        let options: TableOptions = table.options
+        declaresTypes = options.declaresTypes
+        checks = options.checks.map {
+            SQLCatalog.Check(name: $0.name, expression: $0.expression, columns: $0.columns)
+        }
+        // A unique index is in both lists.
+        unique = options.unique.filter { !options.indexes.contains($0) }.map {
+            SQLCatalog.Index(name: $0.name, columns: $0.columns, isUnique: true)
+        }
+        indexes = options.indexes.map {
+            SQLCatalog.Index(
+                name: $0.name, columns: $0.columns, isUnique: options.unique.contains($0))
+        }
+        if let key = table.partitionBy {
+            clauses +=
+                " PARTITIONED BY (\(key.isEmpty ? "*" : key.map(\.sqlName).joined(separator: ", ")))"
+        }
+        let settings: [String] = options.texts.filter {
+            SQLTableOption.names.contains($0.key.rawValue)
+        }
+        .map { "\($0.key.rawValue) = \($0.value.sqlText)" }.sorted()
+        if !settings.isEmpty { clauses += " WITH (\(settings.joined(separator: ", ")))" }
+    }
+}

@@ -1,0 +1,95 @@
+internal import Foundation
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+internal import MarbleStore
+internal import NIOCore
+
+/// Has the SQL process check the queries of views, and determine their columns.
+struct ViewBinder: Sendable {
+    let sql: SQLService
+
+    /// The definition of a view with the tables as they are now.
+    func definition(of view: SQLView) async throws -> ViewDefinition {
+        let names: StatementNames = try sql.resolver.names(ofNew: view)
+        let binder: SQLService = try sql.bound(to: names)
+        // Before the binding, so that a concurrent change leaves the definition outdated, not wrong.
+        let (sources, digest) = try sources(of: view, names)
+        let query: String = "SELECT * FROM \(view.name.sqlName)"
+        let schema: ArrowSchema = try await binder.describe(
+            SQLRequest(sql: query), from: .definitions
+        ).schema
+        var types: [String] = []
+        var decoder = FlightBatchDecoder(validation: .structure)
+        let request = try SQLRequest(sql: "SELECT column_type FROM (DESCRIBE \(query))")
+        try await binder.read(request, from: .definitions) { data in
+            guard let batch = try decoder.decode(data) else { return }
+            for row in 0..<batch.rowCount {
+                if case .text(let type) = batch.columns[0].value(at: row) { types.append(type) }
+            }
+        }
+        guard types.count == schema.fields.count else {
+            throw FlightError(
+                .aborted,
+                "a table of view \"\(view.name)\" was altered meanwhile; run the statement again",
+                reason: .tableAltered)
+        }
+        return ViewDefinition(
+            query: view.query, aliases: view.aliases,
+            columns: zip(schema.fields, types).map {
+                ViewDefinition.Column(name: $0.name, type: $1)
+            },
+            schema: Data(ArrowIPC.encodeEncapsulatedSchema(schema)), sources: sources,
+            digest: digest)
+    }
+
+    /// The tables and other views that a view reads at any depth, and their digest.
+    private func sources(
+        of view: SQLView, _ names: StatementNames
+    ) throws -> (names: [String], digest: String) {
+        let database: Database = sql.host.database
+        var tables: [String: DatabaseState.TableOutline] = [:]
+        for read in names.views {
+            for name in try SQLResolvedText(read.query, path: SQLSearchPath()).relations {
+                if let table = try? database.outline(of: name) { tables[table.name] = table }
+            }
+        }
+        let views: [String] = names.views.map(\.name).filter { $0.sqlKey != view.name.sqlKey }
+        let sources: [String] = tables.keys.sorted() + views
+        let digest: String? = Self.digest(
+            of: sources, schemaMessages: tables.mapValues(\.schemaMessage), database.catalogObjects)
+        return (sources, digest ?? "")
+    }
+
+    /// A hash of the definitions of tables and views; nil if one of them is missing.
+    static func digest(
+        of sources: [String], schemaMessages: [String: ByteBuffer], _ objects: CatalogObjects
+    ) -> String? {
+        var hash = StableHash()
+        for name in sources {
+            if let message = schemaMessages[name] {
+                message.withUnsafeReadableBytes { hash.combine($0) }
+            } else if let view = objects.object(.view, named: name) {
+                hash.combine(view.definition)
+            } else {
+                return nil
+            }
+        }
+        return String(hash.value, radix: 16)
+    }
+
+    /// The current columns of a view whose sources have changed since it was created. Nil if the caller can't query the view.
+    func rebound(_ view: SQLView) async throws -> ViewDefinition? {
+        let (cache, access) = (sql.resources.reboundViews, sql.host.access)
+        let version: Int = sql.host.database.catalogVersion
+        if let known = cache.find(view.name, for: access, catalogVersion: version) { return known }
+        var found: ViewDefinition?
+        do { found = try await definition(of: view) } catch let error as FlightError
+            where [.invalidArgument, .notFound, .permissionDenied, .aborted, .unimplemented]
+            .contains(error.code)
+        {}
+        cache.remember(found, of: view.name, for: access, catalogVersion: version)
+        return found
+    }
+}
