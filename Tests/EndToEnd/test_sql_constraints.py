@@ -269,7 +269,7 @@ def test_without_duckdb_simple_rules_mean_the_same_and_others_are_refused(make_c
         }
     )
     for number, expression in enumerate(
-        ["i >= 0.5", "f > 0", "f = 0.1 or i != 0", "not (s < 'a') and i is not null", "d between -1.5 and 0.1"]
+        ["i >= 1", "f > 0", "f = 0.1 or i != 0", "not (s < 'a') and i is not null", "d between -1.5 and 0.1"]
     ):
         create_table(node, f"t{number}", values.schema.with_metadata(checks(expression)))
         for row in values.to_batches(1):

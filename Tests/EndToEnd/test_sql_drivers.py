@@ -268,7 +268,11 @@ def test_no_table_gets_the_name_of_another_in_another_case(node, items):
 
 def test_defaults_and_returning_are_checked_like_queries(node, items):
     field = pa.field("v", pa.int64(), metadata={"marble.default": "write_log('x')::bigint"})
-    create_table(node, f"{items}_default", pa.schema([("id", pa.int64()), field]))
-    for text in (f"insert into {items}_default (id) values (1)", f"delete from {items} returning write_log('x')"):
+    with pytest.raises(flight.FlightUnauthorizedError, match="write_log"):
+        create_table(node, f"{items}_default", pa.schema([("id", pa.int64()), field]))
+    for text in (
+        f"create table {items}_default (v bigint default write_log('x')::bigint)",
+        f"delete from {items} returning write_log('x')",
+    ):
         with pytest.raises(flight.FlightUnauthorizedError, match="write_log"):
             sql(node, text)

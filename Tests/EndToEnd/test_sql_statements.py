@@ -179,8 +179,8 @@ def test_a_key_may_be_named_with_its_accent_encoded_differently(node, table):
 # Clauses
 
 REFUSED_CLAUSES = {
-    "create table {0}_new (a int, check (1 = 0))": "CHECK",
-    "create table {0}_new (a int check (false))": "CHECK",
+    "alter table {0} add check (1 = 0)": "CHECK",
+    "alter table {0} add column a int check (false)": "CHECK",
     "alter table {0} add column a int unique": "unique",
     "create table {0}_new (a int references {0} (id))": "FOREIGN KEY",
     "create table {0}_new (a int, b as (a + 1))": "GENERATED",
@@ -194,8 +194,7 @@ REFUSED_CLAUSES = {
     "copy {0} from 'a.csv'": "COPY",
     "alter table {0} add column a varchar collate nocase": "COLLATE",
     "alter table {0} alter n type varchar collate nocase": "COLLATE",
-    "alter table {0} add column a uuid default uuid()": "uuid()",
-    "alter table {0} add column a int default (1 + random())": "random()",
+    "alter table {0} add column a int default (1 + nextval('s'))": "nextval()",
     "alter table {0} add column a int default (select 1)": "DEFAULT",
     "delete from {0} where n > 0 order by id limit 1": "ORDER",
     "delete from {0} where false union select 1": "UNION",
