@@ -14,6 +14,7 @@ package protocol SQLEngineProcess: Sendable {
 /// Has DuckDB evaluate `CHECK` and `DEFAULT` expressions. Its statements pass the allow list like a client's, and see no table but
 /// the rows that they are given.
 package struct SQLExpressionEngine: ExpressionEngine {
+    private let database: Database
     private let tables: SQLTables
     private let process: any SQLEngineProcess
 
@@ -21,7 +22,8 @@ package struct SQLExpressionEngine: ExpressionEngine {
     /// As large as a batch can be.
     private static let resultByteCountMax: Int = 1 << 30
 
-    package init(tables: SQLTables, process: any SQLEngineProcess) {
+    package init(_ database: Database, tables: SQLTables, process: any SQLEngineProcess) {
+        self.database = database
         self.tables = tables
         self.process = process
     }
@@ -97,6 +99,7 @@ package struct SQLExpressionEngine: ExpressionEngine {
             return try await tables.exposing(rows: state) { token in
                 var request: SQLRequest = request
                 request.transaction = token
+                NamedTypes(database, path: SQLSearchPath(), access: nil).resolve(&request)
                 let ticket = FlightTicket(try ByteBuffer(json: request))
                 return try await RunningStatements.interruptibly {
                     try await process.call { try await Self.rows(of: ticket, from: $0) }
@@ -111,7 +114,8 @@ package struct SQLExpressionEngine: ExpressionEngine {
         }
     }
 
-    private static func rows(of ticket: FlightTicket, from client: FlightClient) async throws
+    /// The result of a statement as one batch.
+    static func rows(of ticket: FlightTicket, from client: FlightClient) async throws
         -> ArrowRecordBatch
     {
         var decoder = FlightBatchDecoder(validation: .structure)

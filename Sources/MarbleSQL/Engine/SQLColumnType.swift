@@ -34,8 +34,13 @@ final class SQLColumnType: @unchecked Sendable {
         let wider = Self.wider(type)
         widening = wider.flatMap { ArrowConversion(from: type, to: $0) }
         let native = ArrowSchema([ArrowField("", declaration?.field.type ?? wider ?? type)])
-        let described: ArrowSchema = declared.map { ArrowSchema([$0.field]) } ?? native
-        if let found = try? Self.convert(described, on: connection) {
+        if let declared {
+            // DuckDB looks up a geometry's coordinate system in its catalog, which needs a transaction.
+            try connection.run("BEGIN TRANSACTION READ ONLY")
+            defer { try? connection.run("ROLLBACK") }
+            let found = try Self.convert(ArrowSchema([declared.field]), on: connection)
+            (schema, isText, converted) = (native, false, found)
+        } else if let found = try? Self.convert(native, on: connection) {
             (schema, isText, converted) = (native, false, found)
         } else {
             schema = ArrowSchema([ArrowField("", .utf8)])

@@ -1,14 +1,15 @@
 internal import MarbleFlight
 
-/// A `CREATE TYPE` or `DROP TYPE`.
+/// A `CREATE TYPE`, a `DROP TYPE`, or an `ALTER TABLE` that gives a column another type.
 package struct SQLTypeChange: Sendable, Equatable {
     package enum Action: Sendable, Equatable {
         /// `query` gives the labels of an `ENUM`, and is a part of `definition`.
         case create(definition: String, query: String?, isReplacing: Bool)
         case drop(isCascading: Bool)
+        case retype(SQLRetyping)
     }
 
-    /// The stored name.
+    /// The stored name of the type, or of the altered table.
     package var name: String
     package var action: Action
     /// `IF NOT EXISTS` or `IF EXISTS`.
@@ -27,6 +28,14 @@ package struct SQLTypeChange: Sendable, Equatable {
             guard tokens.areWords(position, words) else { return false }
             position += words.count
             return true
+        }
+        if skip("ALTER", "TABLE") {
+            isConditional = skip("IF", "EXISTS")
+            guard let (parts, next) = tokens.dottedName(at: position),
+                let retyping = try SQLRetyping(tokens, action: next)
+            else { return nil }
+            (name, action) = (try path.existing(parts), .retype(retyping))
+            return
         }
         let isDrop: Bool = skip("DROP")
         guard isDrop || skip("CREATE") else { return nil }

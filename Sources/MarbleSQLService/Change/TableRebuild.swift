@@ -9,6 +9,8 @@ struct TableRebuild: Sendable {
     struct Definition: Sendable {
         var schema: ArrowSchema
         var primaryKey: [String]
+        /// Makes rows with the new columns of the table's; nil if their values stay.
+        var conversion: (@Sendable (ArrowRecordBatch) async throws -> ArrowRecordBatch)?
 
         func creation(of table: String) -> CatalogChange {
             .create(table: table, schema: schema, primaryKey: primaryKey)
@@ -28,12 +30,18 @@ struct TableRebuild: Sendable {
             let state: DatabaseState = try await scope.snapshot(of: [name])
             let table: DatabaseState.TableOutline = try scope.table(name)
             scope.recordScan(of: table, condition: nil)
-            try await host.apply(define(table).creation(of: stagingTable), context)
+            let definition: Definition = try await define(table)
+            try await host.apply(definition.creation(of: stagingTable), context)
+            let columns: ArrowSchema =
+                definition.conversion == nil ? table.schema : definition.schema
             let rowCount: Int64 = try await host.load(into: stagingTable, operation: .insert) {
                 send in
-                try await send(FlightData(schema: ArrowSchema(table.schema.fields)))
+                try await send(FlightData(schema: ArrowSchema(columns.fields)))
                 try await SnapshotRows(state, of: host.database)
-                    .scan(ScanRequest(table: table.name)) { try await send(FlightData(batch: $0)) }
+                    .scan(ScanRequest(table: table.name)) { rows in
+                        let batch: ArrowRecordBatch = try await definition.conversion?(rows) ?? rows
+                        try await send(FlightData(batch: batch))
+                    }
             }
             // A change of options keeps the table's ID, so the commit wouldn't notice it.
             try await host.linearize()

@@ -3,7 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
 
-/// Runs a `CREATE TYPE` or `DROP TYPE`.
+/// Runs a `SQLTypeChange`.
 ///
 /// A definition is stored in terms of DuckDB's own types, and a column has a copy of it. No stored value therefore depends on
 /// a name.
@@ -19,7 +19,7 @@ struct TypeChangeRun: Sendable {
         host.database.catalogObjects.object(.type, named: change.name)
     }
 
-    /// The caller has linearized, and checked the client's role for the type.
+    /// The caller has linearized, and checked the client's role for the name.
     func perform() async throws {
         switch change.action {
         case .create(let definition, let query, let isReplacing):
@@ -29,6 +29,15 @@ struct TypeChangeRun: Sendable {
             if isReplacing { try checkUnused(remedy: "drop or alter that first") }
             let type = CatalogObject(kind: .type, name: change.name, definition: expanded)
             try await apply(.define(type, isReplacing: isReplacing), ignoring: .objectExists)
+        case .retype(let retyping):
+            do {
+                try await ColumnTypeRun(
+                    sql: sql, retyping: retyping, name: change.name, transaction: transaction,
+                    context: context
+                ).perform()
+            } catch let error as FlightError
+                where change.isConditional && error.reason == .tableNotFound
+            {}
         case .drop(let isCascading):
             if isCascading { try await dropUsers() }
             try checkUnused(remedy: "drop or alter that first, or drop the table too with CASCADE")

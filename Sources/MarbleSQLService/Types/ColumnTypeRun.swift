@@ -1,0 +1,205 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleQuery
+internal import MarbleSQL
+internal import NIOCore
+
+/// Gives a column another type.
+///
+/// If Arrow's conversion loses nothing, the replicas convert their own rows. Otherwise DuckDB computes the column, batch by
+/// batch, for a copy that then replaces the table. The other columns of the copy don't pass through DuckDB.
+struct ColumnTypeRun: Sendable {
+    let sql: SQLService
+    let retyping: SQLRetyping
+    let name: String
+    let transaction: SQLTransaction?
+    let context: FlightCallContext
+
+    private struct Plan: Sendable {
+        var table: DatabaseState.TableOutline
+        var position: Int
+        /// The table's new schema.
+        var schema: ArrowSchema
+
+        var old: ArrowField { table.schema.fields[position] }
+        var new: ArrowField { schema.fields[position] }
+        var isKey: Bool { table.primaryKey.contains(old.name) }
+        var hasConversion: Bool { ArrowConversion(from: old.type, to: new.type) != nil }
+
+        var conversion: CatalogChange {
+            .alter(
+                table: table.name, schema: schema, renamed: [:], defaults: nil, writeID: table.id)
+        }
+    }
+
+    private var host: any SQLHost { sql.host }
+
+    func perform() async throws {
+        guard let plan = try await plan(for: sql.table(name)) else { return }
+        if isConversion(plan) {
+            try withStatus { () throws(DatabaseError) in
+                try plan.conversion.check(in: host.database)
+            }
+            try await sql.commitImplicitly(transaction, context)
+            do {
+                if try await convert() { return }
+            } catch let error as FlightError where error.code == .invalidArgument && !plan.isKey {
+                // A value would change, and DuckDB decides whether it is rounded or refused.
+            }
+        }
+        let expected: CatalogChange = try definition(plan).creation(of: plan.table.name)
+        try withStatus { () throws(DatabaseError) in try expected.check(in: host.database) }
+        try await sql.commitImplicitly(transaction, context)
+        try await TableRebuild(host: host, context: context).run(plan.table.name) { table in
+            guard let plan = try await self.plan(for: table) else {
+                throw FlightError(
+                    .aborted,
+                    "column \"\(retyping.column)\" was altered by another statement meanwhile; check its type"
+                )
+            }
+            return try definition(plan)
+        }
+    }
+
+    // MARK: Planning
+
+    /// Nil if the column stays as it is.
+    private func plan(for table: DatabaseState.TableOutline) async throws -> Plan? {
+        let after: ArrowField = try await column(of: .empty(table.schema), table).schema.fields[0]
+        let before: ArrowField = try await column(of: .empty(table.schema), table, isAltered: false)
+            .schema.fields[0]
+        guard before != after || retyping.kind == .expression,
+            let position = table.schema.fields.firstIndex(where: {
+                $0.name.sqlKey == retyping.column.sqlKey
+            })
+        else { return nil }
+        var fields: [ArrowField] = table.schema.fields
+        if before != after { fields[position] = retyped(fields[position], as: after, in: table) }
+        let schema = ArrowSchema(fields, metadata: table.schema.metadata)
+        return Plan(
+            table: table, position: position,
+            schema: try host.declaringTypes(of: schema, table: table.name))
+    }
+
+    private func retyped(
+        _ old: ArrowField, as found: ArrowField, in table: DatabaseState.TableOutline
+    )
+        -> ArrowField
+    {
+        var field: ArrowField = old
+        field.type = found.type
+        field.extensionName = found.extensionName
+        field.extensionMetadata = found.extensionMetadata
+        field.metadata[DeclaredType.metadataKey] = found.metadata[DeclaredType.metadataKey]
+        guard retyping.kind != .field else { return field }
+        field.metadata[NamedTypes.metadataKey] = nil
+        return sql.namedTypes.noted(in: [field], definedBy: statement(for: table))[0]
+    }
+
+    /// The table's name without its schema, which `USING` may qualify columns with.
+    private func ownName(of table: DatabaseState.TableOutline) -> String {
+        host.database.qualifiedName(ofStored: table.name).name.sqlName
+    }
+
+    private func statement(for table: DatabaseState.TableOutline) -> String {
+        "ALTER TABLE \(ownName(of: table)) \(retyping.action)"
+    }
+
+    /// Has DuckDB alter a table with some rows, and returns the column.
+    private func column(
+        of rows: ArrowRecordBatch, _ table: DatabaseState.TableOutline, isAltered: Bool = true
+    ) async throws -> ArrowRecordBatch {
+        let (input, own): (String, String) = (SQLChange.target, ownName(of: table))
+        let search = SQLRowChange(
+            preparations: [], steps: isAltered ? [statement(for: table)] : [],
+            result: "SELECT \(retyping.column.sqlName) FROM \(own)", reads: nil, tables: [input])
+        let state = try DatabaseState(rows: rows.with(schema: table.schema), named: input)
+        return try await sql.resources.tables.exposing(rows: state) { token in
+            var request = try SQLRequest(
+                sql: "CREATE TEMP TABLE \(own) AS FROM \(input)", change: search, transaction: token
+            )
+            sql.namedTypes.resolve(&request)
+            let ticket = FlightTicket(try ByteBuffer(json: request))
+            return try await host.callEngine {
+                try await SQLExpressionEngine.rows(of: ticket, from: $0)
+            }
+        }.decodingDictionaries()
+    }
+
+    // MARK: Converting on the replicas
+
+    private func isConversion(_ plan: Plan) -> Bool {
+        retyping.kind == .cast && plan.hasConversion && !plan.old.hasDeclaredTypes
+            && !plan.new.hasDeclaredTypes
+    }
+
+    /// False if the column has meanwhile got a type that needs a rewrite.
+    private func convert() async throws -> Bool {
+        try await Autocommit(host: host, context: context).run { scope in
+            guard let plan = try await plan(for: scope.table(name)) else { return (true, nil) }
+            guard isConversion(plan) else { return (false, nil) }
+            try await host.apply(plan.conversion, context)
+            return (true, nil)
+        }.result
+    }
+
+    // MARK: Rewriting
+
+    private func checkRewrite(_ plan: Plan) throws(FlightError) {
+        let (column, options): (String, TableOptions) = (plan.old.name, plan.table.options)
+        func refusal(_ why: String) -> FlightError {
+            FlightError(
+                .failedPrecondition,
+                "the values of column \"\(column)\" of table \"\(plan.table.name)\" can't be recomputed, because \(why)",
+                reason: .objectInUse)
+        }
+        // A key of strings can become a UUID, and one of integers a HUGEINT.
+        guard !plan.isKey || retyping.kind == .cast && plan.hasConversion else {
+            throw refusal("it belongs to the primary key; copy the rows into a new table")
+        }
+        let constrained: [String] =
+            options.checks.flatMap(\.columns)
+            + (options.unique + options.indexes).flatMap(\.columns)
+        guard !constrained.contains(column) else {
+            throw refusal("a constraint or an index depends on it; remove that first")
+        }
+        guard options.retention?.column != column else {
+            throw refusal("it is the retention column; reset the option retention first")
+        }
+        guard retyping.kind != .field || plan.old.sqlTypeName != nil else {
+            throw FlightError(
+                .unimplemented,
+                "the fields of column \"\(column)\" can't be altered, because SQL lacks a type in \(plan.old.type); use the action alter_table"
+            )
+        }
+    }
+
+    private func definition(_ plan: Plan) throws -> TableRebuild.Definition {
+        try checkRewrite(plan)
+        let primaryKey: [String] = plan.table.primaryKey
+        let schema: ArrowSchema = try withStatus { () throws(DatabaseError) in
+            try plan.table.successorSchema(fields: plan.schema.fields, primaryKey: primaryKey)
+        }
+        return TableRebuild.Definition(
+            schema: try host.declaringTypes(of: schema, table: plan.table.name),
+            primaryKey: primaryKey,
+            conversion: { try await converted($0, plan) })
+    }
+
+    /// Rows with the column's new values. The write refuses nulls where the table allows none.
+    private func converted(_ rows: ArrowRecordBatch, _ plan: Plan) async throws -> ArrowRecordBatch
+    {
+        var found: ArrowRecordBatch = try await column(of: rows, plan.table)
+        if case .duration = plan.new.type { found = try plan.table.withDurations(found) }
+        // With USING, a column may keep a type that DuckDB returns as another one.
+        let target = ArrowSchema([ArrowField(found.schema.fields[0].name, plan.new.type)])
+        var byteCountMax: Int = host.statementByteCountMax
+        var columns: [ArrowArray] = rows.columns
+        columns[plan.position] = try ArrowBatchConversion(from: found.schema, to: target)
+            .convert(found, byteCountMax: &byteCountMax).columns[0]
+        return try ArrowRecordBatch(
+            schema: ArrowSchema(plan.schema.fields.map { ArrowField($0.name, $0.type) }),
+            columns: columns)
+    }
+}
