@@ -8,7 +8,7 @@ import adbc_driver_flightsql.dbapi as adbc
 import pyarrow as pa
 import pytest
 from pyarrow import flight
-from rig.client import TIMEOUT, act, connected, read
+from rig.client import TIMEOUT, act, connected, read, write
 
 REFUSED = (pa.ArrowException, flight.FlightError)
 
@@ -262,18 +262,18 @@ def test_a_row_that_is_joined_several_times_is_updated_once(cluster, accounts):
 
 
 def test_types_that_tables_lack_are_refused(cluster, table):
-    for kind in ("bit", "uhugeint", "timetz", "struct(a bignum)"):
-        with pytest.raises(REFUSED, match="which tables don't support"):
+    for kind in ("variant", "struct(a variant)"):
+        with pytest.raises(REFUSED, match="VARIANT"):
             statement(cluster.nodes[0], f"create table {table} (a {kind})")
-    with pytest.raises(REFUSED, match="which tables don't support"):
-        statement(cluster.nodes[0], f"create table {table} as select '101'::bit as a")
+    with pytest.raises(REFUSED, match="VARIANT"):
+        statement(cluster.nodes[0], f"create table {table} as select 1::variant as a")
 
 
 def test_sql_goes_on_after_a_fault_of_the_engine(cluster, table):
     """DuckDB can't make a text of a number with more digits than its type has."""
     node = cluster.nodes[0]
-    smallest = "'-170141183460469231731687303715884105728'::hugeint"
-    statement(node, f"create table {table} as select {smallest} as i")
+    smallest = pa.py_buffer((-(2**127)).to_bytes(16, "little", signed=True))
+    write(node, table, pa.table({"i": pa.Array.from_buffers(pa.decimal128(38, 0), 1, [None, smallest])}))
     with pytest.raises(REFUSED):
         statement(node, f"select i::varchar from {table}")
     assert statement(node, "select 1") == [(1,)]
