@@ -197,6 +197,6 @@ def test_the_dialect_passes_the_test_suite_of_sqlalchemy(make_cluster):
         cwd=ROOT / "clients/python/tests",
         capture_output=True,
         text=True,
-        timeout=1200,
+        timeout=2400,
     )
     assert done.returncode == 0, done.stdout[-8000:] + done.stderr

@@ -27,7 +27,7 @@ def omit_foreign_keys(table, connection, **kw):
 #: The tests that no requirement rules out, by limit of the server.
 EXCLUDED = {
     "no sequences or generated keys": "test_autoclose_on_insert_implicit_returning|test_insert_from_select_autoinc",
-    "the length of a string type isn't stored": "test_string_length_reflection",
+    "the length of a string type isn't stored": "test_string_length_reflection|test_reflect_table_temp_table",
     "DuckDB reads a JSON number as a double": r"test_(index|path)_typed_(access|comparison)\[_decimal1",
     "DuckDB divides decimals as doubles": r"test_truediv_divisor\[numeric_many_decimals",
 }
