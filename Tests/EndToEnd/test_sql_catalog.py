@@ -91,6 +91,8 @@ QUERIES = [
     "with songs as (select 1 as n) from (describe songs), (select count(*) from main.songs)",
     "from pragma_show('checked')",
     "show songs",
+    "describe 'songs'",
+    "select column_name, max from (summarize 'songs')",
     'describe "Plays ""x"""',
     "describe select id as n, rating, id + 1, s.\"order\", line from songs s, log where id = 1",
     "select column_name from (describe songs) where key = 'PRI'",
@@ -185,7 +187,7 @@ def test_a_change_can_read_the_catalog(client, table):
     try:
         query(client, f"insert into {table} select table_name from duckdb_tables() where table_name similar to 'songs|marble.*'")
         query(client, f"delete from {table} where table_name not in (from (show tables))")
-        assert rows(client, f"from {table} order by 1") == [("log",), ("songs",)]
+        assert rows(client, f"from {table} order by 1") == [("log",), ("songs",), ("songs",)]
     finally:
         query(client, f"drop table {table}")
 
@@ -226,6 +228,7 @@ def test_unqualified_names_follow_the_default_schema(node, client):
     with flight.connect(node.location, generic_options=[("grpc.use_local_subchannel_pool", 1)]) as other:
         query(other, "use shop")
         assert ("cheap",) in rows(other, "show tables")
+        assert [schema for _, schema, is_current in rows(other, "show schemas") if is_current] == ["shop"]
         assert rows(other, "pragma table_info('songs')")[0][1] == rows(other, "describe songs")[0][0] == "sku"
 
 

@@ -28,6 +28,15 @@ struct CatalogQueryText {
                         Self.listing(where: "in_search_path(database_name, schema_name)")
                     ))
                 position += 1
+            } else if let current = catalog.searchPath.first,
+                tokens.areWords(position, ["SHOW", "SCHEMAS"])
+            {
+                let query: String = """
+                    SELECT database_name, schema_name, schema_name = \(current.sqlText) AS "current" \
+                    FROM duckdb_schemas() WHERE database_name = \(SQLCatalog.name.sqlText) ORDER BY ALL
+                    """
+                replacements.append((position..<position + 2, query))
+                position += 1
             } else if tokens.isWord(position, "SHOW") {
                 let (parts, end) = Self.name(in: tokens, at: position + 1)
                 if parts.count == 1, end == tokens.tokens.count || tokens.isSymbol(end, ")"),
