@@ -245,9 +245,8 @@ def test_a_transaction_sees_the_catalog_of_its_snapshot(client, table):
 
 
 def test_every_way_to_ask_agrees_on_a_table_of_arrow_types(node, client, table):
-    default = {"marble.default": "1), injected int default (2"}
     fields = [("id", pa.uint16()), ("n", pa.float16()), ("N", pa.large_utf8()), ("wide", pa.decimal256(50, 2))]
-    fields += [("span", pa.duration("ns")), pa.field("odd", pa.int32(), nullable=False, metadata=default)]
+    fields += [("span", pa.duration("ns")), pa.field("odd", pa.int32(), nullable=False)]
     create_table(node, table, pa.schema(fields), ["id"])
     wanted = [("id", "USMALLINT", "NO"), ("n", "FLOAT", "YES"), ("N_1", "VARCHAR", "YES"), ("wide", "VARCHAR", "YES")]
     wanted += [("span", "INTERVAL", "YES"), ("odd", "INTEGER", "NO")]

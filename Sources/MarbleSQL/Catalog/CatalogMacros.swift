@@ -16,6 +16,7 @@ final class CatalogMacros {
     private static let constants: [String: String] = [
         "tags": "MAP {}::MAP(VARCHAR, VARCHAR)", "internal": "false", "is_bound": "true",
         "is_primary": "false", "is_generated": "false", "referenced_column_names": "[]::VARCHAR[]",
+        "parameters": "[]::VARCHAR[]", "parameter_types": "[]::VARCHAR[]",
     ]
 
     private let database: SQLDatabase
