@@ -166,6 +166,13 @@ final class HTTPExchange {
     ) {
         do throws(FlightError) {
             try identity.require(role, for: resource.path)
+            // A resource doesn't know its caller, so it can't apply grants.
+            guard identity.grants == nil else {
+                throw FlightError(
+                    .permissionDenied,
+                    "\(identity.name) has limited permissions, and \(resource.path) needs the role"
+                        + " \(role.rawValue) for the whole cluster: use other credentials")
+            }
             timer?.cancel()
             ask(resource, head)
         } catch {
