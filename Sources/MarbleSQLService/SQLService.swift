@@ -72,7 +72,7 @@ package struct SQLService: Sendable {
 
     var namedTypes: NamedTypes { NamedTypes(database, path: resolver.path, access: host.access) }
 
-    var resolver: NameResolver { NameResolver(database, session: session) }
+    var resolver: NameResolver { NameResolver(database, access: host.access) }
 
     /// The service with the client's session, which is opened if it has none.
     func withSession(_ context: FlightCallContext) throws(FlightError) -> SQLService {
@@ -164,7 +164,7 @@ package struct SQLService: Sendable {
         guard let snapshot = scope?.olderSnapshot,
             session != nil || !snapshot.objects.isEmpty || !database.catalogObjects.isEmpty
         else { return nil }
-        return NameResolver(snapshot, session: session)
+        return NameResolver(snapshot, access: host.access)
     }
 
     /// A statement with the names that its scope sees. It may have been parsed before this node had caught up.
@@ -620,7 +620,7 @@ package struct SQLService: Sendable {
         _ request: SQLRequest, from source: StatementSource,
         _ body: (FlightClient, _ request: ByteBuffer) async throws -> Result
     ) async throws -> Result {
-        try await resources.tables.exposing(source, of: self) { token in
+        try await resources.tables.exposing(source, of: self, reading: names.tables) { token in
             var request = request
             request.transaction = token
             if !names.views.isEmpty || session?.schemas.isEmpty == false {

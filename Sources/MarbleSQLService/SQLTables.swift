@@ -23,8 +23,8 @@ package final class SQLTables: FlightService {
         var rows: [String: DatabaseState] = [:]
         /// The sources of the statements that are in the SQL process, by their tokens.
         var sources: [String: (source: StatementSource, sql: SQLService)] = [:]
-        /// The refusals of names that statements have asked for, by their tokens.
-        var denials: [String: FlightError] = [:]
+        /// By token: the names that a statement hasn't got. It has an entry too if it may look for tables that it doesn't name.
+        var withheld: [String: [String]] = [:]
     }
 
     private let database: Database
@@ -35,15 +35,16 @@ package final class SQLTables: FlightService {
     /// Lets the SQL process read from a source while `body` runs, by the token that `body` receives.
     func exposing<Result>(
         _ source: StatementSource, of sql: SQLService,
-        _ body: (_ token: String) async throws -> Result
+        reading tables: [String], _ body: (_ token: String) async throws -> Result
     ) async throws -> Result {
         let token = "\(UInt64.random(in: .min ... .max))"
         state.withLockedValue { $0.sources[token] = (source, sql) }
-        defer { state.withLockedValue { ($0.sources[token], $0.denials[token]) = (nil, nil) } }
+        defer { state.withLockedValue { ($0.sources[token], $0.withheld[token]) = (nil, nil) } }
         do { return try await body(token) } catch let error as FlightError
             where error.reason == .tableNotFound
         {
-            throw state.withLockedValue { $0.denials[token] } ?? error
+            guard let withheld = state.withLockedValue({ $0.withheld[token] }) else { throw error }
+            throw StatementAccess(sql.host).denial(ofReading: tables, withheld: withheld) ?? error
         }
     }
 
@@ -90,13 +91,17 @@ package final class SQLTables: FlightService {
     ///
     /// Another name isn't refused here, because it may be that of a common table expression or of DuckDB's catalog. DuckDB doesn't
     /// get its table, and the refusal replaces DuckDB's error if it misses one.
-    private func readable(_ names: [String]?, of token: String, _ host: any SQLHost) -> [String]? {
+    private func readable(_ request: SQLStateRequest, of token: String, _ host: any SQLHost)
+        -> [String]?
+    {
+        let names: [String]? = request.tables
         guard !host.access.isUnrestricted else { return names }
         let access = StatementAccess(host)
         let denied: [String]? = names?.filter { !access.allows(.reader, table: $0) }
-        if denied?.isEmpty != true {
-            let denial: FlightError = access.denial(ofReading: denied ?? [])
-            state.withLockedValue { if $0.sources[token] != nil { $0.denials[token] = denial } }
+        if denied?.isEmpty != true || request.wantsCatalog {
+            state.withLockedValue {
+                if $0.sources[token] != nil { $0.withheld[token] = denied ?? [] }
+            }
         }
         let withheld = Set((denied ?? []).map(\.exact))
         return names?.filter { !withheld.contains($0.exact) }
@@ -120,7 +125,7 @@ package final class SQLTables: FlightService {
         else { throw Self.ended }
         let host: any SQLHost = sql.host
         var request: SQLStateRequest = request
-        request.tables = readable(request.tables, of: token, host)
+        request.tables = readable(request, of: token, host)
         // The catalog and the rows are of one moment.
         let names: [String]? = request.wantsCatalog ? nil : request.tables
         let captured: DatabaseState

@@ -4,6 +4,8 @@ package import MarbleFlight
 package protocol SQLNameCatalog: Sendable {
     /// A schema's name as it was created; nil if there is no such schema.
     func schema(named name: String) -> String?
+    /// Throws if the caller may not use a schema other than `main`, whether or not it exists.
+    func checkAccess(toSchema name: String) throws(FlightError)
     /// Whether a table or view has a stored name, in any case.
     func hasRelation(_ stored: String) -> Bool
     /// The same for a type of `CREATE TYPE`.
@@ -136,6 +138,7 @@ package struct SQLSearchPath: Sendable {
             guard keys.count == 1 || keys.count == 2 && keys[0] == SQLCatalog.name,
                 !schema.utf8.contains(UInt8(ascii: "."))
             else { throw Self.noSchema(parts.dropLast().joined(separator: ".")) }
+            if schema.sqlKey != Self.main.sqlKey { try catalog?.checkAccess(toSchema: schema) }
             return .schema(schema)
         }
     }

@@ -12,19 +12,31 @@ struct StatementAccess: Sendable {
 
     init(_ host: any SQLHost) { (access, database) = (host.access, host.database) }
 
-    /// The stored name that a name of SQL stands for now; the name itself if there is no such table.
-    private func resolved(_ name: String) -> String {
-        access.isUnrestricted ? name : (try? database.outline(of: name))?.name ?? name
+    /// The stored names that a name of SQL may stand for now.
+    ///
+    /// Only tables are found in another case of letters beyond ASCII. Views, types and new tables then have the name as it is
+    /// written, which may be in another schema.
+    private func resolved(_ name: String, isType: Bool = false) -> [String] {
+        guard !access.isUnrestricted else { return [name] }
+        let object: String? = database.catalogObjects.object(isType ? .type : .view, named: name)?
+            .name
+        guard !isType, let table = try? database.outline(of: name).name else {
+            return [object ?? name]
+        }
+        return table.sqlKey == name.sqlKey && object == nil ? [table] : [table, object ?? name]
     }
 
     func allows(_ role: FlightRole, table name: String) -> Bool {
-        access.allows(role, table: resolved(name))
+        resolved(name).allSatisfy { access.allows(role, table: $0) }
     }
 
     func require(
-        _ role: FlightRole, table name: String, for what: String = Self.subject
+        _ role: FlightRole, table name: String, isType: Bool = false,
+        for what: String = Self.subject
     ) throws(FlightError) {
-        try access.require(role, table: resolved(name), writtenAs: name, for: what)
+        for stored in resolved(name, isType: isType) {
+            try access.require(role, table: stored, writtenAs: name, for: what)
+        }
     }
 
     /// The table that `find` returns for a name. A name that the caller may not read is denied, whether or not it exists.
@@ -37,17 +49,32 @@ struct StatementAccess: Sendable {
         return try withStatus { () throws(DatabaseError) in try found.get() }
     }
 
-    /// The refusal of a statement that reads one of these names; none if the statement computes the name.
-    func denial(ofReading names: [String]) -> FlightError {
-        let list: String = names.sorted().map { JSONValue.quoted($0) }.joined(separator: " or ")
-        return access.denial(
-            .reader, of: names.isEmpty ? "a table" : "table \(list)", for: Self.subject)
+    /// The refusal of a statement for which DuckDB has missed a table; nil if that is one that the caller may read.
+    ///
+    /// - Parameters:
+    ///   - tables: the tables that the statement is known to read.
+    ///   - withheld: the names that the SQL process hasn't got, which may be those of common table expressions.
+    func denial(ofReading tables: [String], withheld: [String]) -> FlightError? {
+        let denied: [String] = tables.filter { !allows(.reader, table: $0) }
+        guard !denied.isEmpty || tables.allSatisfy({ (try? database.outline(of: $0)) != nil })
+        else { return nil }
+        let names: [String] = Set(denied.isEmpty ? withheld : denied).sorted().map {
+            JSONValue.quoted($0)
+        }
+        let subject: String = names.isEmpty ? "a table" : "table \(names.joined(separator: " or "))"
+        return access.denial(.reader, of: subject, for: Self.subject)
     }
 
     /// Throws unless the caller may make a change. The tables that the statement reads are checked when they are opened.
     func check(_ change: SQLChange) throws(FlightError) {
         switch change {
-        case .object(.use): return
+        case .object(.use(let schemas)):
+            for schema in schemas where schema.sqlKey != QualifiedName.defaultSchema.sqlKey {
+                try access.requireShown(schema: schema)
+            }
+            return
+        case .type(let type):
+            return try require(change.requiredRole, table: type.name, isType: true)
         case .object(.createSchema(let name, _)), .object(.dropSchema(let name, _, _)):
             return try access.require(change.requiredRole, schema: name, for: Self.subject)
         default: break

@@ -105,6 +105,15 @@ package struct TableAccess: Sendable {
         identity?.grants?.contains { Self.isAbout(schema, $0) } ?? true
     }
 
+    /// Throws `permissionDenied` unless the caller may learn that a schema exists.
+    func requireShown(schema: String) throws(FlightError) {
+        guard !shows(schema: schema) else { return }
+        throw FlightError(
+            .permissionDenied,
+            "\(identity?.name ?? "the caller") has no role for schema \(JSONValue.quoted(schema)): use other credentials, or have a role granted"
+        )
+    }
+
     private static func isAbout(_ schema: String, _ grant: FlightGrant) -> Bool {
         grant.path.first.map { $0.sqlKey == schema.sqlKey } ?? true
     }

@@ -6,11 +6,19 @@ internal import MarbleSQL
 struct NameResolver: Sendable {
     private struct Catalog: SQLNameCatalog {
         let objects: CatalogObjects
+        /// Schemas and views that the caller may not read don't exist for it.
+        let access: TableAccess
         let hasTable: @Sendable (String) -> Bool
         /// A view that is about to be created or replaced.
         var pending: SQLView?
 
-        func schema(named name: String) -> String? { objects.object(.schema, named: name)?.name }
+        func schema(named name: String) -> String? {
+            access.shows(schema: name) ? objects.object(.schema, named: name)?.name : nil
+        }
+
+        func checkAccess(toSchema name: String) throws(FlightError) {
+            try access.requireShown(schema: name)
+        }
 
         func hasRelation(_ stored: String) -> Bool {
             isPending(stored) || objects.object(.view, named: stored) != nil || hasTable(stored)
@@ -26,7 +34,9 @@ struct NameResolver: Sendable {
 
         func view(_ stored: String) throws(FlightError) -> SQLView? {
             guard !isPending(stored) else { return pending }
-            guard let object = objects.object(.view, named: stored) else { return nil }
+            guard let object = objects.object(.view, named: stored),
+                access.allows(.reader, table: object.name)
+            else { return nil }
             let definition = try ViewDefinition(object)
             return SQLView(name: object.name, aliases: definition.aliases, query: definition.query)
         }
@@ -47,19 +57,21 @@ struct NameResolver: Sendable {
     private let session: NameSession?
 
     /// Uses the catalog as it is now.
-    init(_ database: Database, session: NameSession?) {
-        self.session = session
+    init(_ database: Database, access: TableAccess) {
+        session = access.session
         catalog = Catalog(
-            objects: database.catalogObjects,
+            objects: database.catalogObjects, access: access,
             hasTable: { name in
                 database.hasTable(named: name) || (try? database.outline(of: name)) != nil
             })
     }
 
     /// Uses the catalog of a snapshot of all tables.
-    init(_ state: DatabaseState, session: NameSession?) {
-        self.session = session
-        catalog = Catalog(objects: state.objects, hasTable: { (try? state.outline(of: $0)) != nil })
+    init(_ state: DatabaseState, access: TableAccess) {
+        session = access.session
+        catalog = Catalog(
+            objects: state.objects, access: access,
+            hasTable: { (try? state.outline(of: $0)) != nil })
     }
 
     /// Without a session, new temporary names get a placeholder for its ID.
@@ -106,7 +118,10 @@ struct NameResolver: Sendable {
             }
             return depth
         }
-        guard var view = try catalog.view(name) else { return 0 }
+        guard var view = try catalog.view(name) else {
+            expansion.names.tables.append(name)
+            return 0
+        }
         guard level <= Self.viewDepthMax else { throw Self.tooDeep }
         expansion.depths[name.sqlKey] = 0
         let text = try SQLResolvedText(view.query, path: path(inView: view.name))

@@ -6,6 +6,8 @@ internal import MarbleSQL
 struct StatementNames: Sendable {
     /// With stored names in their queries. Each follows the views that it reads.
     var views: [SQLView] = []
+    /// The other stored names that it and its views read, which needn't exist.
+    var tables: [String] = []
     var spellings = SQLSpellings()
     /// Whether DuckDB sees a text that the client hasn't written.
     var isRewritten: Bool = false
