@@ -335,6 +335,18 @@ def test_an_open_stream_ends_when_a_constraint_is_added(node, table, action):
     assert sql(node, f"from {table}") == [(1,)]
 
 
+def test_a_constraint_that_its_transaction_violates_commits_nothing(node, table):
+    sql(node, f"create table {table} (id int, n int)")
+    [(name,)] = sql(node, "begin")
+    sql(node, f"insert into {table} values (1, null), (1, 2)", transaction=name)
+    for action, flaw in (("alter n set not null", "null"), ("add primary key (id)", "same key")):
+        with pytest.raises(REFUSED, match=flaw):
+            sql(node, f"alter table {table} {action}", transaction=name)
+    assert sql(node, f"from {table}") == []
+    sql(node, f"alter table {table} alter id set not null", transaction=name)
+    assert sql(node, f"select count(*) from {table}") == [(2,)]
+
+
 @pytest.mark.parametrize(
     ("text", "name"),
     [

@@ -50,6 +50,41 @@ struct ConstraintAlteration {
         return try rebuilt(fields, primaryKey: positions.map { fields[$0].name })
     }
 
+    /// Refuses a constraint that the rows violate as a transaction sees them, so that the statement doesn't commit it in vain.
+    func checkRows(for change: SQLConstraintChange, in transaction: SQLTransaction) async throws {
+        let columns: [String]
+        var isUnique: Bool = false
+        switch change {
+        case .setNullable(let column, false): columns = [column]
+        case .addPrimaryKey(let key) where table.primaryKey.isEmpty:
+            (columns, isUnique) = (key, true)
+        default: return
+        }
+        let names: [String] = try columns.map {
+            table.schema.fields[try position(of: $0)].name.sqlName
+        }
+        let list: String = names.joined(separator: ", ")
+        let isNull: String = names.map { "\($0) IS NULL" }.joined(separator: " OR ")
+        let filter: String = isUnique ? "GROUP BY \(list) HAVING count(*) > 1 OR" : "WHERE"
+        let request = try SQLRequest(
+            sql: "SELECT \(isNull) FROM \(table.name.sqlName) \(filter) \(isNull) LIMIT 1")
+        let scope: StatementScope = try await StatementScope(sql.host, in: transaction)
+        var decoder = FlightBatchDecoder(validation: .structure)
+        try await sql.read(request, from: .scope(scope)) { data in
+            guard let found = try decoder.decode(data), found.rowCount > 0 else { return }
+            let subject: String = "table \"\(table.name)\" can't get the constraint"
+            guard found.columns[0].value(at: 0) == .bool(true) else {
+                throw FlightError(
+                    .alreadyExists,
+                    "\(subject), because rows have the same key (\(list)); remove the duplicates first",
+                    reason: .duplicateKey)
+            }
+            throw FlightError(
+                .invalidArgument,
+                "\(subject), because a row has a null in \(list); give each row a value first")
+        }
+    }
+
     /// The table with other columns or a first primary key, and with its options and its partitioning.
     func rebuilt(_ fields: [ArrowField], primaryKey: [String]) throws -> TableRebuild.Definition {
         let schema: ArrowSchema = try withStatus { () throws(DatabaseError) in

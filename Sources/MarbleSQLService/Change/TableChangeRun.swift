@@ -214,6 +214,10 @@ struct TableChangeRun: Sendable {
 
     /// DuckDB alters a table with the same columns and one row of nulls: what has changed, the table's columns follow.
     private func perform(_ alteration: SQLAlteration) async throws {
+        if let transaction, transaction.hasChanges, let constraint = alteration.constraint {
+            try await ConstraintAlteration(sql: sql, table: sql.table(alteration.table)).checkRows(
+                for: constraint, in: transaction)
+        }
         guard !alteration.rebuildsTable else { return try await rebuild(by: alteration) }
         // The commit stays outside of the retries: a conflict there is the transaction's, and ends it.
         if transaction != nil {
