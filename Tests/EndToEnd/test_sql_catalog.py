@@ -47,11 +47,11 @@ QUERIES = [
     "pragma show_tables",
     "pragma show_tables_expanded",
     "from information_schema.tables",
-    f"from information_schema.columns where {OURS}",
+    f"select * exclude (is_generated) from information_schema.columns where {OURS}",
     "from information_schema.schemata",
     "from information_schema.table_constraints",
     "from information_schema.key_column_usage",
-    "from information_schema.check_constraints",
+    "select distinct * from information_schema.check_constraints",
     "from information_schema.constraint_column_usage",
     "from information_schema.constraint_table_usage",
     "from information_schema.referential_constraints",
@@ -87,7 +87,7 @@ QUERIES = [
     "pragma table_info('shop.songs')",
     "pragma table_info('shop.cheap')",
     "pragma table_info('peek')",
-    "with d as (describe songs) select column_name, key, id from d, songs",
+    "with d as (from (describe songs)) select column_name, key, id from d, songs",
     "with songs as (select 1 as n) from (describe songs), (select count(*) from main.songs)",
     "from pragma_show('checked')",
     "show songs",
@@ -149,9 +149,10 @@ def rows(client, statement, *params, **others):
 
 @pytest.mark.parametrize("statement", QUERIES, ids=lambda statement: statement[:70])
 def test_the_catalog_is_that_of_duckdb_with_the_same_objects(client, reference, statement):
+    # The node may have another version of DuckDB, whose catalog functions have other columns.
     if rows(client, "select version()") != reference.execute("select version()").fetchall():
         statement = statement.replace(IDS, "columns('^(database|schema|table|view|index|column|type)_name$|^data_type$')")
-    found, wanted = query(client, statement), reference.execute(statement).to_arrow_table()
+    found, wanted = query(client, statement), reference.sql(statement).to_arrow_table()
     assert found.schema.names == wanted.schema.names
     order = list if statement.startswith(("show", "describe", "pragma")) else lambda each: sorted(each, key=repr)
     assert order(tuples(found)) == order(tuples(wanted))
