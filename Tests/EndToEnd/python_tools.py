@@ -122,7 +122,10 @@ def run_dbt(cluster, db):
 
 
 def run_dlt(cluster, db):
-    pipeline = recipes.run_recipe("dlt")["pipeline"]
+    import dlt
+
+    variables = recipes.run_recipe("dlt")
+    pipeline = variables["pipeline"]
     assert rows(db, "select id, name from shop.customers") == [(1, "Ann")]
     cluster.nodes[0].kill()
     at = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
@@ -140,8 +143,12 @@ def run_dlt(cluster, db):
         (None, None, None, 1),
     ]
     # More than a transaction holds.
-    pipeline.run([{"text": f"{each:02000}"} for each in range(12_000)], table_name="large")
-    assert rows(db, "select count(distinct text), count(*) from shop.large") == [(12_000, 12_000)]
+    large = [{"id": each, "text": f"{each:010000}"} for each in range(2400)]
+    pipeline.run(large, table_name="large")
+    destination = dlt.destinations.sqlalchemy(variables["url"], engine_kwargs={"isolation_level": "AUTOCOMMIT"})
+    pipeline = dlt.pipeline("shop", destination=destination, dataset_name="shop")
+    pipeline.run(large, table_name="large", write_disposition="merge", primary_key="id")
+    assert rows(db, "select count(distinct text), count(*) from shop.large") == [(2400, 2400)]
 
 
 def run_ibis(cluster, db):

@@ -6,7 +6,7 @@ import marbledb
 import numpy as np
 import pyarrow as pa
 import pytest
-from marbledb import _cluster
+from marbledb import _cluster, _stream
 from rig.client import read_system
 from rig.cluster import Cluster
 from rig.processes import wait_until
@@ -79,7 +79,7 @@ def test_reads_and_queries_begin_again_on_another_node(cluster, table):
 
 def test_a_subscription_repeats_no_row_of_an_interrupted_commit(cluster, table, monkeypatch):
     node = cluster.followers()[0]
-    messages = _cluster.Stream.__iter__
+    messages = _stream.Stream.__iter__
 
     def killing(stream):
         for batch, metadata in messages(stream):
@@ -87,7 +87,7 @@ def test_a_subscription_repeats_no_row_of_an_interrupted_commit(cluster, table, 
                 node.kill()
             yield batch, metadata
 
-    monkeypatch.setattr(_cluster.Stream, "__iter__", killing)
+    monkeypatch.setattr(_stream.Stream, "__iter__", killing)
     with connect(cluster, cluster.leader()) as writer, connect(cluster, node) as db:
         writer.write(table, LARGE.slice(0, 1))
         with db.subscribe(table, after=0) as subscription:
