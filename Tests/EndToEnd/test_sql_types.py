@@ -39,7 +39,7 @@ VALUES = {
     "hugeint": ["'-170141183460469231731687303715884105728'", "'170141183460469231731687303715884105727'", "6"],
     "uhugeint": ["'340282366920938463463374607431768211455'", "0"],
     "bignum": [f"'-{'9' * 70}'", "0", "256"],
-    "bit": ["'101'", "'000000001'", "'11110000'"],
+    "bit": ["'101'", "'001'", "'111100001'"],
     "timetz": ["'24:00:00-15:59:59'", "'00:00:00.5+05:30'", "'12:00:00+00'"],
     "interval": ["'-3 months 2 days 1 microsecond'", "to_hours(2000000)"],
     "date": ["'infinity'", "'-infinity'", "'2020-01-01'"],
@@ -53,6 +53,8 @@ VALUES = {
 
 @pytest.mark.parametrize("kind", VALUES)
 def test_a_column_reads_back_as_in_duckdb(node, table, kind):
+    if kind.startswith("geometry") and sql(node, "select version() like 'v1.%'") == [(True,)]:
+        pytest.skip("DuckDB 1.5 can't export GEOMETRY")
     source = ", ".join(f"({n}, ({value})::{kind})" for n, value in enumerate([*VALUES[kind], "null"]))
     shapes = "v, [v, null, v] as l, {'a b': v, 'n': n} as s, map {n: v} as m, array_value(v, v) as a"
     statements = [
@@ -67,7 +69,8 @@ def test_a_column_reads_back_as_in_duckdb(node, table, kind):
         reference.execute(statement)
         sql(node, statement)
     for query in (
-        f"select typeof(columns(*)), columns(*)::varchar from {table} order by n",
+        # DuckDB's versions print a fixed array differently.
+        f"select typeof(columns(*)), columns(* exclude a)::varchar, a[2]::varchar from {table} order by n",
         f"select n from {table} order by v, n",
         f"select column_type from (describe {table})",
     ):
@@ -224,7 +227,7 @@ def test_alter_type_uses_the_casts_of_duckdb(node, table, clause):
         "alter n type int",
         f"alter n type text using {table}.n * 10 + c",
         "alter id type uuid",
-        f"add column s.level {LEVEL} default 'mid'",
+        f"add column s.level {LEVEL} default 'mid'::{LEVEL}",
         "rename s.a to b",
     ):
         sql(node, f"alter table {table} {action}")
@@ -232,6 +235,9 @@ def test_alter_type_uses_the_casts_of_duckdb(node, table, clause):
     for action in ("alter n type date", "alter n type int using null", "alter c type text", "alter id type int using 1"):
         with pytest.raises(REFUSED):
             sql(node, f"alter table {table} {action}")
+    sql(node, f"alter table {table} alter s set default {{'b': 1}}")
+    with pytest.raises(REFUSED, match="DEFAULT"):
+        sql(node, f"alter table {table} rename s.b to a")
     assert sql(node, f"from {table} order by id") == wanted
     assert read(node, table).schema.metadata == {**before, b"marble.sql_types": b"true"}
 

@@ -167,6 +167,9 @@ struct ColumnTypeRun: Sendable {
         guard options.retention?.column != column else {
             throw refusal("it is the retention column; reset the option retention first")
         }
+        guard retyping.kind != .field || plan.old.sqlDefault == nil else {
+            throw refusal("its DEFAULT names the present fields; drop the default first")
+        }
         guard retyping.kind != .field || plan.old.sqlTypeName != nil else {
             throw FlightError(
                 .unimplemented,
