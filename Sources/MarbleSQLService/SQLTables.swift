@@ -83,6 +83,9 @@ package final class SQLTables: FlightService {
             let id = try action.body.decoded(UInt64.self)
             let closed = state.withLockedValue { $0.states.removeValue(forKey: id) }
             _ = consume closed
+        case SQLScanRequest.extentAction:
+            let rowCount: Int = try extent(of: action.body.decoded(SQLScanRequest.self))
+            try await writer.write(FlightResult(body: try ByteBuffer(json: rowCount)))
         default: throw FlightError(.unimplemented, "there is no action \(action.type)")
         }
     }
@@ -217,6 +220,17 @@ package final class SQLTables: FlightService {
             }
         } catch let error as DatabaseError {
             throw error.status
+        }
+    }
+
+    /// How many of this node's rows a scan can't skip.
+    private func extent(of request: SQLScanRequest) throws(FlightError) -> Int {
+        guard case .snapshot(let snapshot, _) = state.withLockedValue({ $0.states[request.state] })
+        else { return 0 }
+        return try withStatus { () throws(DatabaseError) in
+            try Self.begin(request, in: ScanRequest(table: request.table)) {
+                (request) throws(DatabaseError) in try database.scan(request, of: snapshot)
+            }.1.extent.rowCount
         }
     }
 

@@ -1,6 +1,7 @@
 """Running SQL statements: the system flight, cancellation, the timeout, and metrics."""
 
 import json
+import os
 from concurrent.futures import ThreadPoolExecutor
 
 import pyarrow as pa
@@ -87,3 +88,17 @@ def test_a_statement_ends_at_the_timeout(make_cluster):
     act(node, "change_setting", {"setting": "sql_statement_timeout_ms", "value": 0})
     assert rows(node, "select count(sleep_ms(600))") == [(0,)]
     assert node.process.output().count("SQL process started") == 1
+
+
+@pytest.mark.skipif(os.cpu_count() == 1, reason="needs two cores")
+def test_a_statement_gets_several_threads_if_its_condition_leaves_many_rows(node):
+    rows(node, "create table large (id int primary key)")
+    rows(node, "insert into large from range(2100000)")
+
+    def threads(condition):
+        return rows(node, f"select current_setting('threads'), count(*) from large where {condition}")[0]
+
+    assert threads("id = 5") == (1, 1)
+    count, found = threads("id >= 5")
+    assert count > 1 and found == 2_099_995
+    rows(node, "drop table large")

@@ -95,6 +95,17 @@ final class NodeTable: SQLTableSource {
     /// Has scans that begin from now on leave out what doesn't meet a condition.
     func narrow(to condition: String?) { self.condition.withLockedValue { $0 = condition } }
 
+    /// How many rows a scan looks at, after keys, indexes and statistics have excluded the others.
+    func scannedRowCount() async throws(FlightError) -> Int {
+        guard let scanCondition else { return rowCount }
+        let request = SQLScanRequest(
+            state: stateID, table: name, columns: schema.fields.prefix(1).map(\.name),
+            condition: scanCondition)
+        let results: [FlightResult] = try await client.doAction(
+            FlightAction(type: SQLScanRequest.extentAction, body: try ByteBuffer(json: request)))
+        return try (results.first?.body ?? ByteBuffer()).decoded(Int.self)
+    }
+
     func read(_ columns: [Int]) -> any SQLBatchSource {
         var request = SQLScanRequest(
             state: stateID, table: numberedTable ?? name,

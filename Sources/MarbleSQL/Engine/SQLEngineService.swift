@@ -164,10 +164,7 @@ package final class SQLEngineService: FlightService {
             let numbered: NodeTable? = tables.first {
                 $0.name.lowercased() == change?.numberedTable?.lowercased()
             }?.numbered
-            let isLarge =
-                tables.reduce(0) { $0 + $1.rowCount } >= Self.parallelRowCountMin
-                && syntax.conditions.isEmpty
-            let database = isLarge ? parallelDatabase : database
+            let database: SQLDatabase = try await Self.isLarge(tables) ? parallelDatabase : database
             let definitions: [SQLCatalog.Table?] = ordered.map(\.definition)
             let readsRows: Bool = syntax.catalogUse.readsRows
             let query = try await threads.run {
@@ -185,6 +182,16 @@ package final class SQLEngineService: FlightService {
         // Nobody waits for it.
         Task { [node] in await node.close(state) }
         return try result.get()
+    }
+
+    /// Whether a statement scans enough rows to gain from several threads. The node is consulted only about large tables.
+    private static func isLarge(_ tables: [NodeTable]) async throws(FlightError) -> Bool {
+        guard tables.reduce(0, { $0 + $1.rowCount }) >= parallelRowCountMin else { return false }
+        var rowCount: Int = 0
+        for table in tables where rowCount < parallelRowCountMin {
+            rowCount += try await table.scannedRowCount()
+        }
+        return rowCount >= parallelRowCountMin
     }
 
     /// A step of a statement, which ends if the call is cancelled.
