@@ -92,7 +92,9 @@ struct ChangeSelection: Sendable {
                 """
             )
         }
-        schema = ArrowSchema(selected.fields + added, metadata: selected.metadata)
+        // Changes repeat the values of rows, so a table that is created from them must not inherit constraints.
+        let marked = ArrowSchema(selected.fields + added, metadata: selected.metadata)
+        schema = tableOptions.declaresConstraints ? TableConstraints().declared(in: marked) : marked
     }
 
     private static func addedFields(_ options: ChangeOptions, selected: ArrowSchema) -> [ArrowField]

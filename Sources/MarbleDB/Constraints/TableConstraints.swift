@@ -318,9 +318,10 @@ extension TableConstraints {
 
     /// A schema without the constraints of columns that it lacks, so that a table can be created from it.
     package static func restricting(_ schema: ArrowSchema) -> ArrowSchema {
-        let texts: [TableOptions.Name: String] = TableOptions.texts(in: schema.metadata)
-        guard texts.keys.contains(where: \.isConstraint),
-            let all = try? TableConstraints(unchecked: texts)
+        guard
+            TableOptions.Name.constraints.contains(where: { schema.metadata[$0.metadataKey] != nil }
+            ),
+            let all = try? TableConstraints(unchecked: TableOptions.texts(in: schema.metadata))
         else { return schema }
         func fits(_ columns: [String]) -> Bool {
             columns.allSatisfy { schema.index(of: $0) != nil }

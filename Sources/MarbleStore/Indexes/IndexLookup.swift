@@ -78,6 +78,10 @@ struct IndexLookup {
         var values: [[UInt8]] = [[]]
         for column in columns {
             let bounds: KeyBounds = condition.keyBounds([column])
+            // Without a bound, a null may match too, and an index has none.
+            guard bounds.points != nil || !bounds.lower.isEmpty || bounds.upper != nil else {
+                return nil
+            }
             guard let own = bounds.points ?? numbers(in: bounds, of: schema.fields[column].type),
                 values.count * own.count <= valueCountMax
             else { return nil }
