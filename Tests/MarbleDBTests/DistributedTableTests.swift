@@ -77,10 +77,13 @@ import Testing
         var any: Database { present[0].database }
         var shardCount: Int { any.shardLayout!.shardCount }
 
-        init(partitionBy: String? = "id", key: [String] = ["id"]) throws {
+        init(
+            partitionBy: String? = "id", key: [String] = ["id"],
+            fields: [ArrowField] = DatabaseFixtures.schema.fields
+        ) throws {
             try model.create(primaryKey: key)
             let schema = ArrowSchema(
-                DatabaseFixtures.schema.fields,
+                fields,
                 metadata: partitionBy.map { ["marble.partition_by": $0] } ?? [:])
             try apply(
                 any.createTableCommand(
@@ -428,6 +431,47 @@ import Testing
         }
         let counts = try cluster.verdicts(on: writes).map { try $0?.rowCount() }
         #expect(counts == [0, nil, 1, nil, 0])
+    }
+
+    @Test func `a merge's defaults don't hide it from a condition that is read in its round`()
+        throws
+    {
+        var fields: [ArrowField] = DatabaseFixtures.schema.fields
+        fields[3].metadata[ColumnDefault.metadataKey] = "true"
+        let cluster = try Cluster(fields: fields)
+        try cluster.distribute()
+        try cluster.write([Row(id: 1, price: 1, live: false)])
+        var reads = ReadSet(index: cluster.any.lastApplied)
+        reads.add(scanOf: try cluster.any.outline(of: "t"), condition: "price > 5 and not live")
+        let merge: ByteBuffer = try cluster.inline(
+            Self.rows([1], price: 9), "merge", for: cluster.any)
+        let upsert: ByteBuffer = try cluster.inline(Self.rows([2]), "upsert", for: cluster.any)
+        let verdicts: [Verdict?] = try cluster.verdicts(on: [
+            PlannedWrite(command: merge), PlannedWrite(command: upsert, reads: reads),
+        ])
+        #expect(verdicts.map { $0 != nil } == [true, false])
+    }
+
+    @Test func `a declared type that isn't in effect doesn't change the shards of a read`() throws {
+        func shards(of fields: [ArrowField]) throws -> [ShardSet] {
+            let cluster = try Cluster(partitionBy: "region", key: ["region"], fields: fields)
+            try cluster.distribute()
+            let command: ByteBuffer = try cluster.any.commands.unpinCommand(index: 0)
+            return try (0..<10).map { digit in
+                var reads = ReadSet(index: cluster.any.lastApplied)
+                reads.add(
+                    scanOf: try cluster.any.outline(of: "t"),
+                    condition: "region = '\(String(repeating: "A", count: 31))\(digit)'")
+                return WriteChecker(cluster.any).scope(
+                    of: PlannedWrite(command: command, reads: reads)
+                ).shards
+            }
+        }
+        var fields: [ArrowField] = DatabaseFixtures.schema.fields
+        let plain: [ShardSet] = try shards(of: fields)
+        fields[0].metadata["marble.sql_type"] = "UUID"
+        #expect(try shards(of: fields) == plain)
+        #expect(plain.allSatisfy { $0.shards.count == 1 })
     }
 
     @Test func `an insert without a verdict is refused on every node`() throws {

@@ -43,6 +43,11 @@ package struct WriteChecker: Sendable {
         var piece: ShardRows
         /// Nil unless the write is a merge that the rows can refuse. Other merges count as upserts.
         var merge: MergeResolver?
+        /// Whether some columns hold defaults, which existing rows don't take.
+        var hasDefaults: Bool
+
+        /// The rows without values that may not be the table's afterward. Defaults could make a merge pass for whole rows.
+        var known: ArrowRecordBatch { hasDefaults ? piece.rows.select(keyColumns) : piece.rows }
     }
 
     private let database: Database
@@ -195,7 +200,7 @@ package struct WriteChecker: Sendable {
         try validator.checkApplied(
             after: reads.index, in: shards, of: database.shardLayout?.shardCount ?? 0)
         return earlier.contains {
-            validator.overlaps($0.piece.rows, of: $0.table, isDelete: $0.operation == .delete)
+            validator.overlaps($0.known, of: $0.table, isDelete: $0.operation == .delete)
         }
     }
 
@@ -351,7 +356,8 @@ package struct WriteChecker: Sendable {
         }
         return pieces.filter { shards[$0.shard] }.map {
             Rows(
-                table: table, operation: operation, keyColumns: keyColumns, piece: $0, merge: merge)
+                table: table, operation: operation, keyColumns: keyColumns, piece: $0, merge: merge,
+                hasDefaults: !command.layout.initialColumns.isEmpty)
         }
     }
 }
@@ -363,7 +369,7 @@ extension ReadSet.TableReads {
         guard !isWhole, id == table.writeID else { return all }
         var shards: ShardSet = []
         for condition in conditions {
-            let matching = condition.bound(to: table.schema).flatMap {
+            let matching = condition.bound(to: table.typedSchema).flatMap {
                 captures.shards(matching: $0, keyColumns: table.keyPositions)
             }
             shards.formUnion(matching.map(ShardSet.init(shards:)) ?? all)
