@@ -38,7 +38,7 @@ extension Database {
 
     private func take(_ reader: SnapshotReader, index: RaftIndex) {
         let inherited = inheritCopies(for: reader.catalog)
-        catalog.withLock { $0 = reader.catalog }
+        catalog.withLock { $0.replace(with: reader.catalog) }
         storage.distribution.update { state in
             state.layout = reader.layout
             state.unsecured = inherited.isEmpty ? [] : .all(reader.layout?.shardCount ?? 0)

@@ -58,6 +58,13 @@ struct Catalog: Sendable {
         if let view = objects.object(.view, named: name) { throw ObjectPlan.exists(view) }
     }
 
+    /// Becomes another catalog. The version still grows, because caches take an equal one for an unchanged catalog.
+    mutating func replace(with other: Catalog) {
+        let next: Int = version + 1
+        self = other
+        version = next
+    }
+
     /// Adds a table, in place of the one with its name.
     mutating func add(_ table: Table) {
         version += 1

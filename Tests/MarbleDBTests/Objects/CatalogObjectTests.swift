@@ -30,6 +30,16 @@ import Testing
         #expect(restored.stateHash() != earlier)
     }
 
+    @Test func `the catalog's version doesn't repeat after a snapshot is installed`() throws {
+        let leader = LoggedDatabase()
+        try leader.create("a")
+        try leader.commit(leader.database.commands.renameTableCommand(name: "a", to: "b"))
+        try log.create("a")
+        let earlier: Int = log.database.catalogVersion
+        try log.database.restore(from: SnapshotChunks(of: leader.database), index: 2)
+        #expect(log.database.catalogVersion > earlier)
+    }
+
     @Test func `a table can't take the name of a view that was defined after its proposal`() throws
     {
         let creation: ByteBuffer = try log.database.createTableCommand(
