@@ -425,6 +425,7 @@ package final class CommandBuilder: Sendable {
         var payloads: [ByteBuffer] = []
         var insertedTables: Set<String> = []
         var (rowCount, byteCount) = (0, 0)
+        var removesRows: Bool = false
         for write in writes {
             guard write.operation != .insert || insertedTables.insert(write.table).inserted else {
                 throw DatabaseError(
@@ -433,6 +434,7 @@ package final class CommandBuilder: Sendable {
                 )
             }
             guard let payload = try command(for: write, isCommit: isCommit) else { continue }
+            if try isRemoval(write) { removesRows = true }
             payloads.append(payload)
             rowCount += write.rows.rowCount
             byteCount += payload.readableBytes
@@ -445,7 +447,8 @@ package final class CommandBuilder: Sendable {
             )
         }
         return CommandEncoder.transaction(
-            payloads, rowCount: rowCount, condition: condition, truncations: truncations)
+            payloads, rowCount: rowCount, condition: condition, truncations: truncations,
+            removesRows: removesRows)
     }
 
     /// Nil for a write without rows.

@@ -327,7 +327,7 @@ enum CommandDecoder {
     ) throws(DatabaseError) -> TransactionCommand {
         var writes: [WriteCommand] = []
         var truncations: [TransactionCommand.Truncation] = []
-        let mayTruncate = prefix.layout == CommandFormat.truncatesFlag
+        let mayTruncate = prefix.layout & ~CommandFormat.removesFlag == CommandFormat.truncatesFlag
         for write in try commands(in: slice(payload, prefix.body)) {
             let bytes = ArrowBuffer(write)
             let prefix = try self.prefix(of: bytes)

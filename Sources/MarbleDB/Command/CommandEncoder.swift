@@ -153,13 +153,15 @@ enum CommandEncoder {
     /// - Parameter writes: commands of writes.
     static func transaction(
         _ writes: [ByteBuffer], rowCount: Int, condition: WriteCondition?,
-        truncations: [TransactionCommand.Truncation] = []
+        truncations: [TransactionCommand.Truncation] = [], removesRows: Bool = false
     ) -> ByteBuffer {
         let writes =
             truncations.map { bare(.truncateTable, id: $0.tableID, number: $0.newID ?? 0) } + writes
         let byteCount = writes.reduce(0) { $0 + $1.readableBytes + 2 * CommandFormat.alignment }
         var buffer = prefix(
-            operation: .transaction, layout: truncations.isEmpty ? 0 : CommandFormat.truncatesFlag,
+            operation: .transaction,
+            layout: (truncations.isEmpty ? 0 : CommandFormat.truncatesFlag)
+                | (removesRows ? CommandFormat.removesFlag : 0),
             tableID: 0, sequence: 0,
             condition: condition ?? WriteCondition(index: 0, tableIDs: []), rowCount: rowCount,
             headerByteCount: 0, textByteCount: 0, bodyByteCount: byteCount)

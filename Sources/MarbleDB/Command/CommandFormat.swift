@@ -40,6 +40,8 @@ enum CommandFormat {
 
     /// In a transaction's layout byte: it has truncations. All members must have `RaftFeatures.tableReplacement`.
     static let truncatesFlag: UInt8 = 1
+    /// In a transaction's layout byte: it has a `RowRemoval`. All members must have `RaftFeatures.sqlObjects`.
+    static let removesFlag: UInt8 = 1 << 1
 
     /// In a write's layout byte, of a session: if the sequence was refused before, it is tried again. All members must have
     /// `RaftFeatures.retriedWrites`.
@@ -65,7 +67,8 @@ enum CommandFormat {
         return version > streamVersion || operation > CommandOperation.compactTable.rawValue
     }
 
-    /// Whether a command requires `RaftFeatures.tableReplacement` or `RaftFeatures.shards`.
+    /// Whether a command requires `RaftFeatures.tableReplacement` or `RaftFeatures.shards`, or is a transaction with a
+    /// `RowRemoval`.
     static func isExtended(_ payload: ByteBuffer) -> Bool {
         let start = payload.readerIndex
         switch payload.getInteger(at: start + operationOffset, as: UInt8.self) {
@@ -73,7 +76,8 @@ enum CommandFormat {
             CommandOperation.createPartitionedTable.rawValue:
             return true
         case CommandOperation.transaction.rawValue:
-            return payload.getInteger(at: start + layoutOffset, as: UInt8.self) == truncatesFlag
+            let flags: UInt8 = payload.getInteger(at: start + layoutOffset) ?? 0
+            return flags & (truncatesFlag | removesFlag) != 0
         default: return false
         }
     }

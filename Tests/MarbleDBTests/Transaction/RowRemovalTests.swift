@@ -34,6 +34,12 @@ import Testing
         #expect(restored.stateHash() == log.database.stateHash())
     }
 
+    @Test func `a delete is marked, so that a release without it refuses the log`() throws {
+        guard case .one(let command) = try log.database.commands.entries(for: commit(), streamID: 1)
+        else { return #expect(Bool(false)) }
+        #expect(Database.isIncompatible(command) && Database.isExtended(command))
+    }
+
     @Test func `a delete needs all members to know it`() throws {
         let commit: Commit = try commit()
         log.database.setMemberFeatures { RaftFeatures.database.subtracting(.sqlObjects) }
