@@ -1,4 +1,4 @@
-"""The Python and curl of the README and the manual, as they stand, against `marble demo`."""
+"""The Python, SQL and curl of the README and the manual, as they stand, against `marble demo`."""
 
 import os
 import re
@@ -13,6 +13,7 @@ from rig.processes import ROOT, Process, binary
 
 FIRST_STEPS = ROOT / "docs/usage/first-steps.md"
 BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
+SQL_BLOCK = re.compile(r"^```sql\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
 def run_python(program, directory):
@@ -44,7 +45,9 @@ def demo(tmp_path):
         "README.md",
         "docs/usage/changes.md",
         "docs/usage/columns.md",
+        "docs/usage/constraints.md",
         "docs/usage/first-steps.md",
+        "docs/usage/indexes.md",
         "docs/usage/partitions.md",
         "docs/usage/python.md",
         "docs/usage/reading.md",
@@ -60,6 +63,17 @@ def test_the_python_of_a_page_runs_from_top_to_bottom(demo, tmp_path, page):
     assert blocks, f"{page} shows no Python"
     done = run_python("\n".join(blocks), tmp_path)
     assert done.returncode == 0, done.stderr
+
+
+def test_the_sql_of_the_pages_about_statements_runs_from_top_to_bottom(demo, tmp_path):
+    pages = ("catalog", "changing-rows", "constraints", "indexes", "schemas", "sql-tables", "temporary-tables", "types")
+    for page in pages:
+        blocks = SQL_BLOCK.findall((ROOT / f"docs/usage/{page}.md").read_text())
+        assert blocks, f"{page} shows no SQL"
+        script = tmp_path / f"{page}.sql"
+        script.write_text("\n".join(blocks))
+        done = subprocess.run([binary("marble"), "sql", "--file", script], capture_output=True, text=True, timeout=120)
+        assert done.returncode == 0, (page, done.stderr)
 
 
 def test_the_recipes_for_python_tools_run(demo, tmp_path):
