@@ -177,12 +177,8 @@ struct ObjectStatementReader {
         guard tokens.isSymbol(position, "("), let close = tokens.closing(position) else {
             return []
         }
-        var aliases: [String] = []
-        for item in tokens.items(position + 1..<close, depth: 1) {
-            guard item.count == 1, let name = tokens.name(item.lowerBound) else {
-                throw .syntax("expected a list of column names after the name in CREATE VIEW")
-            }
-            aliases.append(name)
+        let aliases: [String] = try tokens.names(between: position, and: close) { _ in
+            FlightError.syntax("expected a list of column names after the name in CREATE VIEW")
         }
         position = close + 1
         return aliases

@@ -76,10 +76,7 @@ struct ConstraintClauses {
             tokens.isSymbol(close, ")")
         else { throw malformed }
         try expectEnd(at: close + 1)
-        return try tokens.items(position + 1..<close, depth: 1).map { (item) throws(FlightError) in
-            guard item.count == 1, let name = tokens.name(item.lowerBound) else { throw malformed }
-            return name
-        }
+        return try tokens.names(between: position, and: close) { _ in malformed }
     }
 
     private func expectEnd(at position: Int) throws(FlightError) {

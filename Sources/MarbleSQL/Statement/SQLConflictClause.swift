@@ -16,13 +16,8 @@ package struct SQLConflictClause: Sendable, Equatable {
     init(_ tokens: SQLTokens, _ range: Range<Int>) throws(FlightError) {
         var position: Int = range.lowerBound + 2
         if tokens.isSymbol(position, "("), let close = tokens.closing(position) {
-            target = try tokens.items(position + 1..<close, depth: 1).map {
-                (item) throws(FlightError) in
-                guard item.count == 1, let name = tokens.name(item.lowerBound) else {
-                    throw .syntax(
-                        "expected a column name in ON CONFLICT, but found \(tokens.text(item))")
-                }
-                return name
+            target = try tokens.names(between: position, and: close) {
+                FlightError.syntax("expected a column name in ON CONFLICT, but found \($0)")
             }
             position = close + 1
         }

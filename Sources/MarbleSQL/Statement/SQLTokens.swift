@@ -149,6 +149,22 @@ struct SQLTokens {
             ? items : items + [start..<range.upperBound]
     }
 
+    /// The names in a list between two parentheses that are in no others.
+    ///
+    /// - Parameter refusal: gets the text of an item that isn't a name.
+    func names<Failure: Error>(
+        between open: Int, and close: Int, refusal: (String) -> Failure
+    ) throws(Failure) -> [String] {
+        var names: [String] = []
+        for item in items(open + 1..<close, depth: 1) {
+            guard item.count == 1, let name = name(item.lowerBound) else {
+                throw refusal(text(item))
+            }
+            names.append(name)
+        }
+        return names
+    }
+
     /// Whether a query begins at a position.
     func beginsQuery(_ position: Int) -> Bool {
         isWord(

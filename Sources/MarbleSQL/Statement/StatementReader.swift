@@ -478,12 +478,8 @@ struct StatementReader {
         guard tokens.isSymbol(position, "("), !tokens.isSymbol(position + 1, "("),
             !tokens.beginsQuery(position + 1), let close = tokens.closing(position), close < end
         else { return nil }
-        var columns: [String] = []
-        for item in tokens.items(position + 1..<close, depth: 1) {
-            guard item.count == 1, let name = tokens.name(item.lowerBound) else {
-                throw .syntax("expected a column name in INSERT, but found \(tokens.text(item))")
-            }
-            columns.append(name)
+        let columns: [String] = try tokens.names(between: position, and: close) {
+            FlightError.syntax("expected a column name in INSERT, but found \($0)")
         }
         position = close + 1
         return columns
