@@ -23,6 +23,12 @@ struct QualifiedColumns {
     /// - Parameter taken: the first positions of names that aren't column references.
     init(_ tokens: SQLTokens, sources: [Source], taken: Set<Int>) throws(FlightError) {
         self.tokens = tokens
+        // Most statements have no name of three parts.
+        guard
+            tokens.tokens.indices.contains(where: {
+                tokens.isSymbol($0, ".") && tokens.isSymbol($0 + 2, ".")
+            })
+        else { return }
         for (reference, relation) in sources.reversed() {
             let (catalog, schema): ([UInt8], [UInt8]) = (
                 relation.catalog.sqlKey, relation.schema.sqlKey
