@@ -51,7 +51,7 @@ struct IndexChangeRun {
             guard tables.count <= 1 else {
                 throw FlightError(
                     .failedPrecondition,
-                    "the tables \"\(tables[0])\" and \"\(tables[1])\" both have an index \"\(name)\", because one was created from the schema of the other; remove it with ALTER TABLE … SET (indexes = '[…]')"
+                    "the tables \"\(tables[0])\" and \"\(tables[1])\" both have an index \"\(name)\", because one was created from the schema of the other; remove it from one of them with drop_index of the action alter_table"
                 )
             }
             if let table = tables.first { return table }
