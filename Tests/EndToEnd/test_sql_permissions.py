@@ -439,6 +439,16 @@ def test_a_default_reads_no_other_schema(ann, table):
         assert "classified" not in str(caught.value)
 
 
+def test_a_change_of_type_needs_the_role_for_the_table_that_it_finds(cluster, root):
+    root.sql('create table "Cased" (n int)')
+    try:
+        caller = cluster.caller(jwt(marble_grants=["main.Cased:reader", "main.cased:admin"]))
+        assert caller.sql("from cased") == []
+        refusal(caller.sql, "alter table cased alter n type bigint")
+    finally:
+        root.sql('drop table "Cased"')
+
+
 def test_a_view_runs_with_the_permissions_of_its_caller(root, ann):
     root.sql("create view sales.leak as select id, note from hr.salaries")
     root.sql("create view sales.fine as from sales.orders")

@@ -17,6 +17,9 @@ package struct SQLTypeChange: Sendable, Equatable {
 
     package var isDrop: Bool { if case .drop = action { true } else { false } }
 
+    /// Whether `name` is that of a table.
+    package var altersTable: Bool { if case .retype = action { true } else { false } }
+
     /// Whether it leaves existing types as they are.
     package var onlyCreates: Bool { if case .create(_, _, false) = action { true } else { false } }
 

@@ -73,7 +73,7 @@ struct StatementAccess: Sendable {
                 try access.requireShown(schema: schema)
             }
             return
-        case .type(let type):
+        case .type(let type) where !type.altersTable:
             return try require(change.requiredRole, table: type.name, isType: true)
         case .object(.createSchema(let name, _)), .object(.dropSchema(let name, _, _)):
             return try access.require(change.requiredRole, schema: name, for: Self.subject)
