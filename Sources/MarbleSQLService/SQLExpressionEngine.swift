@@ -12,9 +12,8 @@ package protocol SQLEngineProcess: Sendable {
 }
 
 /// Has DuckDB evaluate `CHECK` and `DEFAULT` expressions. Its statements pass the allow list like a client's, and see no table but
-/// the rows that they are given.
+/// the rows that they are given. They belong to no caller, so they see no named type either.
 package struct SQLExpressionEngine: ExpressionEngine {
-    private let database: Database
     private let tables: SQLTables
     private let process: any SQLEngineProcess
 
@@ -22,8 +21,7 @@ package struct SQLExpressionEngine: ExpressionEngine {
     /// As large as a batch can be.
     private static let resultByteCountMax: Int = 1 << 30
 
-    package init(_ database: Database, tables: SQLTables, process: any SQLEngineProcess) {
-        self.database = database
+    package init(tables: SQLTables, process: any SQLEngineProcess) {
         self.tables = tables
         self.process = process
     }
@@ -99,7 +97,6 @@ package struct SQLExpressionEngine: ExpressionEngine {
             return try await tables.exposing(rows: state) { token in
                 var request: SQLRequest = request
                 request.transaction = token
-                NamedTypes(database, path: SQLSearchPath(), access: nil).resolve(&request)
                 let ticket = FlightTicket(try ByteBuffer(json: request))
                 return try await RunningStatements.interruptibly {
                     try await process.call { try await Self.rows(of: ticket, from: $0) }
@@ -118,22 +115,12 @@ package struct SQLExpressionEngine: ExpressionEngine {
     static func rows(of ticket: FlightTicket, from client: FlightClient) async throws
         -> ArrowRecordBatch
     {
-        var decoder = FlightBatchDecoder(validation: .structure)
-        var batches: [ArrowRecordBatch] = []
-        var byteCount: Int = 0
-        for try await data in try await client.doGet(ticket) {
-            guard let batch = try decoder.decode(data), batch.rowCount > 0 else { continue }
-            byteCount += batch.byteCount
-            guard byteCount <= resultByteCountMax else {
-                throw FlightError(
-                    .resourceExhausted,
-                    "its values exceed \(resultByteCountMax) bytes; send smaller batches")
-            }
-            batches.append(batch)
+        var rows = CollectedRows(byteCountMax: resultByteCountMax)
+        for try await data in try await client.doGet(ticket) where try !rows.append(data) {
+            throw FlightError(
+                .resourceExhausted,
+                "its values exceed \(resultByteCountMax) bytes; send smaller batches")
         }
-        guard let schema = decoder.schema else {
-            throw FlightError(.internal, "the SQL process returned no result")
-        }
-        return batches.isEmpty ? .empty(schema) : try .concatenate(batches)
+        return try rows.batch()
     }
 }

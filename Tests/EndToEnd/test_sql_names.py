@@ -261,6 +261,43 @@ def test_a_transaction_keeps_the_views_of_its_snapshot(sql, s):
     sql("rollback", transaction=transaction)
 
 
+def test_a_transaction_changes_rows_by_the_key_of_its_snapshot(node, sql, table):
+    sql.run(f"create table {table} (id int, n int); insert into {table} values (1, 1), (2, 2)")
+    [(name,)] = sql("begin")
+    sql(f"from {table}", transaction=name)
+    with session(node) as other:
+        other(f"alter table {table} add primary key (id)")
+    sql(f"update {table} set n = 5 where n = 1", transaction=name)
+    assert sql(f"from {table} order by id", transaction=name) == [(1, 5), (2, 2)]
+    with pytest.raises(REFUSED):
+        sql("commit", transaction=name)
+
+
+def test_views_and_columns_find_the_types_of_their_own_schema(sql, s):
+    m = f"{s}_m"
+    sql.run(f"create type {m} as enum ('main'); create type {s}.{m} as enum ('own')")
+    sql.run(f"create view {s}.v as select enum_first(null::{m}); create view {s}_v as select enum_first(null::{m})")
+    sql(f"create table {s}.u (a {m}, b text)")
+    sql.run(f"alter table {s}.u add column c {m}; alter table {s}.u alter b type {m}")
+    assert sql(f"select distinct column_type from (describe {s}.u)") == [("ENUM('own')",)]
+    for schema, label in (("main", "main"), (s, "own")):
+        sql(f"use {schema}")
+        assert sql(f"select *, enum_first(null::{m}) from {s}.v, {s}_v") == [("own", "main", label)]
+
+
+def test_defaults_and_checks_keep_their_own_copies_of_types(node, sql, table):
+    sql("create temp type m as enum ('z', 'a')")
+    sql(f"create table {table} (id int, a text default enum_first(null::m), b text check (b::m < 'a'::m), c text)")
+    sql.run(f"alter table {table} alter c set default 'a'::m; alter table {table} add column d text default enum_last(null::m)")
+    sql("drop type m")
+    write(node, table, pa.table({"id": [1], "b": ["z"]}))
+    with session(node) as other:
+        other("create temp type m as enum ('other')")
+        other(f"insert into {table} (id) values (2)")
+        other.refuses(f"insert into {table} (b) values ('a')", "CHECK")
+    assert sql(f"select a, c, d from {table}") == [("z", "a", "a")] * 2
+
+
 def test_a_view_is_checked_when_it_is_created(sql, s):
     sql.refuses(f"create view {s}.v as from read_csv('missing.csv')", "isn't available")
     sql.refuses(f"create view {s}.v as select nothing from t", "nothing")

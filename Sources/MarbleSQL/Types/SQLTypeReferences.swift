@@ -56,6 +56,15 @@ package struct SQLTypeReferences {
         return (replacements.isEmpty ? sql : tokens.text(replacing: replacements), types)
     }
 
+    /// The text with definitions in place of the names of types. The text has no typed literals, as DuckDB prints them as casts.
+    package func expanded(by lookup: Lookup) -> String {
+        tokens.text(
+            replacing: references.compactMap { range, _ in
+                guard tokens.string(range.upperBound) == nil else { return nil }
+                return lookup(parts(range)).map { (range, $0.definition) }
+            })
+    }
+
     /// The types in the definition of a column that the statement creates or changes.
     package func types(ofColumn name: String, by lookup: Lookup) -> [SQLNamedType] {
         references.filter { $0.column?.sqlKey == name.sqlKey }.compactMap {
@@ -137,23 +146,26 @@ package struct SQLTypeReferences {
 
 extension SQLRequest {
     /// Gives the named types in all of its texts their stored names, and attaches their definitions.
-    package mutating func resolveTypes(by lookup: SQLTypeReferences.Lookup) {
+    ///
+    /// - Parameter lookup: finds types for a view; for nil, those of the statement itself.
+    package mutating func resolveTypes(by lookup: (_ view: String?) -> SQLTypeReferences.Lookup) {
         var used: [SQLNamedType] = []
-        func resolved(_ text: String) -> String {
-            let (text, types) = SQLTypeReferences(text).resolved(by: lookup)
+        func resolved(_ text: String, inView view: String? = nil) -> String {
+            let (text, types) = SQLTypeReferences(text).resolved(by: lookup(view))
             used += types.filter { type in !used.contains { $0.name == type.name } }
             return text
         }
         sql = resolved(sql)
         if var change {
-            change.preparations = change.preparations.map(resolved)
-            change.steps = change.steps.map(resolved)
+            change.preparations = change.preparations.map { resolved($0) }
+            change.steps = change.steps.map { resolved($0) }
             change.result = resolved(change.result)
             self.change = change
         }
         if var names {
             for position in names.views.indices {
-                names.views[position].query = resolved(names.views[position].query)
+                let view: SQLView = names.views[position]
+                names.views[position].query = resolved(view.query, inView: view.name)
             }
             self.names = names
         }

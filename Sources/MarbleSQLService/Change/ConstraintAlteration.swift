@@ -70,7 +70,7 @@ struct ConstraintAlteration {
             sql: "SELECT \(isNull) FROM \(table.name.sqlName) \(filter) \(isNull) LIMIT 1")
         let scope: StatementScope = try await StatementScope(sql.host, in: transaction)
         var decoder = FlightBatchDecoder(validation: .structure)
-        try await sql.read(request, from: .scope(scope)) { data in
+        try await sql.engine.read(request, from: .scope(scope)) { data in
             guard let found = try decoder.decode(data), found.rowCount > 0 else { return }
             let subject: String = "table \"\(table.name)\" can't get the constraint"
             guard found.columns[0].value(at: 0) == .bool(true) else {
@@ -96,7 +96,7 @@ struct ConstraintAlteration {
     /// The only default that some statements give a copy of the table, as DuckDB prints it.
     func storedDefault(after steps: [String]) async throws -> String? {
         let target: String = SQLChange.target
-        let rows: ArrowRecordBatch = try await sql.findRows(
+        let rows: ArrowRecordBatch = try await sql.engine.findRows(
             "INSERT INTO \(target) DEFAULT VALUES",
             SQLRowChange(
                 preparations: [SQLRowSearch.target(like: table, columns: nil)], steps: steps,
@@ -107,7 +107,7 @@ struct ConstraintAlteration {
         guard rows.rowCount > 0, case .text(let text) = rows.columns[0].value(at: 0) else {
             return nil
         }
-        return text
+        return sql.namedTypes.expanded(in: text)
     }
 
     private func position(of column: String) throws(FlightError) -> Int {

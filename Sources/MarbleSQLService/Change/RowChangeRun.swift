@@ -56,7 +56,7 @@ struct RowChangeRun: Sendable {
             return try await write(rows, operation, to: table)
         }
         if search.isDependent, hasSeveralRuns { return try await performEach() }
-        let found = try await sql.findRows(search.text, search.change, parameters, in: scope)
+        let found = try await sql.engine.findRows(search.text, search.change, parameters, in: scope)
         // Each run must see the rows of the runs before it.
         if hasSeveralRuns, scope.hasScanned(table) { return try await performEach() }
         if case .edit(let edit)? = search.conflicts?.kind {
@@ -99,9 +99,9 @@ struct RowChangeRun: Sendable {
         let mayExceed =
             table.rowCount > rowCountMax || sql.host.database.isDistributed(table: table.name)
         let search = SQLRowSearch(rows, of: table, rowCountMax: mayExceed ? rowCountMax : nil)
-        let found = try await sql.findRows(search.text, search.change, parameters, in: scope)
+        let found = try await sql.engine.findRows(search.text, search.change, parameters, in: scope)
         guard found.rowCount <= rowCountMax else {
-            throw SQLService.statementTooLarge(
+            throw FlightError.statementTooLarge(
                 limit: rowCountMax == keyCountMax
                     ? "\(keyCountMax) rows" : "\(byteCountMax) bytes of rows")
         }

@@ -43,7 +43,7 @@ struct RowEditRun {
         let request: SQLRowSearch = search.search(rowCountMax: rowCountMax)
         let found: ArrowRecordBatch = try await find(request, parameters)
         guard found.rowCount <= rowCountMax else {
-            throw SQLService.statementTooLarge(limit: "\(rowCountMax) rows")
+            throw FlightError.statementTooLarge(limit: "\(rowCountMax) rows")
         }
         if found.rowCount > 0 { try await write(found, of: search) }
         return SQLChangeResult(
@@ -57,7 +57,7 @@ struct RowEditRun {
         -> ArrowRecordBatch
     {
         do {
-            return try await sql.findRows(search.text, search.change, parameters, in: scope)
+            return try await sql.engine.findRows(search.text, search.change, parameters, in: scope)
         } catch var error as FlightError {
             // DuckDB suggests the column with the rows' numbers for a name that it doesn't find.
             error.message.replace(
@@ -138,7 +138,7 @@ struct RowEditRun {
     }
 
     private var tooLarge: FlightError {
-        SQLService.statementTooLarge(limit: "\(byteCountMax) bytes of old and new rows")
+        FlightError.statementTooLarge(limit: "\(byteCountMax) bytes of old and new rows")
     }
 
     private var inexactKeys: FlightError {

@@ -23,7 +23,7 @@ struct SQLTableDefinition {
         WHERE table_name = '\(SQLChange.target)' AND column_default IS NOT NULL
         """
 
-    init(_ rows: ArrowRecordBatch) throws(FlightError) {
+    init(_ rows: ArrowRecordBatch, types: NamedTypes) throws(FlightError) {
         var lastUnique: String?
         for row in 0..<rows.rowCount {
             guard case .text(let kind) = rows.columns[0].value(at: row),
@@ -33,8 +33,8 @@ struct SQLTableDefinition {
             switch kind {
             case "PRIMARY KEY": keyColumns.append(name.sqlKey)
             case "NOT NULL": requiredColumns.insert(name.sqlKey)
-            case "DEFAULT": defaults[name.sqlKey] = detail
-            case "CHECK": checks.append(detail)
+            case "DEFAULT": defaults[name.sqlKey] = types.expanded(in: detail)
+            case "CHECK": checks.append(types.expanded(in: detail))
             case "UNIQUE":
                 if lastUnique != detail { unique.append([]) }
                 lastUnique = detail

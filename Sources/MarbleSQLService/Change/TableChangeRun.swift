@@ -138,14 +138,15 @@ struct TableChangeRun: Sendable {
         _ creation: SQLCreation, _ publication: TablePublication, replaces: Bool
     ) async throws -> Int64 {
         func find(_ result: String) async throws -> ArrowRecordBatch {
-            try await sql.findRows(
+            try await sql.engine.findRows(
                 creation.text, search(creation, result: result), parameters, in: nil)
         }
         let found: ArrowSchema = try await find("SELECT * FROM \(SQLChange.target)").schema
         let columns = ArrowSchema(
             sql.namedTypes.noted(
                 in: FlightSQLColumn.removed(from: found).fields, definedBy: creation.text))
-        let definition = try SQLTableDefinition(try await find(SQLTableDefinition.query))
+        let definition = try SQLTableDefinition(
+            try await find(SQLTableDefinition.query), types: sql.namedTypes)
         let primaryKey = definition.primaryKey(in: columns)
         let schema = try creation.schema(
             host.declaringTypes(
@@ -171,7 +172,7 @@ struct TableChangeRun: Sendable {
     ) async throws -> Int64 {
         if transaction != nil, let query = creation.reads {
             // A query that can't be bound leaves the transaction as it is.
-            _ = try await sql.describe(SQLRequest(sql: query), from: .definitions)
+            _ = try await sql.engine.describe(SQLRequest(sql: query), from: .definitions)
         }
         try await sql.commitImplicitly(transaction, context)
         let search = search(creation, result: "SELECT * FROM \(SQLChange.target)")
@@ -180,7 +181,7 @@ struct TableChangeRun: Sendable {
                 var decoder = FlightBatchDecoder(validation: .structure)
                 let request = try SQLRequest(
                     sql: creation.text, change: search, parameters: parameters)
-                try await sql.read(request, from: .scope(scope)) { data in
+                try await sql.engine.read(request, from: .scope(scope)) { data in
                     if decoder.schema == nil {
                         _ = try decoder.decode(data)
                         guard let found = decoder.schema else { return }
@@ -269,12 +270,14 @@ struct TableChangeRun: Sendable {
         case .addPrimaryKey?, nil: break
         }
         var defaultValue: String? = alteration.defaultValue
-        if let text = defaultValue, (try? RowExpression(text)) == nil {
+        if let text = defaultValue,
+            (try? RowExpression(text)) == nil || sql.namedTypes.areUsed(in: text)
+        {
             defaultValue = try await altered.storedDefault(after: alteration.steps)
         }
         let target = SQLChange.target
         func rows(_ steps: [String]) async throws -> ArrowRecordBatch {
-            try await sql.findRows(
+            try await sql.engine.findRows(
                 "INSERT INTO \(target) DEFAULT VALUES",
                 SQLRowChange(
                     preparations: [SQLRowSearch.target(like: table, columns: nil)], steps: steps,

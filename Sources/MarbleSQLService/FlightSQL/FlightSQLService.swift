@@ -48,7 +48,7 @@ package struct FlightSQLService: Sendable {
             }
             // A query is run when it is read. A statement that changes rows is run now, as some drivers send each one as a
             // query, and don't read its result.
-            let statement = try await sql.statement(ticket.sql, context)
+            let statement = try await sql.parser.statement(ticket.sql, context)
             guard statement.change == .query || statement.change.returning != nil else {
                 let result = runsChanges ? try await update(ticket, caller, context) : -1
                 return FlightInfo(
@@ -61,7 +61,7 @@ package struct FlightSQLService: Sendable {
                 }
                 let rows: ArrowRecordBatch =
                     if let rows = result.rows { rows } else {
-                        .empty(try await sql.describe(statement, ticket).schema)
+                        .empty(try await sql.describer.describe(statement, ticket).schema)
                     }
                 let handle = try sql.resources.returnedRows.add(rows)
                 var info = Self.info(
@@ -81,7 +81,8 @@ package struct FlightSQLService: Sendable {
                 sql: ticket.sql, parameters: ticket.parameters, transaction: ticket.transaction)
             request.session = sql.session?.token
             return Self.info(
-                schema: ByteBuffer(encapsulating: try await sql.describe(statement, ticket).schema),
+                schema: ByteBuffer(
+                    encapsulating: try await sql.describer.describe(statement, ticket).schema),
                 descriptor, FlightSQLCommand.ticket(handle: try ByteBuffer(json: request)))
         }
     }
@@ -95,7 +96,7 @@ package struct FlightSQLService: Sendable {
         guard case .command(let json) = descriptor else {
             throw FlightError(.internal, "a statement comes as a command")
         }
-        let statement = try await sql.statement(ticket.sql, context)
+        let statement = try await sql.parser.statement(ticket.sql, context)
         if let context,
             let divided = try await QueryEndpoints(sql: sql)
                 .info(statement, ticket, descriptor, context)
@@ -105,7 +106,8 @@ package struct FlightSQLService: Sendable {
         let change = statement.change
         let schema =
             change == .query || change.returning != nil
-            ? try await sql.describe(statement, ticket).schema : SQLService.schema(of: change)
+            ? try await sql.describer.describe(statement, ticket).schema
+            : SQLService.schema(of: change)
         return Self.info(
             schema: ByteBuffer(encapsulating: schema), descriptor, FlightTicket(json))
     }
@@ -154,7 +156,8 @@ package struct FlightSQLService: Sendable {
             guard let ticket = try query(command, caller) else {
                 throw FlightError(.invalidArgument, "this Flight SQL message isn't a ticket")
             }
-            guard try await sql.statement(ticket.sql, context).change.controlsTransaction else {
+            guard try await sql.parser.statement(ticket.sql, context).change.controlsTransaction
+            else {
                 return try await sql.run(ticket, to: writer, context: context)
             }
             _ = try await inSession(context) { try await update(ticket, $0, context) }
@@ -203,13 +206,13 @@ package struct FlightSQLService: Sendable {
     ) async throws -> [FlightResult] {
         switch action {
         case .createPreparedStatement(let text, let transaction):
-            let statement = try await sql.statement(text, context)
+            let statement = try await sql.parser.statement(text, context)
             let change = statement.change
             // ROLLBACK must work when the transaction is no longer open.
             let description =
                 change.controlsTransaction
                 ? (schema: ArrowSchema([]), parameterSchema: ArrowSchema([]))
-                : try await sql.describe(statement, ticket(text, transaction, caller))
+                : try await sql.describer.describe(statement, ticket(text, transaction, caller))
             return [
                 FlightSQLResult.preparedStatement(
                     handle: prepared.add(SQLTicket(sql: text, transaction: transaction)),
@@ -254,13 +257,13 @@ package struct FlightSQLService: Sendable {
         _ statement: ParsedStatement, _ ticket: SQLTicket, _ context: FlightCallContext
     ) async throws -> SQLChangeResult {
         guard ticket.parameters?.rowCount != 0 else { return SQLChangeResult() }
-        return try await sql.write(statement, ticket, context)
+        return try await ChangeRun(sql: sql, context: context).perform(statement, ticket)
     }
 
     private func performUpdate(
         _ ticket: SQLTicket, _ caller: Caller, _ context: FlightCallContext
     ) async throws -> Int64 {
-        let statement: ParsedStatement = try await sql.statement(ticket.sql, context)
+        let statement: ParsedStatement = try await sql.parser.statement(ticket.sql, context)
         let change: SQLChange = statement.change
         guard change != .query else {
             try UnsupportedStatement.check(ticket.sql)

@@ -133,7 +133,8 @@ struct IngestRun: Sendable {
             }
         }
         let batches = stream.batches
-        return try await sql.write(in: transaction.name, context) { scope in
+        return try await ChangeRun(sql: sql, context: context).write(in: transaction.name) {
+            scope in
             let table = try scope.table(ingest.table)
             var rowCount = 0
             for rows in batches { rowCount += try await scope.write(rows, .upsert, to: table) ?? 0 }

@@ -27,19 +27,19 @@ struct QueryEndpoints: Sendable {
             sql.session == nil
         else { return nil }
         try await sql.host.linearize()
-        let statement: ParsedStatement = try sql.current(statement, ticket, in: nil)
+        let statement: ParsedStatement = try sql.parser.current(statement, ticket, in: nil)
         var request = try SQLRequest(sql: statement.text, parameters: ticket.parameters)
         guard statement.names.views.isEmpty, var scan = try await scan(for: request),
             !isPointRead(statement, ticket, of: scan.table)
         else { return nil }
         // A statement that DuckDB refuses must not leave a pin behind.
-        _ = try await sql.describe(statement, ticket)
+        _ = try await sql.describer.describe(statement, ticket)
         scan.endpointCountMax = countMax
         guard let endpoints = try await sql.host.shardEndpoints(scan, context),
             let first = endpoints.first
         else { return nil }
         // The table may have been altered before it was pinned.
-        let schema = try await sql.describe(request, from: .endpoint(first.request)).schema
+        let schema = try await sql.engine.describe(request, from: .endpoint(first.request)).schema
         return FlightInfo(
             schema: ByteBuffer(encapsulating: schema), descriptor: descriptor,
             endpoints: try endpoints.map { endpoint in
@@ -58,7 +58,7 @@ struct QueryEndpoints: Sendable {
     /// The scan that has all rows that a query needs; nil unless it only filters and projects a distributed table.
     private func scan(for request: SQLRequest) async throws -> ScanRequest? {
         let database = sql.host.database
-        guard let found = try await sql.rowwiseScan(of: request),
+        guard let found = try await sql.engine.rowwiseScan(of: request),
             let table = try? sql.table(found.table), database.isDistributed(table: table.name)
         else { return nil }
         var scan = ScanRequest(table: table.name)

@@ -83,6 +83,16 @@ struct NameResolver: Sendable {
             searchesTemporary: session != nil)
     }
 
+    /// The type with a stored name. One that the caller may not read doesn't exist for it.
+    func type(_ stored: String) -> SQLNamedType? {
+        guard let type = catalog.objects.object(.type, named: stored),
+            catalog.access.allows(.reader, table: type.name)
+        else { return nil }
+        return SQLNamedType(name: type.name, definition: type.definition)
+    }
+
+    var hasTypes: Bool { catalog.objects.contains(.type) }
+
     func names(of text: SQLResolvedText) throws(FlightError) -> StatementNames {
         try expand(
             text.relations,
@@ -124,7 +134,7 @@ struct NameResolver: Sendable {
         }
         guard level <= Self.viewDepthMax else { throw Self.tooDeep }
         expansion.depths[name.sqlKey] = 0
-        let text = try SQLResolvedText(view.query, path: path(inView: view.name))
+        let text = try SQLResolvedText(view.query, path: path(inDefinitionOf: view.name))
         var depth: Int = 1
         for read in text.relations {
             depth = max(depth, 1 + (try expand(read, level: level + 1, &expansion)))
@@ -138,8 +148,8 @@ struct NameResolver: Sendable {
         return depth
     }
 
-    /// As in DuckDB, a view's own schema precedes the session's, and temporary tables precede both.
-    private func path(inView stored: String) -> SQLSearchPath {
+    /// As in DuckDB, a view's or table's own schema precedes the session's, and temporary tables precede both.
+    func path(inDefinitionOf stored: String) -> SQLSearchPath {
         let name: QualifiedName = catalog.objects.qualifiedName(ofStored: stored)
         var path: SQLSearchPath = self.path
         if name.session == nil, name.schema != QualifiedName.defaultSchema || !path.schemas.isEmpty

@@ -41,7 +41,7 @@ struct ObjectChangeRun: Sendable {
     }
 
     /// - Parameter ignored: the reason of a refusal which means that there is nothing to do.
-    private func apply(_ change: ObjectChange, ignoring ignored: ErrorReason?) async throws {
+    func apply(_ change: ObjectChange, ignoring ignored: ErrorReason?) async throws {
         do {
             try withStatus { () throws(DatabaseError) in try database.check(change) }
             try await sql.commitImplicitly(transaction, context)

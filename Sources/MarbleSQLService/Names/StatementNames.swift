@@ -8,6 +8,8 @@ struct StatementNames: Sendable {
     var views: [SQLView] = []
     /// The other stored names that it and its views read, which needn't exist.
     var tables: [String] = []
+    /// The table whose columns it defines. That table's schema is searched first for their types.
+    var typeOwner: String?
     var spellings = SQLSpellings()
     /// Whether DuckDB sees a text that the client hasn't written.
     var isRewritten: Bool = false

@@ -55,6 +55,16 @@ extension SQLChange {
         }
     }
 
+    /// The table whose columns it defines by their types.
+    var definedTable: String? {
+        switch self {
+        case .create(let creation): creation.reads == nil ? creation.table : nil
+        case .alter(let alteration): alteration.table
+        case .type(let change): change.altersTable ? change.name : nil
+        default: nil
+        }
+    }
+
     /// Whether it begins or ends a transaction.
     var controlsTransaction: Bool { self == .begin || self == .commit || self == .rollback }
 }

@@ -8,39 +8,50 @@ internal import NIOCore
 
 /// The types of `CREATE TYPE` that a caller may use.
 struct NamedTypes: Sendable {
-    private let objects: CatalogObjects
-    private let path: SQLSearchPath
-    /// Nil for the expressions of a table, which belong to no caller.
-    private let access: TableAccess?
+    private let resolver: NameResolver
+    private let owner: String?
 
     /// A column's metadata lists the stored names of the types in its definition under this key, as a JSON array.
     static let metadataKey: String = "marble.named_types"
 
-    init(_ database: Database, path: SQLSearchPath, access: TableAccess?) {
-        objects = database.catalogObjects
-        self.path = path
-        self.access = access
+    /// - Parameter owner: the table whose columns the statement defines.
+    init(_ resolver: NameResolver, owner: String?) {
+        self.resolver = resolver
+        self.owner = owner
     }
 
-    /// A type that the caller may not read doesn't exist for it.
-    private func type(named parts: [String]) -> SQLNamedType? {
-        guard let stored = try? path.type(parts), let type = objects.object(.type, named: stored),
-            access?.allows(.reader, table: type.name) != false
-        else { return nil }
-        return SQLNamedType(name: type.name, definition: type.definition)
+    /// Finds types for the definition of a view or table; nil for the statement's own text.
+    private func lookup(inDefinitionOf name: String?) -> SQLTypeReferences.Lookup {
+        let path: SQLSearchPath =
+            (name ?? owner).map(resolver.path(inDefinitionOf:)) ?? resolver.path
+        return { parts in (try? path.type(parts)).flatMap(resolver.type) }
     }
 
     /// Attaches the types that a request uses.
     func resolve(_ request: inout SQLRequest) {
-        if objects.contains(.type) { request.resolveTypes(by: type(named:)) }
+        if resolver.hasTypes { request.resolveTypes(by: lookup(inDefinitionOf:)) }
+    }
+
+    /// Whether an expression of the statement names a type.
+    func areUsed(in expression: String) -> Bool {
+        !SQLTypeReferences(expression).resolved(by: lookup(inDefinitionOf: nil)).types.isEmpty
+    }
+
+    /// A `DEFAULT` or `CHECK` as DuckDB has printed it, with definitions in place of the types' stored names.
+    ///
+    /// Every writer of a table has its expressions evaluated, whatever its search path and its permissions are.
+    func expanded(in expression: String) -> String {
+        SQLTypeReferences(expression).expanded { $0.count == 1 ? resolver.type($0[0]) : nil }
     }
 
     /// Notes in each column which named types a statement has defined it with.
     func noted(in fields: [ArrowField], definedBy statement: String) -> [ArrowField] {
-        guard objects.contains(.type) else { return fields }
+        guard resolver.hasTypes else { return fields }
         let references = SQLTypeReferences(statement)
         return fields.map { field in
-            let names: [String] = references.types(ofColumn: field.name, by: type(named:)).map(
+            let names: [String] = references.types(
+                ofColumn: field.name, by: lookup(inDefinitionOf: nil)
+            ).map(
                 \.name)
             guard !names.isEmpty else { return field }
             var writer = JSONWriter()
@@ -51,22 +62,12 @@ struct NamedTypes: Sendable {
         }
     }
 
-    /// What in a table needs a type: a column, its default, or a check. Nil if nothing does.
-    func user(of stored: String, in table: TableDescription) -> String? {
-        func isNamed(in expression: String?) -> Bool {
-            guard let expression else { return false }
-            return SQLTypeReferences(expression).resolved(by: type(named:)).types
-                .contains { $0.name == stored }
-        }
-        for field in table.schema.fields {
-            let names: [String]? = field.metadata[Self.metadataKey].flatMap {
+    /// The first column of a table that was defined with a type.
+    static func column(ofType stored: String, in table: TableDescription) -> String? {
+        table.schema.fields.first { field in
+            field.metadata[metadataKey].flatMap {
                 try? JSONDecoder().decode([String].self, from: Data($0.utf8))
-            }
-            if names?.contains(stored) == true || isNamed(in: field.sqlDefault) {
-                return "column \"\(field.name)\""
-            }
-        }
-        return table.options.checks.first { isNamed(in: $0.expression) }
-            .map { "the CHECK constraint \"\($0.name)\"" }
+            }?.contains(stored) == true
+        }?.name
     }
 }

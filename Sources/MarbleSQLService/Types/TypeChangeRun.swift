@@ -48,11 +48,8 @@ struct TypeChangeRun: Sendable {
 
     /// - Parameter reason: the refusal that `IF [NOT] EXISTS` suppresses, if another client was faster.
     private func apply(_ object: ObjectChange, ignoring reason: ErrorReason) async throws {
-        do {
-            try withStatus { () throws(DatabaseError) in try host.database.check(object) }
-            try await sql.commitImplicitly(transaction, context)
-            try await host.apply(.object(object), context)
-        } catch let error as FlightError where change.isConditional && error.reason == reason {}
+        try await ObjectChangeRun(sql: sql, transaction: transaction, context: context).apply(
+            object, ignoring: change.isConditional ? reason : nil)
     }
 
     /// The type as DuckDB prints it, which names no other type and no table.
@@ -66,7 +63,7 @@ struct TypeChangeRun: Sendable {
                 """, reads: query, tables: [])
         var scope: StatementScope?
         if let transaction, query != nil { scope = try await StatementScope(host, in: transaction) }
-        let found: ArrowRecordBatch = try await sql.findRows(
+        let found: ArrowRecordBatch = try await sql.engine.findRows(
             "CREATE TEMP TYPE marble_type AS \(definition)", search, parameters, in: scope)
         guard found.rowCount == 1, found.columns[1].value(at: 0) == .bool(false),
             case .text(let text) = found.columns[0].value(at: 0)
@@ -82,20 +79,19 @@ struct TypeChangeRun: Sendable {
         return text
     }
 
-    /// The permanent tables that need the type, each with its part that does.
-    private var users: [(table: String, part: String)] {
+    /// The permanent tables that need the type, each with a column that does.
+    private var users: [(table: String, column: String)] {
         guard let old else { return [] }
-        let types = NamedTypes(host.database, path: SQLSearchPath(), access: nil)
         return host.database.tables.compactMap { table in
-            types.user(of: old.name, in: table).map { (table.name, $0) }
+            NamedTypes.column(ofType: old.name, in: table).map { (table.name, $0) }
         }
     }
 
     private func checkUnused(remedy: String) throws(FlightError) {
-        guard let (table, part) = users.first else { return }
+        guard let (table, column) = users.first else { return }
         let user: String =
             host.access.allows(.reader, table: table)
-            ? "\(part) of table \"\(table)\"" : "a table that the caller may not read"
+            ? "column \"\(column)\" of table \"\(table)\"" : "a table that the caller may not read"
         throw FlightError(
             .failedPrecondition, "type \"\(change.name)\" is in use by \(user); \(remedy)",
             reason: .objectInUse)

@@ -51,7 +51,7 @@ final class NodeServices: Sendable {
 
         writes = WriteService(
             database, router: router, barrier: barrier,
-            expressions: SQLExpressionEngine(database, tables: sql.tables, process: sqlProcess),
+            expressions: SQLExpressionEngine(tables: sql.tables, process: sqlProcess),
             logger: logger)
         let clusterReads = ClusterReads(database: database, router: router, barrier: barrier)
         let tableReads = TableReads(clusterReads)

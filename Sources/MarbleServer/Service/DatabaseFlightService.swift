@@ -105,7 +105,7 @@ struct DatabaseFlightService: FlightService {
         let flightSQL: FlightSQLService = services.flightSQL.serving(context)
         if let results = try await flightSQL.perform(action, context) { return results }
         if action.type == "sql" {
-            return [try await flightSQL.sql.runAction(action.body, context: context)]
+            return [try await SQLAction(sql: flightSQL.sql).perform(action.body, context: context)]
         }
         return try await services.admin.perform(action, context)
     }

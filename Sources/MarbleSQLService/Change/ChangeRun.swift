@@ -1,0 +1,89 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+
+/// Runs a statement that changes rows or the catalog: checks the caller's role, and repeats it until it has taken effect.
+struct ChangeRun: Sendable {
+    let sql: SQLService
+    let context: FlightCallContext
+
+    private var host: any SQLHost { sql.host }
+    private var transactions: SQLTransactions { sql.resources.transactions }
+
+    func perform(_ statement: ParsedStatement, _ ticket: SQLTicket) async throws -> SQLChangeResult
+    {
+        guard sql.session != nil || !statement.change.createsTemporary else {
+            let sql: SQLService = try self.sql.withSession(context)
+            return try await ChangeRun(sql: sql, context: context).perform(
+                sql.parser.parse(ticket.sql), ticket)
+        }
+        return try await sql.showingOwnNames { try await change(by: statement, ticket) }
+    }
+
+    /// A change with the names that a scope sees, and the service that runs it. Its target may now be another table.
+    private func rebind(
+        _ first: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?
+    ) throws(FlightError) -> (sql: SQLService, statement: ParsedStatement) {
+        let statement: ParsedStatement = try sql.parser.current(first, ticket, in: scope)
+        if !host.access.isUnrestricted || statement.change.table != first.change.table {
+            try StatementAccess(host).check(statement.change)
+        }
+        return (try sql.bound(to: statement.names), statement)
+    }
+
+    private func change(
+        by statement: ParsedStatement, _ ticket: SQLTicket
+    ) async throws -> SQLChangeResult {
+        let change: SQLChange = statement.change
+        try await sql.authorize {
+            try $0.check(sql.parser.current(statement, ticket, in: nil).change)
+        }
+        try transactions.checkUser(of: ticket.transaction, context)
+        let transaction = try ticket.transaction.map { try transactions.find($0) }
+        if case .object(.use) = change {} else { try transaction?.checkWritable() }
+        do {
+            switch change {
+            case .object, .type, .create, .drop, .alter, .rename, .partition, .options, .index:
+                try await host.linearize()
+                let (sql, statement) = try rebind(statement, ticket, in: nil)
+                let run = TableChangeRun(
+                    sql: sql, parameters: ticket.parameters, transaction: transaction,
+                    context: context)
+                return SQLChangeResult(rowCount: try await run.perform(statement.change))
+            default:
+                return try await write(in: ticket.transaction) { scope in
+                    let (sql, statement) = try rebind(statement, ticket, in: scope)
+                    var result: SQLChangeResult = try await RowChangeRun(
+                        sql: sql, statement: statement, parameters: ticket.parameters,
+                        scope: scope, context: context
+                    ).perform()
+                    result.rows = try result.rows.map(SQLResultForm.returned)
+                    return result
+                }
+            }
+        } catch let error as FlightError {
+            throw transaction == nil ? error.about(change) : error.about(change).inTransaction
+        }
+    }
+
+    /// Runs an attempt to change rows until its writes are committed, or are part of the transaction.
+    func write(
+        in transaction: String?,
+        _ attempt: (StatementScope) async throws -> SQLChangeResult
+    ) async throws -> SQLChangeResult {
+        guard let transaction else {
+            let (result, rowCount) = try await Autocommit(host: host, context: context).run {
+                scope in
+                let result = try await attempt(scope)
+                return (result, try await scope.commit())
+            }
+            return SQLChangeResult(rowCount: result.rowCount ?? rowCount, rows: result.rows)
+        }
+        while true {
+            let scope = try await sql.scope(in: transaction)
+            let result = try await attempt(scope)
+            if scope.install() { return result }
+        }
+    }
+}

@@ -1,0 +1,85 @@
+internal import Foundation
+internal import MarbleArrow
+internal import MarbleArrowNIO
+internal import MarbleFlight
+internal import MarbleSQL
+internal import NIOCore
+
+/// Calls the SQL process for one statement, and gives it the statement's tables, views and types.
+struct EngineClient: Sendable {
+    let sql: SQLService
+
+    private var names: StatementNames { sql.names }
+
+    /// Has the SQL process run a statement, and takes the messages of its result.
+    func read(
+        _ request: SQLRequest, from source: StatementSource,
+        _ take: (FlightData) async throws -> Void
+    ) async throws {
+        try await call(request, from: source) { client, request in
+            var isFirst: Bool = true
+            for try await data in try await client.doGet(FlightTicket(request)) {
+                try await take(isFirst ? names.respelled(schemaMessage: data) : data)
+                isFirst = false
+            }
+        }
+    }
+
+    /// Has DuckDB find the rows of a write, and returns them as one batch.
+    func findRows(
+        _ text: String, _ change: SQLRowChange, _ parameters: ArrowRecordBatch?,
+        in scope: StatementScope?
+    ) async throws -> ArrowRecordBatch {
+        let byteCountMax: Int = sql.host.statementByteCountMax
+        var rows = CollectedRows(byteCountMax: byteCountMax)
+        let request = try SQLRequest(sql: text, change: change, parameters: parameters)
+        try await read(request, from: StatementSource(scope)) { data in
+            guard try rows.append(data) else {
+                throw FlightError.statementTooLarge(limit: "\(byteCountMax) bytes of rows")
+            }
+        }
+        return try rows.batch()
+    }
+
+    /// The only scan of a query that only filters and projects one table; nil for any other statement.
+    func rowwiseScan(of request: SQLRequest) async throws -> SQLRowwiseScan? {
+        try await call(request, from: .definitions) { client, body in
+            try await client.doAction(FlightAction(type: SQLRequest.rowwiseScanAction, body: body))
+        }.first?.body.decoded(SQLRowwiseScan.self)
+    }
+
+    func describe(_ request: SQLRequest, from source: StatementSource) async throws
+        -> StatementDescription
+    {
+        let results = try await call(request, from: source) { client, body in
+            try await client.doAction(FlightAction(type: SQLRequest.describeAction, body: body))
+        }
+        let description = try (results.first?.body ?? ByteBuffer()).decoded(SQLDescription.self)
+        return (
+            schema: names.respelled(
+                try ArrowIPC.decodeEncapsulatedSchema(
+                    ArrowBuffer(ByteBuffer(bytes: description.schema)))),
+            parameterSchema: try ArrowIPC.decodeEncapsulatedSchema(
+                ArrowBuffer(ByteBuffer(bytes: description.parameterSchema)))
+        )
+    }
+
+    private func call<Result>(
+        _ request: SQLRequest, from source: StatementSource,
+        _ body: (FlightClient, _ request: ByteBuffer) async throws -> Result
+    ) async throws -> Result {
+        try await sql.resources.tables.exposing(source, of: sql, reading: names.tables) { token in
+            var request = request
+            request.transaction = token
+            if !names.views.isEmpty || sql.session?.schemas.isEmpty == false {
+                request.names = SQLRequestNames(
+                    views: names.views, schemas: sql.session?.schemas ?? [])
+            }
+            sql.namedTypes.resolve(&request)
+            let bytes = try ByteBuffer(json: request)
+            return try await sql.showingOwnNames {
+                try await sql.host.callEngine { try await body($0, bytes) }
+            }
+        }
+    }
+}

@@ -1,0 +1,32 @@
+package import MarbleDB
+package import MarbleSQL
+
+/// What a node keeps for its clients' SQL.
+package final class SQLResources: Sendable {
+    /// The service from which the SQL process reads.
+    package let tables: SQLTables
+    package let running: RunningStatements
+    let transactions: SQLTransactions
+    let sessions: SQLSessions
+    package let nameSessions: NameSessions
+    let prepared = PreparedStatements()
+    let returnedRows = ReturnedRows()
+    let statements = StatementCache<ParsedStatement>()
+    let descriptions = StatementCache<StatementDescription>()
+    /// By the views' stored names.
+    let reboundViews = StatementCache<ViewDefinition?>()
+
+    package init(
+        _ database: Database, running: RunningStatements, nodeID: @escaping @Sendable () -> UInt64
+    ) {
+        self.running = running
+        tables = SQLTables(database)
+        transactions = SQLTransactions(database)
+        let holds = ConnectionHolds()
+        sessions = SQLSessions(transactions, holds: holds)
+        nameSessions = NameSessions(nodeID: nodeID, holds: holds)
+    }
+
+    /// Rolls back abandoned transactions, whose snapshots keep obsolete files. To be called regularly.
+    package func endIdleTransactions() { transactions.endIdle(now: .now) }
+}

@@ -1,0 +1,40 @@
+internal import Foundation
+internal import MarbleFlight
+internal import MarbleSQL
+
+extension FlightError {
+    /// The error with the remedy for a statement in a transaction, whose snapshot can't move to other replicas.
+    var inTransaction: FlightError {
+        guard reason == .shardUnavailable else { return self }
+        var error = self
+        error.message +=
+            ". A transaction keeps reading from the same replicas, so roll it back and begin another one"
+        return error
+    }
+
+    /// DuckDB's error without its excerpt of the statement.
+    var withoutExcerpt: FlightError {
+        var error = self
+        if let text = message.range(of: "\n\nLINE ") {
+            error.message = String(message[..<text.lowerBound])
+        }
+        return error
+    }
+
+    /// What DuckDB says of the statement that finds a change's rows, without that statement's text.
+    func about(_ change: SQLChange) -> FlightError {
+        var error: FlightError = withoutExcerpt
+        error.message.replace(" in REPLACE list", with: "")
+        for name in [SQLChange.target, "marble_rows", SQLNumberedRows.view] {
+            error.message.replace(name, with: change.table ?? "")
+        }
+        return error
+    }
+
+    static func statementTooLarge(limit: String) -> FlightError {
+        FlightError(
+            .resourceExhausted,
+            "the statement changes more than \(limit), the limit for one statement; nothing was changed. Run it for one range of the primary key or of another column at a time, or write the rows to a new table with CREATE TABLE … AS, which has no limit"
+        )
+    }
+}

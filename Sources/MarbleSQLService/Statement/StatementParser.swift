@@ -1,0 +1,94 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleFlight
+internal import MarbleSQL
+
+/// Resolves the names in a caller's statements, and reads what they do.
+struct StatementParser: Sendable {
+    let sql: SQLService
+
+    private var host: any SQLHost { sql.host }
+    private var database: Database { host.database }
+
+    /// What a statement does. This node may not have applied the newest change of its table yet, so a refusal is checked again.
+    func statement(_ text: String, _ context: FlightCallContext?) async throws -> ParsedStatement {
+        if case .lost = sql.sessionLookup, let context,
+            (try? parse(text))?.change.controlsTransaction != true
+        {
+            try sql.checkSession(context)
+        }
+        return try await sql.showingOwnNames { try await statement(text) }
+    }
+
+    private func statement(_ text: String) async throws -> ParsedStatement {
+        do throws(FlightError) { return try parse(text) } catch {
+            guard error.reason != .syntaxError, error.code != .unimplemented else {
+                throw error
+            }
+            try await host.linearize()
+            return try parse(text)
+        }
+    }
+
+    /// What a statement does with the tables that this node knows. Throws `notFound` if it changes rows of another one.
+    func parse(_ text: String) throws(FlightError) -> ParsedStatement {
+        let version: Int = database.catalogVersion
+        let cache: StatementCache<ParsedStatement> = sql.resources.statements
+        if let known = cache.find(text, for: host.access, catalogVersion: version) { return known }
+        let statement: ParsedStatement = try resolve(text, in: nil, catalogVersion: version)
+        cache.remember(statement, of: text, for: host.access, catalogVersion: version)
+        return statement
+    }
+
+    /// A statement with the names that its scope sees. It may have been parsed before this node had caught up.
+    func current(_ statement: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?)
+        throws(FlightError) -> ParsedStatement
+    {
+        if let snapshot = scope?.olderSnapshot, mayDiffer(statement, in: snapshot) {
+            return try resolve(ticket.sql, in: snapshot, catalogVersion: nil)
+        }
+        return statement.catalogVersion == database.catalogVersion
+            ? statement : try parse(ticket.sql)
+    }
+
+    /// A statement in the form that gives its parameters types.
+    func described(_ text: String, in scope: StatementScope?) throws(FlightError) -> ParsedStatement
+    {
+        try resolve(text, in: scope?.olderSnapshot, catalogVersion: nil, isDescribed: true)
+    }
+
+    /// Whether a statement may mean something else in an older snapshot: by its names, or by the key and defaults of its table.
+    private func mayDiffer(_ statement: ParsedStatement, in snapshot: DatabaseState) -> Bool {
+        switch statement.change {
+        case .update, .delete, .edit: true
+        default: sql.session != nil || !snapshot.objects.isEmpty || !database.catalogObjects.isEmpty
+        }
+    }
+
+    /// - Parameter snapshot: nil for the catalog as it is now.
+    private func resolve(
+        _ written: String, in snapshot: DatabaseState?, catalogVersion: Int?,
+        isDescribed: Bool = false
+    ) throws(FlightError) -> ParsedStatement {
+        func table(_ name: String) throws(FlightError) -> DatabaseState.TableOutline {
+            guard let snapshot else { return try sql.table(name) }
+            return try StatementAccess(host).table(name) { () throws(DatabaseError) in
+                try snapshot.outline(of: name)
+            }
+        }
+        let resolver: NameResolver =
+            snapshot.map { NameResolver($0, access: host.access) } ?? sql.resolver
+        let path: SQLSearchPath = resolver.path
+        let text = try SQLResolvedText(written, path: path)
+        let change = try SQLChange(
+            text, path: path, isDescribed: isDescribed,
+            defaults: { name, column in
+                (try? table(name))?.schema.fields.first { $0.name.sqlKey == column.sqlKey }?
+                    .sqlDefault
+            }, keys: { name throws(FlightError) in try table(name).primaryKey })
+        var names: StatementNames = try resolver.names(of: text)
+        names.typeOwner = change.definedTable
+        return ParsedStatement(
+            text.text, change: change, names: names, catalogVersion: catalogVersion)
+    }
+}
