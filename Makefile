@@ -18,7 +18,7 @@ build: ## build the complete program, .build/release/marble
 test: ## linters, unit tests, simulator, end-to-end tests
 	@Scripts/test.sh
 
-test-all: ## the same, with the slow tests, Dask, Ray and Spark, the demo's build, and SQL with the DuckDB that packages ship
+test-all: ## the same, with the slow tests, Dask, Ray, Spark, dbt, dlt, Ibis and Superset, the demo's build, and SQL with the DuckDB that packages ship
 	@Scripts/test.sh all
 
 test-unit: ## build, and run the unit tests that match FILTER=MarbleClusterTests.VotingEligibilityTests
