@@ -92,12 +92,14 @@ struct IndexReader {
         _ = reader.skip("CASCADE") || reader.skip("RESTRICT")
         try expectEnd(of: "DROP INDEX")
         return .drop(
-            name: name, prefixes: prefixes(for: Array(parts.dropLast())), ifExists: ifExists)
+            name: name, prefixes: try prefixes(for: Array(parts.dropLast())), ifExists: ifExists)
     }
 
     /// Where the names before an index's own lead, in order: temporary tables first.
-    private func prefixes(for qualifiers: [String]) -> [String] {
+    private func prefixes(for qualifiers: [String]) throws(FlightError) -> [String] {
         let path: SQLSearchPath = reader.path
+        // Refuses a schema that the caller may not use, unlike one that is missing.
+        _ = try path.relation(qualifiers + ["_"])
         let schemas: [[String]] =
             qualifiers.isEmpty
             ? (path.schemas + [SQLCatalog.defaultSchema]).map { [$0] } : [qualifiers]
