@@ -599,6 +599,11 @@ def test_the_administrator_of_a_schema_has_no_cluster_operations(root, ann):
         assert_nothing_hidden(read_system(ann, name).to_pylist())
 
 
+def test_the_metrics_page_needs_a_role_for_the_whole_cluster(cluster, ann):
+    assert "hr.salaries" in cluster.caller("reader").http("/metrics")
+    refusal(ann.http, "/metrics")
+
+
 def test_pins_of_other_callers_cannot_be_released(cluster, root, ann):
     for owner in (root, cluster.caller("will")):
         index = act(owner, "pin")["index"]
