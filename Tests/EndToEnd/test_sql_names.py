@@ -261,16 +261,14 @@ def test_a_transaction_keeps_the_views_of_its_snapshot(sql, s):
     sql("rollback", transaction=transaction)
 
 
-def test_a_transaction_changes_rows_by_the_key_of_its_snapshot(node, sql, table):
+def test_a_transaction_cannot_update_a_table_that_got_a_key_since_its_snapshot(node, sql, table):
     sql.run(f"create table {table} (id int, n int); insert into {table} values (1, 1), (2, 2)")
     [(name,)] = sql("begin")
     sql(f"from {table}", transaction=name)
     with session(node) as other:
         other(f"alter table {table} add primary key (id)")
-    sql(f"update {table} set n = 5 where n = 1", transaction=name)
-    assert sql(f"from {table} order by id", transaction=name) == [(1, 5), (2, 2)]
-    with pytest.raises(REFUSED):
-        sql("commit", transaction=name)
+    sql.refuses(f"update {table} set n = 5 where n = 1", "has changed since", transaction=name)
+    sql("rollback", transaction=name)
 
 
 def test_views_and_columns_find_the_types_of_their_own_schema(sql, s):

@@ -44,7 +44,7 @@ struct StatementParser: Sendable {
     func current(_ statement: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?)
         throws(FlightError) -> ParsedStatement
     {
-        if let snapshot = scope?.olderSnapshot, mayDiffer(statement, in: snapshot) {
+        if let snapshot = olderSnapshot(of: scope) {
             return try resolve(ticket.sql, in: snapshot, catalogVersion: nil)
         }
         return statement.catalogVersion == database.catalogVersion
@@ -54,15 +54,15 @@ struct StatementParser: Sendable {
     /// A statement in the form that gives its parameters types.
     func described(_ text: String, in scope: StatementScope?) throws(FlightError) -> ParsedStatement
     {
-        try resolve(text, in: scope?.olderSnapshot, catalogVersion: nil, isDescribed: true)
+        try resolve(text, in: olderSnapshot(of: scope), catalogVersion: nil, isDescribed: true)
     }
 
-    /// Whether a statement may mean something else in an older snapshot: by its names, or by the key and defaults of its table.
-    private func mayDiffer(_ statement: ParsedStatement, in snapshot: DatabaseState) -> Bool {
-        switch statement.change {
-        case .update, .delete, .edit: true
-        default: sql.session != nil || !snapshot.objects.isEmpty || !database.catalogObjects.isEmpty
-        }
+    /// The snapshot of a transaction if it may have other names than the catalog; nil for any other scope.
+    private func olderSnapshot(of scope: StatementScope?) -> DatabaseState? {
+        guard let snapshot = scope?.olderSnapshot,
+            sql.session != nil || !snapshot.objects.isEmpty || !database.catalogObjects.isEmpty
+        else { return nil }
+        return snapshot
     }
 
     /// - Parameter snapshot: nil for the catalog as it is now.
@@ -70,12 +70,6 @@ struct StatementParser: Sendable {
         _ written: String, in snapshot: DatabaseState?, catalogVersion: Int?,
         isDescribed: Bool = false
     ) throws(FlightError) -> ParsedStatement {
-        func table(_ name: String) throws(FlightError) -> DatabaseState.TableOutline {
-            guard let snapshot else { return try sql.table(name) }
-            return try StatementAccess(host).table(name) { () throws(DatabaseError) in
-                try snapshot.outline(of: name)
-            }
-        }
         let resolver: NameResolver =
             snapshot.map { NameResolver($0, access: host.access) } ?? sql.resolver
         let path: SQLSearchPath = resolver.path
@@ -83,9 +77,9 @@ struct StatementParser: Sendable {
         let change = try SQLChange(
             text, path: path, isDescribed: isDescribed,
             defaults: { name, column in
-                (try? table(name))?.schema.fields.first { $0.name.sqlKey == column.sqlKey }?
+                (try? sql.table(name))?.schema.fields.first { $0.name.sqlKey == column.sqlKey }?
                     .sqlDefault
-            }, keys: { name throws(FlightError) in try table(name).primaryKey })
+            }, keys: { name throws(FlightError) in try sql.table(name).primaryKey })
         var names: StatementNames = try resolver.names(of: text)
         names.typeOwner = change.definedTable
         return ParsedStatement(
