@@ -126,6 +126,7 @@ def test_do_put_takes_extension_types_and_categoricals(node, table):
         ("uhugeint", -1),
         ("bit", b"101"),
         ("bignum", b"\x80\x00\x02\x01"),
+        pytest.param("bignum", b"\x80\x40\x01" + b"\x01" * 0x4001, id="bignum-too-long"),
         ("geometry", b"\x01\x02\x00\x00\x00\xff\xff\xff\xff"),
         ("struct(a uuid[])", {"a": [KEY, "x"]}),
     ],

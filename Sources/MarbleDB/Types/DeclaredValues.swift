@@ -13,6 +13,9 @@ struct DeclaredValues: Sendable {
     /// Whether bytes are a value's stored spelling.
     private typealias Test = @Sendable (UnsafeRawBufferPointer) -> Bool
 
+    /// DuckDB prints a `BIGNUM` in quadratic time, and can't be interrupted meanwhile.
+    private static let bignumByteCountMax: Int = 16 << 10
+
     private let conversion: LeafConversion<Misfit>
     /// For a flat column of strings or bytes, which is then copied only if a value fails it.
     private let isStoredForm: Test?
@@ -82,7 +85,7 @@ struct DeclaredValues: Sendable {
 
     /// All bits of a negative number are inverted.
     private static func isBignum(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        guard bytes.count > 3 else { return false }
+        guard bytes.count > 3, bytes.count - 3 <= bignumByteCountMax else { return false }
         let sign: UInt8 = bytes[0] & 0x80 == 0 ? 0xFF : 0
         let count: Int = bytes[..<3].reduce(0) { $0 << 8 | Int($1 ^ sign) } & 0x7F_FFFF
         return count == bytes.count - 3 && (count == 1 || bytes[3] != sign)
@@ -110,7 +113,9 @@ struct DeclaredValues: Sendable {
         case .timeWithZone: "a TIME WITH TIME ZONE; send a string such as 12:30:00+02:00"
         case .unsignedHugeint: "a UHUGEINT; send an integer from 0 to 2^128 - 1"
         case .geometry: "a GEOMETRY; send ISO well-known binary"
-        case .bignum, .bit, .hugeint, .tuple:
+        case .bignum:
+            "a BIGNUM of at most \(bignumByteCountMax) bytes in DuckDB's binary form; send bytes that a query returned, or insert a smaller value with SQL"
+        case .bit, .hugeint, .tuple:
             "a \(type.name) in DuckDB's binary form; send bytes that a query returned, or insert the value with SQL"
         }
     }
