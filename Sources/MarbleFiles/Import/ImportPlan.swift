@@ -1,6 +1,7 @@
 package import MarbleArrow
 
-/// The files of one import, examined and checked: once a plan exists, every value is known to fit its column.
+/// The files of one import, examined and checked: once a plan exists, every value is known to fit its column's
+/// Arrow type.
 package struct ImportPlan {
     /// The cluster's limit for one row.
     private static let rowByteCountMax = (60 << 20) - (16 << 10)
@@ -78,13 +79,15 @@ package struct ImportPlan {
         }
     }
 
-    /// The columns of all files together, with the primary key and the partition key as metadata.
+    /// The columns of all files together, with the keys and a new table's rules as metadata.
     package let schema: ArrowSchema
     /// The columns of the primary key; empty if there is none.
     package let key: [String]
     package private(set) var files: [File] = []
     /// What was guessed about columns, or skipped in folders.
     package let notes: [String]
+    /// The kinds of rules that the table has, but that are only checked while rows are written.
+    package let uncheckedRules: [String]
 
     /// Whether the import requests a partitioned table.
     package var isPartitioned: Bool { schema.metadata[ImportTable.partitionKeyMetadataKey] != nil }
@@ -115,11 +118,12 @@ package struct ImportPlan {
         }
         let columns = try TableColumns(examined, options: options, table: table)
         (schema, key, notes) = (columns.schema, columns.key, found.notes + columns.notes)
+        uncheckedRules = columns.rules.enforcedSubjects
         var copies: [UInt64: [InputFile]] = [:]
         for (source, mapping) in zip(examined, columns.mappings) {
             var file = File(
                 name: source.file.name,
-                schema: ArrowSchema(mapping.plans.map(\.field), metadata: schema.metadata),
+                schema: ArrowSchema(mapping.plans.map(\.field), metadata: mapping.metadata),
                 notes: [source.source.summary] + source.notes + mapping.notes, examined: source,
                 plans: mapping.plans)
             if mapping.isProven, !source.source.hasLongRows, let rowCount = source.source.rowCount {

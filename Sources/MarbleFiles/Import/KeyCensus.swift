@@ -25,7 +25,9 @@ package struct KeyCensus {
     /// - Parameter firstRow: the number of rows that precede the batch in its file.
     package mutating func add(_ batch: ArrowRecordBatch, file: String, firstRow: Int) {
         let columns = key.compactMap(batch.column)
-        guard !columns.isEmpty, columns.allSatisfy({ $0.type.isOrdered && $0.nullCount == 0 })
+        // The cluster supplies the defaults of omitted key columns.
+        guard !columns.isEmpty, columns.count == key.count,
+            columns.allSatisfy({ $0.type.isOrdered && $0.nullCount == 0 })
         else { return }
         var bytes: [UInt8] = []
         // Hashing first lets the processor overlap the cache misses of the second loop.

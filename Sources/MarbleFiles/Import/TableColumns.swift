@@ -8,6 +8,8 @@ struct TableColumns {
         /// Whether the profiles prove that all values fit, so that no trial run is needed.
         var isProven = true
         var notes: [String] = []
+        /// Names the table's keys, if the file has their columns.
+        var metadata: ArrowMetadata = [:]
     }
 
     /// A column of the table, and what the files have for it.
@@ -22,6 +24,8 @@ struct TableColumns {
 
     let schema: ArrowSchema
     let key: [String]
+    /// Those of the table; a new table gets those of the first file.
+    let rules: TableRules
     let notes: [String]
     private(set) var mappings: [Mapping] = []
 
@@ -59,15 +63,29 @@ struct TableColumns {
             planned.append(
                 (plan, column.profile.map { planner.isProven(reader.type, $0) } ?? false))
         }
-        var metadata: ArrowMetadata =
+        var keyMetadata: ArrowMetadata =
             key.isEmpty ? [:] : [ImportTable.primaryKeyMetadataKey: key.joined(separator: ",")]
         if !partitionKey.columns.isEmpty {
-            metadata[ImportTable.partitionKeyMetadataKey] = partitionKey.columns.joined(
+            keyMetadata[ImportTable.partitionKeyMetadataKey] = partitionKey.columns.joined(
                 separator: ",")
         }
         self.key = key
-        schema = ArrowSchema(planned.compactMap { $0?.plan.field }, metadata: metadata)
-        notes = planner.notes + partitionKey.notes
+        let rules: TableRules =
+            table.map { TableRules(in: $0.schema.metadata) }
+            ?? (files[0].source as? TypedSource)?.rules ?? TableRules()
+        self.rules = rules
+        let fields: [ArrowField] = planned.compactMap { $0?.plan.field }
+        let hasKey: Bool = key.allSatisfy { name in fields.contains { $0.name == name } }
+        var metadata: ArrowMetadata = hasKey ? keyMetadata : [:]
+        var notes: [String] = planner.notes + partitionKey.notes
+        if table == nil, !rules.subjects.isEmpty {
+            for name in rules.keys { metadata[name] = rules.metadata[name] }
+            notes.append(
+                "the new table keeps these from the exported table: "
+                    + rules.subjects.joined(separator: ", "))
+        }
+        schema = ArrowSchema(fields, metadata: metadata)
+        self.notes = notes
         guard table != nil || !schema.fields.isEmpty else {
             throw FileError(
                 "\(files[0].file.name) has no rows from which to create the table; create it first")
@@ -80,21 +98,44 @@ struct TableColumns {
                 if !isProven || plan.isRequired && source.hasNulls { mapping.isProven = false }
             }
             let present = Set(positions[number])
-            let missing = columns.indices.filter { !present.contains($0) }.map { columns[$0].field }
-            if !present.isEmpty, !missing.isEmpty {
-                if let field = missing.first(where: {
-                    key.contains($0.name) || !$0.nullable && table != nil
-                }) {
-                    let reason = key.contains(field.name) ? "part of the primary key" : "NOT NULL"
-                    throw FileError(
-                        "\(file.file.name) lacks column \(field.name.quoted), which is \(reason); "
-                            + "add the column to the file")
+            if !present.isEmpty {
+                let missing: [ArrowField] = columns.indices.filter { !present.contains($0) }.map {
+                    planned[$0]?.plan.field ?? columns[$0].field
                 }
-                mapping.notes.append(
-                    "the file lacks \(Self.list(missing.map(\.name))), which its rows set to null")
+                mapping.notes = try Self.notes(onMissing: missing, of: file.file.name, key: key)
+            }
+            if key.allSatisfy({ name in mapping.plans.contains { $0.field.name == name } }) {
+                mapping.metadata = keyMetadata
             }
             mappings.append(mapping)
         }
+    }
+
+    /// Reports what the columns that a file lacks get. Throws for one that requires a value.
+    private static func notes(onMissing fields: [ArrowField], of file: String, key: [String]) throws
+        -> [String]
+    {
+        let nulls: [ArrowField] = fields.filter { !$0.hasDefault }
+        if let field = nulls.first(where: { key.contains($0.name) || !$0.nullable }) {
+            let reason: String = key.contains(field.name) ? "part of the primary key" : "NOT NULL"
+            throw FileError(
+                "\(file) lacks column \(field.name.quoted), which is \(reason); "
+                    + "add the column to the file")
+        }
+        let defaults: [String] = fields.filter(\.hasDefault).map(\.name)
+        var notes: [String] = []
+        if !nulls.isEmpty {
+            notes.append("the file lacks \(list(nulls.map(\.name))), which its rows set to null")
+        }
+        if !defaults.isEmpty {
+            notes.append("the file lacks \(list(defaults)), which its rows set to the default")
+        }
+        if defaults.contains(where: key.contains) {
+            notes.append(
+                "the file lacks a key column, so duplicate keys are not reported; "
+                    + "a row replaces any earlier row that has the same key")
+        }
+        return notes
     }
 
     private static func list(_ names: [String]) -> String {

@@ -42,6 +42,8 @@ struct TypedSource: RowSource {
     let primaryKey: String?
     /// The partition key that an exported Arrow file names.
     let partitionKey: [String]?
+    /// The constraints, indexes and types that an exported Arrow file declares.
+    let rules: TableRules
     private let file: InputFile
     private let open: (OpenFile) throws -> TypedBatches
 
@@ -57,6 +59,7 @@ struct TypedSource: RowSource {
         primaryKey = batches.schema.metadata[ImportTable.primaryKeyMetadataKey]
         partitionKey = batches.schema.metadata[ImportTable.partitionKeyMetadataKey]
             .map(ImportTable.columns(ofKey:))
+        rules = TableRules(in: batches.schema.metadata)
         columns = batches.schema.withoutDictionaries.fields.map {
             SourceColumn(name: $0.name, content: .typed($0), hasNulls: true)
         }

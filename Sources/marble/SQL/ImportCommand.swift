@@ -12,7 +12,8 @@ struct ImportCommand: AsyncParsableCommand {
         discussion: """
             All files are checked before anything is written, and every guess is reported. A value that \
             its column can't hold exactly is an error. The table is created if it doesn't exist. An \
-            interrupted import resumes when it is run again, and the same content is not written twice.
+            interrupted import resumes when it is run again, and the same content is not written twice. \
+            CHECK and UNIQUE constraints, and SQL types such as UUID, are only checked while writing.
             """)
 
     enum EpochUnit: String, ExpressibleByArgument, CaseIterable {
@@ -110,6 +111,11 @@ struct ImportCommand: AsyncParsableCommand {
             for note in plan.notes { StandardOutput.error(prefix + note) }
             if preview {
                 for file in plan.files { try await showFirstRows(of: file) }
+                if !plan.uncheckedRules.isEmpty {
+                    StandardOutput.error(
+                        "warning: the import can still fail, because these are only checked while "
+                            + "rows are written: \(plan.uncheckedRules.joined(separator: ", "))")
+                }
             } else {
                 try await target.write(plan, again: again, resume: resume)
             }

@@ -52,7 +52,11 @@ struct ImportTarget {
             table: table, schema: schema, generation: Int64(clamping: state.createdIndex),
             rowCount: state.rowCount, client: client)
         let starts = try await history.begin(plan.files, again: again, resume: resume)
-        if plan.key.isEmpty, plan.files.count > Self.sessionCountMax - 2 {
+        let lacksKey: Bool =
+            plan.key.isEmpty
+            || plan.files.contains { file in plan.key.contains { file.schema.index(of: $0) == nil }
+            }
+        if lacksKey, plan.files.count > Self.sessionCountMax - 2 {
             StandardOutput.error(
                 "warning: the cluster retains only \(Self.sessionCountMax) sessions, one for each file; "
                     + "repeating or resuming this import would duplicate rows")
