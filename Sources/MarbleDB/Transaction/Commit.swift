@@ -75,6 +75,7 @@ extension Commit {
             writer.text(publication.stagingTable)
             writer.text(publication.name)
             writer.flag(publication.isReplacing)
+            if let settings = reads.settings[publication.name] { writer.settings(settings) }
         }
         if let objectChange { writer.bytes(CommandEncoder.changeObject(objectChange)) }
         return writer.buffer
@@ -111,9 +112,13 @@ extension Commit {
         }
         if try reader.flag() {
             guard isEmpty else { throw Reader.malformed }
-            publication = Publication(
+            let publication = Publication(
                 stagingTable: try reader.text(), name: try reader.text(),
                 isReplacing: try reader.flag())
+            self.publication = publication
+            if reader.buffer.readableBytes > 0 {
+                reads.settings[publication.name] = try reader.settings()
+            }
         }
         if reader.buffer.readableBytes > 0 {
             guard isEmpty,
@@ -142,6 +147,18 @@ extension Commit {
             do throws(ArrowError) { bytes(try batch.stream()) } catch {
                 throw DatabaseError(error, in: "the rows of a commit")
             }
+        }
+
+        mutating func settings(_ settings: ReadSet.Settings) {
+            count(settings.options.count)
+            for (name, value) in settings.options {
+                text(name.rawValue)
+                text(value)
+            }
+            flag(settings.partitionBy != nil)
+            guard let columns = settings.partitionBy else { return }
+            count(columns.count)
+            for column in columns { text(column) }
         }
 
         mutating func parameter(_ parameter: ScanParameter) {
@@ -195,6 +212,21 @@ extension Commit {
             do throws(ArrowError) { return try ArrowRecordBatch(stream: stream) } catch {
                 throw DatabaseError(error, in: "the rows of a commit")
             }
+        }
+
+        mutating func settings() throws(DatabaseError) -> ReadSet.Settings {
+            var settings = ReadSet.Settings()
+            for _ in 0..<(try number()) {
+                guard let name = TableOptions.Name(rawValue: try text()) else {
+                    throw Self.malformed
+                }
+                settings.options[name] = try text()
+            }
+            guard try flag() else { return settings }
+            var columns: [String] = []
+            for _ in 0..<(try number()) { columns.append(try text()) }
+            settings.partitionBy = columns
+            return settings
         }
 
         mutating func parameter() throws(DatabaseError) -> ScanParameter {

@@ -48,6 +48,13 @@ package struct ReadSet: Sendable {
         }
     }
 
+    /// The parts of a table's definition that can change while it keeps its ID.
+    struct Settings: Sendable, Equatable {
+        /// Including its constraints and indexes.
+        var options: [TableOptions.Name: String] = [:]
+        var partitionBy: [String]?
+    }
+
     /// Past either limit, the whole table counts as read. This bounds the size of a commit and the cost of validating it.
     static let keyByteCountMax = 32 << 20
     static let conditionCountMax = 256
@@ -62,6 +69,9 @@ package struct ReadSet: Sendable {
     ///
     /// A transaction instead counts as earlier than an expiry. If it writes an expired row, the next expiry removes that.
     var tablesWithVerdicts: [String: [[Int]]] = [:]
+
+    /// The settings that tables must keep, by table name.
+    var settings: [String: Settings] = [:]
 
     /// An empty read set.
     package init(index: RaftIndex) { self.index = index }
@@ -88,6 +98,13 @@ package struct ReadSet: Sendable {
         modify(table) { _ in }
     }
 
+    /// Records that a table must also keep its options and its partitioning, because a publication replaces it.
+    package mutating func add(settingsOf table: DatabaseState.TableOutline) {
+        add(definitionOf: table)
+        settings[table.name] = Settings(
+            options: table.options.texts, partitionBy: table.partitionBy)
+    }
+
     /// Records a scan, or with a nil condition a read of all rows.
     package mutating func add(
         scanOf table: DatabaseState.TableOutline, condition: String?,
@@ -109,6 +126,7 @@ package struct ReadSet: Sendable {
     /// Adds the reads of another set of the same snapshot.
     package mutating func formUnion(_ other: ReadSet) {
         tablesWithVerdicts.merge(other.tablesWithVerdicts) { own, _ in own }
+        settings.merge(other.settings) { own, _ in own }
         for (name, added) in other.tables {
             var reads = tables.removeValue(forKey: name) ?? TableReads(id: added.id)
             if added.isWhole { reads.widen() }

@@ -141,6 +141,11 @@ struct ReadSetValidator: Sendable {
             {
                 throw conflict(name, "its UNIQUE constraints were changed")
             }
+            if let settings = reads.settings[name],
+                settings != database.catalog.withLock({ $0.byName[name] })?.settings
+            {
+                throw conflict(name, "its options, indexes or partitioning were changed")
+            }
             guard test.hasRows else { continue }
             guard let changes = database.changeFeed.changes(of: tableReads.id, after: index) else {
                 guard test.table.store.capture().version > index else { continue }
@@ -174,6 +179,12 @@ struct ReadSetValidator: Sendable {
     private func conflict(_ table: String, _ cause: String) -> DatabaseError {
         .conflict(
             "\"\(table)\" has changed since index \(reads.index): \(cause). Retry the transaction")
+    }
+}
+
+extension Table {
+    fileprivate var settings: ReadSet.Settings {
+        ReadSet.Settings(options: options.texts, partitionBy: partitioning?.hashed(primaryKey))
     }
 }
 

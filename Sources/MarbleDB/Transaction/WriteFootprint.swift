@@ -42,7 +42,7 @@ struct WriteFootprint: Sendable {
         /// The last part of a large batch, which also publishes the rows of earlier entries, or a batch whose rows are in shards.
         case unknownRows(tableID: UInt64)
         case expiry(tableID: UInt64)
-        /// The table is altered, renamed or truncated.
+        /// The table is altered, renamed or truncated, or gets other options.
         case definition(tableID: UInt64)
         /// The table with this name is dropped or replaced.
         case name(String)
@@ -76,13 +76,12 @@ struct WriteFootprint: Sendable {
             case .redefineTable(let command), .changeColumns(let command):
                 add(definitionOf: command.tableID, catalog)
             case .truncateTable(let id): add(definitionOf: id, catalog)
-            case .setOptions(let id, let change) where change.mayAddUnique:
-                add(definitionOf: id, catalog)
+            case .setOptions(let id, _): add(definitionOf: id, catalog)
             case .expireRows(let id, _):
                 if let table = catalog.byID[id] { effects.append(.expiry(tableID: table.id)) }
             case .partitionTable(let command): add(definitionOf: command.tableID, catalog)
             case .createTable, .pin, .unpin, .compactTable, .compactUnkeyedTable, .setLayout,
-                .adoptShards, .setOptions, .rewriteRuns, .expireChanges, nil:
+                .adoptShards, .rewriteRuns, .expireChanges, nil:
                 break
             }
         }

@@ -77,6 +77,7 @@ struct TableChangeRun: Sendable {
     private func ifThere(_ isOptional: Bool, _ body: () async throws -> Void) async throws {
         do { try await body() } catch let error as FlightError
             where isOptional && error.code == .notFound && error.reason != .transactionNotFound
+            && error.reason != .tableAltered
         {}
     }
 

@@ -3,7 +3,7 @@ internal import MarbleDB
 internal import MarbleFlight
 
 /// Gives a table a definition that needs its rows to be written again. They are copied into a staging table, which then replaces
-/// the table, so their number isn't limited. If the table is written meanwhile, the copy is repeated while writes wait.
+/// the table, so their number isn't limited. If it is written or altered meanwhile, the copy is repeated while writes wait.
 struct TableRebuild: Sendable {
     /// What the table becomes. Columns that it doesn't have yet get their defaults.
     struct Definition: Sendable {
@@ -24,12 +24,20 @@ struct TableRebuild: Sendable {
     func run(
         _ name: String, define: (DatabaseState.TableOutline) async throws -> Definition
     ) async throws {
+        // An older leader can't validate the table's options.
+        guard host.database.membersHave(.sqlObjects) else {
+            throw FlightError(
+                .failedPrecondition,
+                "this change copies table \"\(name)\", which needs all nodes to run this version; upgrade the others",
+                reason: .upgradeRequired)
+        }
         let publication = TablePublication(
             host: host, name: name, isReplacing: true, context: context)
         _ = try await publication.run { stagingTable, scope in
             let state: DatabaseState = try await scope.snapshot(of: [name])
             let table: DatabaseState.TableOutline = try scope.table(name)
             scope.recordScan(of: table, condition: nil)
+            scope.recordSettings(of: table)
             let definition: Definition = try await define(table)
             try await host.apply(definition.creation(of: stagingTable), context)
             let columns: ArrowSchema =
@@ -42,11 +50,6 @@ struct TableRebuild: Sendable {
                         let batch: ArrowRecordBatch = try await definition.conversion?(rows) ?? rows
                         try await send(FlightData(batch: batch))
                     }
-            }
-            // A change of options keeps the table's ID, so the commit wouldn't notice it.
-            try await host.linearize()
-            guard (try? host.database.outline(of: name))?.options == table.options else {
-                throw StatementScope.altered(name)
             }
             return rowCount
         }

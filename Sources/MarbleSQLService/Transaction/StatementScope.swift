@@ -127,6 +127,11 @@ final class StatementScope: Sendable {
         record { $0.add(scanOf: table, condition: condition, parameters: parameters) }
     }
 
+    /// Records that the statement depends on a table's options, constraints, indexes and partitioning.
+    func recordSettings(of table: DatabaseState.TableOutline) {
+        record { $0.add(settingsOf: table) }
+    }
+
     /// Keeps the rows that the SQL process reads with their numbers. A late scan of an earlier run is ignored.
     func noteScan(of rows: NumberedRows, inState stateID: UInt64) {
         state.withLockedValue { state in

@@ -113,6 +113,30 @@ import Testing
         #expect(try log.database.table(named: "t").changedIndex == log.database.lastApplied)
     }
 
+    @Test(arguments: [["compression": "none"], ["keep_changes": "1 day"], [:]])
+    func `a rebuilt table isn't published after a change of its options or partitioning`(
+        options: [String: String]
+    ) throws {
+        try log.create(primaryKey: ["id"])
+        var reads = ReadSet(index: log.database.lastApplied)
+        reads.add(settingsOf: try log.database.outline(of: "t"))
+        let publication = Commit.Publication(stagingTable: "s", name: "t", isReplacing: true)
+        reads = try Commit(decoding: Commit(reads: reads, publication: publication).encoded()).reads
+        let validator = try ReadSetValidator(reads, log.database)
+        try validator.checkApplied(after: reads.index)
+        let change = try OptionChange(options.map { (name: $0.key, text: $0.value) }, table: "t")
+        let command: ByteBuffer =
+            options.isEmpty
+            ? try log.database.commands.partitionTableCommand(name: "t", partitionBy: "id")
+            : try log.database.commands.setOptionsCommand(name: "t", change).command
+        #expect(validator.overlaps(WriteFootprint([command], in: log.database.catalog.current)))
+        try log.commit(command)
+        let error = #expect(throws: DatabaseError.self) {
+            try validator.checkApplied(after: reads.index)
+        }
+        #expect(error?.isConflict == true)
+    }
+
     @Test func `a damaged commit is refused or validated, and never traps`() throws {
         try log.create(primaryKey: ["id"])
         var transaction = try DatabaseTransaction(log.database)
