@@ -302,6 +302,12 @@ def test_a_primary_key_is_added_only_if_the_rows_allow_it(node, table, clause):
         sql(node, f"alter table {table} add primary key (a)")
 
 
+def test_metadata_that_names_a_missing_column_is_refused_with_a_remedy(node, table):
+    rows = pa.table({"id": [1]}, metadata={"marble.unique": '[{"columns": ["gone"]}]'})
+    with pytest.raises(REFUSED, match="remove the entry from the schema's metadata"):
+        write(node, table, rows)
+
+
 def test_adding_a_primary_key_loses_no_concurrent_write(node, table):
     sql(node, f"create table {table} as select -i - 1 as id from range(20000) r(i)")
     written, is_done = [], threading.Event()

@@ -49,9 +49,11 @@ package struct TableConstraints: Sendable, Equatable {
     package init() {}
 
     /// Completes missing names and columns. Throws `invalidArgument` for a declaration that doesn't fit the table.
+    ///
+    /// - Parameter remedy: ends the message about a missing column.
     package init(
         checks: [TableCheck], unique: [TableIndex], indexes: [TableIndex], schema: ArrowSchema,
-        table: String
+        table: String, remedy: String = ""
     ) throws(DatabaseError) {
         guard max(checks.count, unique.count, indexes.count) <= Self.countMax else {
             throw Self.refusal(
@@ -69,12 +71,12 @@ package struct TableConstraints: Sendable, Equatable {
             }
         }
         for check in checks {
-            var check: TableCheck = try Self.resolved(check, schema, table)
+            var check: TableCheck = try Self.resolved(check, schema, table, remedy)
             if check.name.isEmpty { check.name = names.generate(check.columns, suffix: "check") }
             self.checks.append(check)
         }
         func resolved(_ index: TableIndex, suffix: String) throws(DatabaseError) -> TableIndex {
-            let columns: [String] = try Self.resolved(index.columns, schema, table)
+            let columns: [String] = try Self.resolved(index.columns, schema, table, remedy)
             guard !columns.isEmpty else {
                 throw Self.refusal(table, "a UNIQUE constraint or an index needs a column")
             }
@@ -160,7 +162,9 @@ package struct TableConstraints: Sendable, Equatable {
         }
     }
 
-    private static func resolved(_ check: TableCheck, _ schema: ArrowSchema, _ table: String)
+    private static func resolved(
+        _ check: TableCheck, _ schema: ArrowSchema, _ table: String, _ remedy: String
+    )
         throws(DatabaseError) -> TableCheck
     {
         let expression: RowExpression = try parsed(check.expression, table)
@@ -169,12 +173,14 @@ package struct TableConstraints: Sendable, Equatable {
         }
         let columns: [String] =
             check.listsColumns
-            ? try resolved(check.columns, schema, table)
+            ? try resolved(check.columns, schema, table, remedy)
             : expression.columns(among: schema.fields.map(\.name))
         return TableCheck(name: check.name, expression: check.expression, columns: columns)
     }
 
-    private static func resolved(_ columns: [String], _ schema: ArrowSchema, _ table: String)
+    private static func resolved(
+        _ columns: [String], _ schema: ArrowSchema, _ table: String, _ remedy: String
+    )
         throws(DatabaseError) -> [String]
     {
         var positions: [Int] = []
@@ -187,7 +193,8 @@ package struct TableConstraints: Sendable, Equatable {
             else {
                 throw refusal(
                     table,
-                    "a constraint or index refers to \(shown(column)), but there is no such column")
+                    "a constraint or index refers to \(shown(column)), but there is no such column\(remedy)"
+                )
             }
             guard !positions.contains(position) else {
                 throw refusal(table, "a constraint or index lists column \(shown(column)) twice")
@@ -243,7 +250,10 @@ extension TableConstraints {
         }
         try self.init(
             checks: given.checks, unique: given.unique, indexes: given.indexes, schema: schema,
-            table: table)
+            table: table,
+            remedy:
+                "; correct the name, or remove the entry from the schema's metadata marble.checks, marble.unique or marble.indexes"
+        )
     }
 
     /// The constraints that a new table's schema declares.
