@@ -71,15 +71,17 @@ package struct SQLService: Sendable {
 
     /// Runs `body`, and has its error name tables as the client does.
     func showingOwnNames<Result>(_ body: () async throws -> Result) async throws -> Result {
-        guard session != nil || names.isRewritten else { return try await body() }
         do { return try await body() } catch {
             guard var named = error as? FlightError ?? (error as? DatabaseError)?.status else {
                 throw error
             }
             if names.isRewritten { named = named.withoutExcerpt }
-            if let session {
-                named.message.replace(QualifiedName.prefix(ofSession: session.id), with: "")
+            let prefix: String = QualifiedName.prefix(
+                ofSession: session?.id ?? NameSession.placeholderID)
+            guard session != nil || names.isRewritten || named.message.contains(prefix) else {
+                throw error
             }
+            named.message.replace(prefix, with: "")
             throw named
         }
     }

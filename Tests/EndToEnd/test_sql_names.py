@@ -104,6 +104,11 @@ from s.t; from memory.s.t; from "u 2".T; from memory.t; from memory.main.t; from
 from s.t t(z); from s.t"x" select x.a; select t.a, t from s.t; select t.* from s.t; from nowhere.t; from other.s.t; from s.nothing; select s.t.* from s.t
 select s.t.a, memory.s.t.a, memory.t.a, s.t.t2.c from s.t; select memory.main.t.a, main.t.a from t
 select s.t.a, t.n from s.t; select s.t.a, "U 2".t.a from s.t, "U 2".t; select t.b from s.t, "U 2".t; select t.a from s.t, "U 2".t
+from s.t full join "U 2".t using (a) order by a; from s.t natural full join t order by a; from (s.t cross join "U 2".t), t; from s.t join s.t using (a)
+select t from s.t union all select t from s.t; select (select t from "U 2".t) x, t from s.t; select t from s.t, "U 2".t; select *, s.t.n from s.t, "U 2".t
+create table "U 2".k as select 2 id, 7 n; merge into "U 2".k using s.k using (id) when not matched then insert; from "U 2".k order by id
+merge into "U 2".k using s.k using (id) when matched then update when not matched then insert by name; from "U 2".k order by id
+create table k as select 3 id, 3 n; merge into k using s.k using (id) when not matched then insert; from k order by id; drop table k; drop table "U 2".k
 select s.t.a from s.t x; select s.t.a from "U 2".t; select s.t.a from s.s; select (select s.t.a from (select 1 a) t) x from s.t
 select s.t.n + 1, (select a from s.t), (select x.a from s.t x) from s.t; select extract(year from s.d) y, trim(from s.w) w from s.s
 select 1 from s.s where 'a' is distinct from s.w; from (s.t join "U 2".t u on true), m; from s.t left join lateral (from s.k where id = 1) on true

@@ -406,6 +406,36 @@ def test_tables_are_created_and_renamed_only_in_granted_schemas(cluster, ann, ow
     assert ann.sql("from sales.renamed") == [(1, "open")]
 
 
+def test_a_missing_name_is_in_the_first_schema_of_the_search_path(cluster, root, ann):
+    root.sql("create table private as select 1 as id")
+    with ann.cursor() as cursor:
+        cursor.execute("use sales")
+        try:
+            for name in ("missing", "private"):
+                for text in ("drop table if exists {}", "drop view if exists {}", "drop type if exists {}", "alter table if exists {} add n int"):
+                    cursor.execute(text.format(name))
+                for text in ("drop table {}", "from {}", "delete from {}"):
+                    with pytest.raises(adbc.Error, match="NOT_FOUND"):
+                        cursor.execute(text.format(name))
+            for text in ("from PRICES", "from duckdb_tables", "show tables from sales"):
+                cursor.execute(text)
+                assert cursor.fetchall()
+            with pytest.raises(adbc.Error, match="UNAUTHORIZED"):
+                cursor.execute("drop table if exists prices")
+        finally:
+            cursor.execute("reset schema")
+    for text in ("show tables from hr", "show tables from nowhere", "from (show tables from memory.hr)"):
+        refusal(ann.sql, text)
+    for reader in (cluster.caller("rita"), cluster.caller("reader")):
+        reader.sql("drop table if exists temp.tmp")
+        reader.sql("drop view if exists temp.tmp")
+        with pytest.raises(pa.ArrowException, match='"tmp"'):
+            reader.sql("drop table temp.tmp")
+    refusal(cluster.caller("reader").sql, "drop table if exists temp.private")
+    ann.sql("drop table if exists temp.private")
+    root.sql("drop table private")
+
+
 def test_schemas_views_and_types_need_roles_for_their_schema(cluster, root, ann):
     will, odd = cluster.caller("will"), cluster.caller("odd")
     for text in (

@@ -31,6 +31,7 @@ package struct SQLResolvedText: Sendable {
         tokens = SQLTokens(sql)
         guard !tokens.isUnbalanced, let start = Self.start(of: tokens) else { return }
         let found = TableReferences(tokens, from: start)
+        for schema in found.listedSchemas { try path.checkAccess(toSchema: schema) }
         var replacements: [Replacement] = []
         for call in found.calls {
             replacements += try resolve(call, path: path) {
@@ -44,16 +45,19 @@ package struct SQLResolvedText: Sendable {
                 reference.parts.count == 1 && !reference.isTarget
                 && (isOuterCommonTable(name)
                     || found.isCommonTable(name, at: reference.range.lowerBound))
-            guard !isCommonTable, let relation = try path.relation(reference.parts) else {
-                continue
-            }
+            guard !isCommonTable else { continue }
+            var path: SQLSearchPath = path
+            // The name may be that of a setting.
+            if tokens.isWord(reference.range.lowerBound - 1, "SHOW") { path.defaultsToMain = true }
+            guard let relation = try path.relation(reference.parts) else { continue }
             sources.append((reference, relation))
             if !reference.isTarget { relations.append(relation.stored) }
         }
-        let columns = try QualifiedColumns(
-            tokens, sources: sources.filter { $0.reference.takesAlias },
-            taken: Set(
-                found.references.map(\.range.lowerBound) + replacements.map(\.range.lowerBound)))
+        let unaliased: [QualifiedColumns.Source] = sources.filter { $0.reference.takesAlias }
+        let taken = Set<Int>(
+            found.references.map(\.range.lowerBound) + replacements.map(\.range.lowerBound))
+        let columns = try QualifiedColumns(tokens, sources: unaliased, taken: taken)
+        let namesakes = try JoinedNamesakes(tokens, sources: unaliased, taken: taken)
         spellings.formUnion(columns.spellings)
         replacements += columns.replacements
         for (reference, relation) in sources {
@@ -61,7 +65,9 @@ package struct SQLResolvedText: Sendable {
                 !reference.isTarget
                 && (isOuterCommonTable(relation.stored)
                     || found.isCommonTable(relation.stored, at: reference.range.lowerBound))
-            let alias: String? = columns.aliases[relation.stored.sqlKey]
+            let alias: String? =
+                columns.aliases[relation.stored.sqlKey]
+                ?? namesakes.aliases[reference.range.lowerBound]
             if let text = replacement(
                 for: reference, relation.stored, alias: alias, isHidden: isHidden)
             {

@@ -10,6 +10,8 @@ package protocol SQLNameCatalog: Sendable {
     func hasRelation(_ stored: String) -> Bool
     /// The same for a type of `CREATE TYPE`.
     func hasType(_ stored: String) -> Bool
+    /// Whether the caller has grants, and nothing that it may read has a stored name.
+    func isOutOfSight(_ stored: String, isType: Bool) -> Bool
     /// What a stored name begins with if it is that of any session's temporary table or view; nil for another name.
     func temporaryPrefix(of stored: String) -> String?
 }
@@ -43,8 +45,12 @@ package struct SQLSearchPath: Sendable {
     private let searchesTemporary: Bool
     /// Whether names are those of types, which have their own namespace.
     private var findsTypes: Bool = false
+    /// Whether a name that isn't found counts as one in `main` for every caller, instead of one in the first schema.
+    package var defaultsToMain: Bool = false
 
     private static let main: String = SQLCatalog.defaultSchema
+    /// What the names of the views begin with that DuckDB finds without a schema.
+    private static let builtInPrefixes: [String] = ["duckdb_", "pg_", "pragma_", "sqlite_"]
 
     /// The path for a text that has only stored names.
     package init() {
@@ -67,7 +73,7 @@ package struct SQLSearchPath: Sendable {
     // MARK: Existing names
 
     /// What a name such as `t`, `s.t` or `memory.s.t` stands for; nil for a name in one of DuckDB's own schemas.
-    func relation(_ parts: [String]) throws(FlightError) -> Relation? {
+    func relation(_ parts: [String], isChanged: Bool = false) throws(FlightError) -> Relation? {
         let name: String = parts.last ?? ""
         let found: Relation
         switch try qualifier(of: parts) {
@@ -76,7 +82,9 @@ package struct SQLSearchPath: Sendable {
             found =
                 temporary(name)
                 ?? schemas.lazy.map { relation(name, in: $0) }.first { exists($0.stored) }
-                ?? Relation(stored: name)
+                ?? lastResort(name, mayBeBuiltIn: !isChanged)
+        case .temporary where isChanged && catalog != nil && (!exists(name) || isOutOfSight(name)):
+            found = Relation(stored: temporaryPrefix + name, catalog: SQLCatalog.temporaryName)
         // `temp` also reaches the tables of `main`, as in releases without temporary tables.
         case .anyMain, .temporary: found = temporary(name) ?? Relation(stored: name)
         case .schema(let schema):
@@ -84,16 +92,29 @@ package struct SQLSearchPath: Sendable {
             // Without the schema, a table in main may have that stored name.
             guard hasSchema(schema) || !exists(found.stored) else { throw Self.noSchema(schema) }
         }
+        // Without a session, the prefix is a placeholder, under which nothing may be created.
+        let mayBeOwn: Bool = searchesTemporary || found.catalog == SQLCatalog.temporaryName
         guard let prefix = catalog?.temporaryPrefix(of: found.stored),
-            prefix.sqlKey != temporaryPrefix.sqlKey
+            prefix.sqlKey != temporaryPrefix.sqlKey || !mayBeOwn
         else { return found }
         throw FlightError(.notFound, "there is no table \"\(name)\"", reason: .tableNotFound)
     }
 
     /// The stored name of a table or view that a statement changes.
     package func existing(_ parts: [String]) throws(FlightError) -> String {
+        guard let relation = try relation(parts, isChanged: true) else { throw Self.builtIn(parts) }
+        return relation.stored
+    }
+
+    /// The stored name of a table that is written, and is created in `main` if it is missing.
+    package func written(_ parts: [String]) throws(FlightError) -> String {
         guard let relation = try relation(parts) else { throw Self.builtIn(parts) }
         return relation.stored
+    }
+
+    /// Throws if the caller may not use a schema such as `s` or `memory.s`, whether or not it exists.
+    func checkAccess(toSchema parts: [String]) throws(FlightError) {
+        _ = try qualifier(of: parts + [""])
     }
 
     /// The stored name of a type, which needn't exist.
@@ -101,6 +122,22 @@ package struct SQLSearchPath: Sendable {
         var path: SQLSearchPath = self
         path.findsTypes = true
         return try path.existing(parts)
+    }
+
+    /// What a name stands for that is neither temporary nor in the session's schemas. A caller with grants misses it in the first
+    /// schema, where it would create it, and so can't tell whether `main` has it outside the grants.
+    private func lastResort(_ name: String, mayBeBuiltIn: Bool) -> Relation {
+        guard !defaultsToMain, let first = schemas.first, isOutOfSight(name),
+            !mayBeBuiltIn
+                || !Self.builtInPrefixes.contains(where: { name.sqlKey.starts(with: $0.utf8) }),
+            // Without the schema, the stored name would be one in main.
+            hasSchema(first)
+        else { return Relation(stored: name) }
+        return relation(name, in: first)
+    }
+
+    private func isOutOfSight(_ stored: String) -> Bool {
+        catalog?.isOutOfSight(stored, isType: findsTypes) ?? false
     }
 
     private func temporary(_ name: String) -> Relation? {

@@ -10,6 +10,8 @@ struct TableReferences {
         var isTarget: Bool
         /// Whether it has no alias, and the grammar allows one.
         var takesAlias: Bool
+        /// Equal for the tables that are joined with each other.
+        var scope: Int
     }
 
     /// A call of a table function.
@@ -52,11 +54,17 @@ struct TableReferences {
         var using: Clause?
         /// Whether commas between parentheses separate the rows of `VALUES`.
         var hasRows: Bool = false
+        /// The position at which the current list of joined tables begins.
+        var scope: Int = -1
+        /// Whether `FROM` joins tables with the target of a change.
+        var joinsTarget: Bool = false
     }
 
     private let tokens: SQLTokens
     private(set) var references: [Reference] = []
     private(set) var calls: [Call] = []
+    /// The parts of each name after `SHOW TABLES FROM`.
+    private(set) var listedSchemas: [[String]] = []
     /// Where common table expressions are visible, by `sqlKey`.
     private var commonTables: [[UInt8]: [Range<Int>]] = [:]
     private var level: Level
@@ -122,7 +130,7 @@ struct TableReferences {
     private mutating func read(_ symbol: Character, at position: Int, isSource: Bool) {
         if let end = tokens.closing(position) {
             outer.append(level)
-            level = Level(head: position + 1, end: end)
+            level = Level(head: position + 1, end: end, scope: isSource ? level.scope : position)
             // A subquery, or a join in parentheses.
             if isSource { (level.clause, level.expected) = (.from, .source) }
         } else if position == level.end, let enclosing = outer.popLast() {
@@ -147,6 +155,7 @@ struct TableReferences {
             }
         case "FROM" where beginsFromClause(position):
             (level.isQuery, level.clause, level.expected) = (true, .from, .source)
+            if !level.joinsTarget { level.scope = position }
         case "JOIN" where level.clause != .other: level.expected = .source
         case "USING":
             if let clause = level.using.take() {
@@ -157,7 +166,7 @@ struct TableReferences {
         case "PIVOT", "PIVOT_WIDER", "UNPIVOT", "PIVOT_LONGER":
             // After a table, it is an operator.
             if isExpected || level.clause == .other {
-                (level.clause, level.expected) = (.join, .source)
+                (level.clause, level.expected, level.scope) = (.join, .source, position)
             }
         case "TABLE": (level.clause, level.expected) = (.other, .bare)
         case "DESCRIBE", "SHOW", "SUMMARIZE", "DESC":
@@ -168,6 +177,11 @@ struct TableReferences {
                 && !tokens.isSymbol(position + 2, ".")
             (level.isQuery, level.clause) = (!isListing, .other)
             if !isListing { level.expected = .bare }
+            if tokens.areWords(position, ["SHOW", "TABLES", "FROM"]),
+                let (parts, _) = tokens.dottedName(at: position + 3)
+            {
+                listedSchemas.append(parts)
+            }
         case "INSERT", "UPDATE", "DELETE", "MERGE":
             if isHead, outer.isEmpty { return readChange(word, at: position) }
         default:
@@ -191,6 +205,7 @@ struct TableReferences {
         guard count == 1 || tokens.isWord(position + count - 1, "INTO", "FROM") else { return 1 }
         level.expected = word == "INSERT" ? .insertTarget : .target
         level.using = word == "DELETE" ? .from : word == "MERGE" ? .join : nil
+        level.joinsTarget = word != "INSERT"
         return count
     }
 
@@ -222,7 +237,7 @@ struct TableReferences {
         references.append(
             Reference(
                 range: position..<end, parts: parts, isTarget: isTarget,
-                takesAlias: takesAlias(at: end, place)))
+                takesAlias: takesAlias(at: end, place), scope: level.scope))
         return end
     }
 

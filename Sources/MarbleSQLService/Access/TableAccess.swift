@@ -54,6 +54,8 @@ package struct TableAccess: Sendable {
     /// Whether the caller has a role for the table, view or type with a stored name, which needn't exist.
     package func allows(_ role: FlightRole, table stored: String) -> Bool {
         if let owner = QualifiedName(temporary: stored)?.session {
+            // A caller without a session has no temporary tables, and may be told so.
+            if isForSQL, session == nil, owner == NameSession.placeholderID { return true }
             // Outside SQL, a node writes the rows of an ingestion, and an administrator may drop the table.
             guard !isForSQL, isUnrestricted, role > .reader else { return owner == session?.id }
         }

@@ -27,7 +27,7 @@ struct IngestRun: Sendable {
             if !ingest.isTemporary,
                 ingest.qualifiers.first?.sqlKey == SQLCatalog.temporaryName.sqlKey
             {
-                try path.existing(parts)
+                try path.written(parts)
             } else {
                 try path.created(parts, isTemporary: ingest.isTemporary, acceptsStored: true)
             }

@@ -8,7 +8,8 @@ struct NameResolver: Sendable {
         let objects: CatalogObjects
         /// Schemas and views that the caller may not read don't exist for it.
         let access: TableAccess
-        let hasTable: @Sendable (String) -> Bool
+        /// The stored name of the table that a name stands for, in any case.
+        let table: @Sendable (String) -> String?
         /// A view that is about to be created or replaced.
         var pending: SQLView?
 
@@ -21,10 +22,18 @@ struct NameResolver: Sendable {
         }
 
         func hasRelation(_ stored: String) -> Bool {
-            isPending(stored) || objects.object(.view, named: stored) != nil || hasTable(stored)
+            isPending(stored) || objects.object(.view, named: stored) != nil || table(stored) != nil
         }
 
         func hasType(_ stored: String) -> Bool { objects.object(.type, named: stored) != nil }
+
+        func isOutOfSight(_ stored: String, isType: Bool) -> Bool {
+            guard !access.isUnrestricted else { return false }
+            let name: String? =
+                objects.object(isType ? .type : .view, named: stored)?.name
+                ?? (isType ? nil : table(stored))
+            return name.map { !access.allows(.reader, table: $0) } ?? true
+        }
 
         func temporaryPrefix(of stored: String) -> String? {
             // Tables are also found in another case.
@@ -61,8 +70,8 @@ struct NameResolver: Sendable {
         session = access.session
         catalog = Catalog(
             objects: database.catalogObjects, access: access,
-            hasTable: { name in
-                database.hasTable(named: name) || (try? database.outline(of: name)) != nil
+            table: { name in
+                database.hasTable(named: name) ? name : (try? database.outline(of: name))?.name
             })
     }
 
@@ -71,7 +80,7 @@ struct NameResolver: Sendable {
         session = access.session
         catalog = Catalog(
             objects: state.objects, access: access,
-            hasTable: { (try? state.outline(of: $0)) != nil })
+            table: { (try? state.outline(of: $0))?.name })
     }
 
     /// Without a session, new temporary names get a placeholder for its ID.
@@ -152,6 +161,8 @@ struct NameResolver: Sendable {
     func path(inDefinitionOf stored: String) -> SQLSearchPath {
         let name: QualifiedName = catalog.objects.qualifiedName(ofStored: stored)
         var path: SQLSearchPath = self.path
+        // A definition's table in main is denied, and not missing, for a caller that may not read it.
+        path.defaultsToMain = true
         if name.session == nil, name.schema != QualifiedName.defaultSchema || !path.schemas.isEmpty
         {
             path.schemas.insert(name.schema, at: 0)
