@@ -557,7 +557,7 @@ def test_requests_for_metadata_are_filtered_by_all_their_fields(node, accounts):
     name = (3, accounts.encode())
     assert rows(b"CommandGetPrimaryKeys", name).num_rows == 1
     assert rows(b"CommandGetPrimaryKeys", (2, b"staging"), name).num_rows == 0
-    assert rows(b"CommandGetXdbcTypeInfo", (1, 4))["type_name"].to_pylist() == ["INTEGER"]
+    assert rows(b"CommandGetXdbcTypeInfo", (1, 4))["type_name"].to_pylist() == ["INTEGER", "UINTEGER"]
 
 
 def test_replaced_and_emptied_tables_survive_a_restart(make_cluster):
