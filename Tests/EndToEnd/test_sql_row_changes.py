@@ -124,7 +124,9 @@ def test_values_that_duckdb_cannot_represent_identify_rows_and_are_kept(node, ta
 def test_rows_with_columns_of_all_types_are_found_in_memory_and_in_files(node, table):
     columns = {name: column_with_nulls(name) for name in TYPES} | {name: keyless_column(name) for name in KEYLESS}
     columns = {name: pa.concat_arrays([column] * 20).slice(0, 60) for name, column in columns.items()}
-    columns["runs"] = pa.RunEndEncodedArray.from_arrays([2, 5, 60], ["a", None, "b"])
+    # DuckDB 1.5 can't import 64-bit run ends.
+    run_end = pa.int32() if sql(node, "select version() like 'v1.%'") == [(True,)] else pa.int64()
+    columns["runs"] = pa.RunEndEncodedArray.from_arrays(pa.array([2, 5, 60], run_end), ["a", None, "b"])
     columns["union"] = pa.UnionArray.from_sparse(pa.array([0, 1] * 30, pa.int8()), [columns["int8"], columns["utf8"]])
     rows = pa.table({"n": range(60), **columns})
     write(node, table, rows)
