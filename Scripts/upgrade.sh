@@ -3,8 +3,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# The releases, and between them the first build with tables in files.
-releases=${RELEASES:-dd6f2b5 90a4a4a 4c91bd0 77b5527}
+# The releases, and between them the first builds with tables in files and with partitioned tables.
+releases=${RELEASES:-dd6f2b5 90a4a4a 4c91bd0 77b5527 0177f23}
 
 earlier=()
 for release in $releases; do

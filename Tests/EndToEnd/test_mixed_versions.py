@@ -1,7 +1,7 @@
 """An earlier release beside this version, in one cluster.
 
 `MARBLE_EARLIER` names the earlier `marble` programs from the oldest to the newest, separated by colons; `make
-upgrade` builds them. A cluster can be taken back to the newest one before 0.3.0.
+upgrade` builds them. A cluster can be taken back to 0.2.0 or 0.3.0.
 """
 
 import json
@@ -34,9 +34,9 @@ def name(program):
 
 each_release = pytest.mark.parametrize("earlier", EARLIER, ids=name)
 # Version 0.3.0 brought partitioned tables. Its first release has every shard on every node.
-BEFORE_0_3 = [each for each in EARLIER if name(each) != "77b5527"]
+BEFORE_0_3 = [each for each in EARLIER if name(each) not in ("77b5527", "0177f23")]
 release_before = pytest.mark.parametrize("earlier", BEFORE_0_3[-1:], ids=name)
-without_placement = pytest.mark.parametrize("earlier", EARLIER[len(BEFORE_0_3) :], ids=name)
+without_placement = pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "77b5527"], ids=name)
 # Version 0.2.0 brought changes by SQL, changes of the members, and backups.
 BEFORE_0_2 = [each for each in BEFORE_0_3 if name(each) != "4c91bd0"]
 last_before_0_2 = pytest.mark.parametrize("earlier", BEFORE_0_2[-1:], ids=name)
@@ -130,7 +130,7 @@ def back_up(node, directory):
     subprocess.run(backup, check=True, capture_output=True, text=True)
 
 
-@release_before
+@pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) in ("4c91bd0", "0177f23")], ids=name)
 def test_an_upgraded_cluster_is_taken_back_under_load(make_cluster, tmp_path, earlier):
     cluster = old_cluster(make_cluster, earlier)
     streams = start_writers(cluster, "streams", 1)

@@ -634,7 +634,7 @@ def test_random_transactions_are_isolated_when_the_leader_fails(make_cluster):
 def test_writes_are_atomic_while_the_leader_runs_the_release_before(make_cluster):
     cluster = make_cluster(start=False)
     old, node, _ = cluster.nodes
-    old.program = [each for each in EARLIER if each.parent.name != "77b5527"][-1]
+    old.program = [each for each in EARLIER if each.parent.name not in ("77b5527", "0177f23")][-1]
     old.flags = ["--leader-priority", "10"]
     cluster.start()
     wait_until(lambda: cluster.leader() is old, 60, "the old node leads")

@@ -1,31 +1,28 @@
-"""The version that the program says it is, and the tags that make releases of commits."""
+"""The program's version, and the releases that docs/internals/releasing.md lists."""
 
 import re
 import subprocess
 
 from rig.processes import ROOT, binary
 
-VERSION = re.compile(r"(\d+)\.(\d+)\.(\d+)")
-
-
-def versions(*arguments):
-    """The tags that are versions, of those that git lists."""
-    listed = subprocess.run(
-        ["git", "tag", *arguments], cwd=ROOT, check=True, capture_output=True, text=True
-    )
-    return {numbers(each) for each in listed.stdout.split() if VERSION.fullmatch(each)}
+ROW = re.compile(r"^\| (\d+\.\d+\.\d+)[^|]*\| `(\w+)` \|", re.MULTILINE)
+RELEASES = {commit: version for version, commit in ROW.findall((ROOT / "docs/internals/releasing.md").read_text())}
+CURRENT = RELEASES.pop("main")
 
 
 def numbers(version):
-    return tuple(int(each) for each in VERSION.fullmatch(version).groups())
+    return tuple(int(each) for each in version.split("."))
 
 
-def test_the_version_is_the_tag_of_its_commit_or_newer_than_all_before():
+def test_the_version_is_newer_than_every_release():
     said = subprocess.run(
         [binary("marble"), "--version"], check=True, capture_output=True, text=True
     )
-    version = numbers(said.stdout.split()[1])
-    here = versions("--points-at", "HEAD")
-    assert here <= {version}, "the tag isn't MarbleVersion.current: tag this commit anew"
-    released = versions("--merged", "HEAD") - here
-    assert all(each < version for each in released), "raise MarbleVersion.current: it is released"
+    assert said.stdout.split()[1] == CURRENT
+    assert numbers(CURRENT) > max(map(numbers, RELEASES.values())), "raise MarbleVersion.current: it is released"
+
+
+def test_every_release_has_stored_data_and_an_upgrade_test():
+    archives = (ROOT / "Tests/EndToEnd/released").glob("*.tar.xz")
+    assert {each.name.split(".")[0] for each in archives} == set(RELEASES)
+    assert f"RELEASES:-{' '.join(RELEASES)}}}" in (ROOT / "Scripts/upgrade.sh").read_text()

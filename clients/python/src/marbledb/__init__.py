@@ -46,7 +46,7 @@ from .errors import (
     Warning,
 )
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 apilevel = "2.0"
 paramstyle = "qmark"
