@@ -1,4 +1,4 @@
-"""The cookies by which a node finds a connection's SQL session: its temporary tables and its default schema."""
+"""The cookies by which a node finds a connection's SQL session: its time zone, temporary tables and default schema."""
 
 import os
 import threading
@@ -48,6 +48,6 @@ class Cookies:
             is_lost, self._is_lost = self._is_lost, False
         if is_lost:
             raise SessionLostError(
-                "the connection's temporary tables and default schema were lost, because their node failed or they were"
-                " unused for an hour. The statement wasn't run; create them again"
+                "the connection's time zone, temporary tables and default schema were lost, because their node failed or"
+                " they were unused for an hour. The statement wasn't run; set them up again"
             )

@@ -24,6 +24,7 @@ class Kind(enum.Enum):
 
     QUERY = "select from values table describe desc show summarize explain pragma pivot unpivot with"
     DEFINITION = "create alter drop"
+    SETTING = "set reset use"
     BEGIN = "begin start"
     COMMIT = "commit end"
     ROLLBACK = "rollback abort"
@@ -97,7 +98,7 @@ class Statement:
 
     def run(self, cluster: Cluster) -> Result:
         """Runs the statement outside a transaction."""
-        commits = self.kind is not Kind.QUERY
+        commits = self.kind not in (Kind.QUERY, Kind.SETTING)
         failover = Failover(cluster)
         while True:
             node = None

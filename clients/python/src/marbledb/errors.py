@@ -86,7 +86,7 @@ class TransactionLostError(OperationalError):
 
 
 class SessionLostError(OperationalError):
-    """The connection's temporary tables and default schema are gone. The statement wasn't run."""
+    """The connection's time zone, temporary tables and default schema are gone. The statement wasn't run."""
 
     reason = "session_lost"
 
