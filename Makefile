@@ -18,7 +18,7 @@ build: ## build the complete program, .build/release/marble
 test: ## linters, unit tests, simulator, end-to-end tests
 	@Scripts/test.sh
 
-test-all: ## the same, with the slow tests, Dask, Ray, Spark, dbt, dlt, Ibis and Superset, the demo's build, and SQL with the DuckDB that packages ship
+test-all: ## the same, with the slow tests, Dask, Ray, Spark, dbt, dlt, Ibis and Superset, the demo's build, and SQL with the oldest supported DuckDB
 	@Scripts/test.sh all
 
 test-unit: ## build, and run the unit tests that match FILTER=MarbleClusterTests.VotingEligibilityTests
@@ -36,7 +36,6 @@ test-rdma: ## build, and run three nodes over Soft-RoCE in emulated machines (De
 
 package: ## build a Debian package and an archive for other Linux in .build/packages, and test them in a fresh Debian (DUCKDB=PATH: DuckDB's release library)
 	@Scripts/setup.sh package
-	@Scripts/libduckdb.sh
 	$(RELEASE) --product marble
 	@Scripts/package.sh
 	@Scripts/package-check.sh

@@ -1,20 +1,62 @@
 #!/usr/bin/env bash
-# Makes DuckDB's library of its Python package, for tests and the demo on Linux: .build/duckdb/libduckdb.so.
-# The package's module, which must be beside it, has DuckDB's C functions, but requires Python's symbols to load;
-# nothing calls those. Packages ship a real library instead: see libduckdb.sh.
+# Provides the one DuckDB library of the demo, the tests and the packages on Linux, with its licence.
+#
+#   Scripts/duckdb.sh [FOLDER]    writes FOLDER/libduckdb.so; by default in .build/duckdb
+#
+# DUCKDB=PATH names libduckdb.so from DuckDB's release archive, or its folder. Without it, the library comes from DuckDB's
+# Python wheel. Either must have the version in requirements-demo.txt, unless DUCKDB_VERSION names another.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+fail() { echo "duckdb: $*" >&2; exit 1; }
+
 [ "$(uname)" = Linux ] || exit 0
-module=$(compgen -G "$PWD/.venv/lib/python3*/site-packages/_duckdb*.so")
-name=$(basename "$module")
-library=.build/duckdb/libduckdb.so
-[ "$library" -nt "$module" ] && [ -e ".build/duckdb/$name" ] && exit 0
-mkdir -p .build/duckdb
-ln -sf "$module" ".build/duckdb/$name"
-nm --dynamic --undefined-only "$module" | sed -n 's/.* U \(_\{0,1\}Py.*\)/char \1[512];/p' | sort -u \
-    >.build/duckdb/python.c
-compiler=$(command -v clang || command -v cc || command -v gcc)
-# shellcheck disable=SC2016 # The loader knows $ORIGIN.
-"$compiler" -shared -fPIC -o "$library" .build/duckdb/python.c \
-    -Wl,--no-as-needed -L.build/duckdb "-l:$name" '-Wl,-rpath,$ORIGIN' -Wl,-soname,libduckdb.so
+target=${1:-.build/duckdb}
+pinned=$(sed -n 's/^duckdb==//p' Scripts/requirements-demo.txt)
+version=${DUCKDB_VERSION:-$pinned}
+wheel=$(compgen -G "$PWD/.venv/lib/python3*/site-packages")
+
+if [ -n "${DUCKDB:-}" ]; then
+    source=$DUCKDB
+    [ ! -d "$source" ] || source=$source/libduckdb.so
+    [ -f "$source" ] || fail "$source does not exist; DUCKDB must name libduckdb.so or its folder"
+else
+    if [ "$version" != "$pinned" ]; then
+        wheel=$PWD/.build/python/duckdb-$version
+        [ -d "$wheel" ] || .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-compile \
+            --only-binary :all: --target "$wheel" "duckdb==$version"
+    fi
+    source=$(compgen -G "$wheel/_duckdb*.so")
+fi
+origin="$version $(stat --dereference --format '%n %s %Y' "$source")"
+[ "$(cat "$target/origin" 2>/dev/null)" != "$origin" ] || exit 0
+
+mkdir -p "$target"
+new=$(mktemp -d "$target.XXXXXX")
+trap 'rm -rf "$new"' EXIT
+if [ -n "${DUCKDB:-}" ]; then
+    cp -L "$source" "$new/libduckdb.so"
+else
+    # The wheel's module exports DuckDB's C API. It requires Python's symbols to load, but that API calls none of them.
+    ln -s "$source" "$new"
+    compiler=$(command -v clang || command -v cc || command -v gcc)
+    # shellcheck disable=SC2016 # The loader expands $ORIGIN.
+    nm --dynamic --undefined-only "$source" | sed -n 's/.* U \(_\{0,1\}Py.*\)/char \1[512];/p' | sort -u |
+        "$compiler" -shared -fPIC -s -o "$new/libduckdb.so" -x c - \
+            -Wl,--no-as-needed -L"$new" "-l:$(basename "$source")" '-Wl,-rpath,$ORIGIN' -Wl,-soname,libduckdb.so
+fi
+! ldd -r "$new/libduckdb.so" 2>&1 | grep -E 'not found|undefined symbol' | sed -n 1,5p >&2 ||
+    fail "$source can't be loaded by itself; use libduckdb.so from DuckDB's release archive"
+found=$(.venv/bin/python -c '
+import ctypes, sys
+version = ctypes.CDLL(sys.argv[1]).duckdb_library_version
+version.restype = ctypes.c_char_p
+print(version().decode().removeprefix("v"))' "$(realpath "$new/libduckdb.so")" 2>/dev/null) ||
+    fail "$source is not DuckDB's C library for this machine"
+[ "$found" = "$version" ] ||
+    fail "$source is DuckDB $found, not $version. Download $version, or add DUCKDB_VERSION=$found to use this library."
+# The release archive has no licence file, and the wheel has the same one.
+cp "$wheel"/duckdb-*.dist-info/licenses/LICENSE "$new/LICENSE.duckdb"
+echo "$origin" >"$new/origin"
+rm -f "$target"/*.so
+mv "$new"/* "$target"

@@ -113,7 +113,8 @@ run "systemctl enable --now marble" 2>/dev/null
 check "a node serves" "marble status"
 rows write
 check "SQL finds what pyarrow has written" "marble sql --format csv 'select count(*) from rows' | grep -x 2"
-check "DuckDB is a C library, without Python's symbols" "! grep --recursive --quiet PyObject_ /usr/lib/marble"
+read -r duckdb _ <.build/duckdb/origin
+check "SQL runs on DuckDB $duckdb" "marble sql --format csv 'select version()' | grep -Fx v$duckdb"
 # Swift's runtime would like some threads to go first, which only root may say.
 check "the node complains of nothing" \
     "! journalctl --no-pager --unit marble | grep -v 'thread priority' | grep -iE 'warning|error|fail|denied'"

@@ -2,7 +2,7 @@
 # Makes packages in .build/packages: an archive for every Linux, and on Debian a package for that.
 #
 # They have the program that `make build` has compiled (or the build in MARBLE_BIN), linked once more with
-# Swift's libraries in it, and the DuckDB library that libduckdb.sh has prepared.
+# Swift's libraries in it, and the DuckDB library that duckdb.sh has prepared.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,10 +16,8 @@ mkdir -p "$packages"
 say "linking marble with Swift's libraries"
 # An import, compiled for these libraries, names all that they need themselves.
 echo 'import Foundation' >"$packages/libraries.swift"
-# $ORIGIN: where DuckDB's library brings a libstdc++, the program must load that one and not the system's.
-# shellcheck disable=SC2016
 swiftc -static-stdlib -parse-as-library "$packages/libraries.swift" -o "$packages/marble" \
-    -Xlinker --gc-sections -Xlinker --defsym -Xlinker main=marble_main -Xlinker -rpath -Xlinker '$ORIGIN' \
+    -Xlinker --gc-sections -Xlinker --defsym -Xlinker main=marble_main \
     "@${MARBLE_BIN:-.build/release}/marble.product/Objects.LinkFileList" -lz -llz4 -lzstd
 version=$("$packages/marble" --version | cut -d ' ' -f 2)
 
@@ -31,7 +29,7 @@ share=$files/share
 mkdir -p "$program" "$files"/{bin,lib/systemd/system,lib/sysusers.d}
 strip -o "$program/marble" "$packages/marble"
 ln -s ../lib/marble/marble "$files/bin/marble"
-install -m 644 --strip -t "$program" .build/libduckdb/*.so*
+install -m 644 --strip -t "$program" .build/duckdb/*.so
 install -m 644 deploy/marble.service "$files/lib/systemd/system/marble.service"
 install -m 644 deploy/marble.sysusers "$files/lib/sysusers.d/marble.conf"
 install -D -m 644 -t "$share/marble" deploy/prometheus/marble.rules.yml deploy/grafana/marble.json
@@ -46,7 +44,7 @@ completion fish fish/vendor_completions.d/marble.fish
 .venv/bin/python Scripts/manual.py "$packages/marble" "$share/man/man1"
 
 mkdir -p "$share/doc/marble"
-install -m 644 LICENSE deploy/node.json .build/libduckdb/LICENSE.* "$share/doc/marble"
+install -m 644 LICENSE deploy/node.json .build/duckdb/LICENSE.duckdb "$share/doc/marble"
 
 if command -v dh >/dev/null; then
     say "making the Debian package"
@@ -61,10 +59,6 @@ if command -v dh >/dev/null; then
     rm "$source/usr/share/doc/marble"/*
     install -D -m 644 deploy/node.json "$source/etc/marble/node.json"
     sed "s/^/ /; s/^ \$/ ./" "$share/doc/marble/LICENSE.duckdb" >>"$source/debian/copyright"
-    if [ -e "$program/libstdc++.so.6" ]; then
-        cat deploy/copyright.conda-forge
-        sed 's/^/ /; s/^ *$/ ./' "$share/doc/marble/LICENSE.icu"
-    fi >>"$source/debian/copyright"
     person="${DEBFULLNAME:-$(id -un)} <${DEBEMAIL:-$(id -un)@$(hostname -f)}>"
     sed -i "s/^Maintainer:.*/Maintainer: $person/" "$source/debian/control"
     # Between two releases the commit's time tells apt which package is newer.

@@ -236,6 +236,7 @@ test)
 package)
     build_tools
     python_environment demo
+    Scripts/duckdb.sh
     package_tools
     ;;
 chaos)

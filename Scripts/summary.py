@@ -13,7 +13,7 @@ RUNNERS = {
     "computing.xml": "unit tests that compute",
     "talking.xml": "unit tests that talk",
     "end-to-end.xml": "end-to-end tests",
-    "packaged-duckdb.xml": "end-to-end tests with the packages' DuckDB",
+    "oldest-duckdb.xml": "end-to-end tests with the oldest DuckDB",
     "demo-build.xml": "end-to-end tests of the demo's build",
 }
 

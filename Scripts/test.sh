@@ -3,7 +3,7 @@
 # summary, and fails if anything did.
 #
 #   Scripts/test.sh                  linters, unit tests, simulator, end-to-end tests
-#   Scripts/test.sh all              also the slow tests, the demo's build, and SQL with the DuckDB that packages ship
+#   Scripts/test.sh all              also the slow tests, the demo's build, and SQL with the oldest supported DuckDB
 #   Scripts/test.sh unit FILTER      the unit tests whose names match
 #   Scripts/test.sh e2e ARGUMENT…    pytest in Tests/EndToEnd
 set -uo pipefail
@@ -84,12 +84,11 @@ compute() {
     step "simulator" "$MARBLE_BIN/marble-sim" --seeds "$seeds"
 }
 
-with_packaged_duckdb() {
-    Scripts/libduckdb.sh || return
-    # As in a package, the program gets the libstdc++ that the library may bring.
-    LD_LIBRARY_PATH=$PWD/.build/libduckdb MARBLE_SQL_LIBRARY_PATH=$PWD/.build/libduckdb/libduckdb.so \
+with_oldest_duckdb() {
+    DUCKDB='' DUCKDB_VERSION=1.5.1 Scripts/duckdb.sh .build/duckdb-oldest || return
+    MARBLE_SQL_LIBRARY_PATH=$PWD/.build/duckdb-oldest/libduckdb.so \
         end_to_end_tests -k 'test_sql or test_import or test_export' --numprocesses 3 --dist loadfile \
-        --junitxml "$results/packaged-duckdb.xml"
+        --junitxml "$results/oldest-duckdb.xml"
 }
 
 demo_build() {
@@ -138,7 +137,7 @@ step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 3 --di
     --junitxml "$results/end-to-end.xml"
 join
 if [ "$mode" = all ]; then
-    step "SQL with the packages' DuckDB" with_packaged_duckdb
+    step "SQL with the oldest DuckDB" with_oldest_duckdb
     step "the demo's build" demo_build
 fi
 summary
