@@ -19,7 +19,7 @@ from ._settings import PEM, Settings
 from ._statements import Statement
 from ._subscription import Subscription
 from ._transaction import Isolation, Transaction, begin_statement, refuse_control, transact
-from ._writing import Session, Writer, WriteResult, table_metadata
+from ._writing import Session, Writer, WriteResult, column_names, table_metadata
 from .errors import InterfaceError, ProgrammingError
 
 T = TypeVar("T")
@@ -112,7 +112,8 @@ class Connection:
 
         Args:
             data: An Arrow table, batch or reader, a pandas or Polars frame, a dict of columns, any object with Arrow's
-                PyCapsule interface, or an iterable of these. A pandas index is written only if it has a name.
+                PyCapsule interface, or an iterable of these. A pandas index is written as columns, except for unnamed
+                integers, which number the rows. Another unnamed index is the column `index`.
             primary_key: The key columns of a new table.
             partition_by: The partition columns of a new table, or `"*"`.
             table_options: Other `marble.` options of a new table, without that prefix.
@@ -127,7 +128,8 @@ class Connection:
         metadata = table_metadata(primary_key, partition_by, table_options)
         state = self._take_session() if session is None else Session(session)
         writer = Writer(self._cluster, table, state, metadata, {"operation": operation, **batch_options})
-        result = writer.write(batches_of(data, batch_bytes), resumes=session is not None)
+        batches = batches_of(data, batch_bytes, lambda: column_names(self._cluster, table))
+        result = writer.write(batches, resumes=session is not None)
         if session is None and state.byte_count < _SESSION_BYTES:
             self._idle_sessions.append(state)
         return result

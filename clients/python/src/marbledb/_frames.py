@@ -6,6 +6,7 @@ from typing import Any
 
 import pyarrow as pa
 
+from ._pandas_index import TableColumns, check_series, with_index_columns
 from .errors import DataError, InterfaceError
 
 BATCH_BYTES = 4 << 20
@@ -17,13 +18,13 @@ _SPLIT_DEPTH = 3
 _CONVERSION_FAILURES = (pa.ArrowException, OverflowError)
 
 
-def batches_of(data: Any, batch_bytes: int) -> Iterator[pa.RecordBatch]:
+def batches_of(data: Any, batch_bytes: int, table_columns: TableColumns = tuple) -> Iterator[pa.RecordBatch]:
     """The rows of a frame, or of an iterable of frames. A frame without rows yields one empty batch."""
-    if (reader := _reader_of(data)) is not None:
+    if (reader := _reader_of(data, table_columns)) is not None:
         yield from _read(reader, batch_bytes)
         return
     for frame in data if isinstance(data, Iterable) and not isinstance(data, str | bytes) else [data]:
-        if (reader := _reader_of(frame)) is None:
+        if (reader := _reader_of(frame, table_columns)) is None:
             raise InterfaceError(
                 f"can't write a {type(frame).__name__}; pass an Arrow table or reader, a data frame, a dict of"
                 " columns, an object with __arrow_c_stream__, or an iterable of these"
@@ -31,16 +32,20 @@ def batches_of(data: Any, batch_bytes: int) -> Iterator[pa.RecordBatch]:
         yield from _read(reader, batch_bytes)
 
 
-def _reader_of(data: Any) -> pa.RecordBatchReader | None:
+def _reader_of(data: Any, table_columns: TableColumns) -> pa.RecordBatchReader | None:
     pandas = sys.modules.get("pandas")
     try:
         if pandas is not None and isinstance(data, pandas.DataFrame):
-            # A named index holds data. An unnamed one only numbers the rows.
-            names = [each for each in data.index.names if each is not None and each not in data.columns]
-            data = pa.Table.from_pandas(data.reset_index(names) if names else data, preserve_index=False)
+            data = pa.Table.from_pandas(with_index_columns(data, table_columns), preserve_index=False)
+        elif pandas is not None and isinstance(data, pandas.Series):
+            if not pa.types.is_struct(pa.array(data).type):
+                raise DataError("can't write a series; convert it with to_frame(), which keeps its index")
+            check_series([data], [])
         elif isinstance(data, Mapping):
             if not all(hasattr(each, "__len__") and not isinstance(each, str | bytes) for each in data.values()):
                 raise InterfaceError("a dict must map names to columns; convert rows with pyarrow.Table.from_pylist")
+            if pandas is not None:
+                check_series((each for each in data.values() if isinstance(each, pandas.Series)), data.values())
             data = pa.table(dict(data))
         if isinstance(data, pa.RecordBatchReader):
             return data
@@ -51,7 +56,7 @@ def _reader_of(data: Any) -> pa.RecordBatchReader | None:
         if hasattr(data, "__arrow_c_stream__"):
             return pa.RecordBatchReader.from_stream(data)
         if hasattr(data, "__arrow_c_array__"):
-            return _reader_of(pa.record_batch(data))
+            return _reader_of(pa.record_batch(data), table_columns)
     except _CONVERSION_FAILURES as error:
         raise DataError(f"can't convert the {type(data).__name__} to Arrow: {error}") from error
     return None

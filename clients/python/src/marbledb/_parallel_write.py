@@ -15,7 +15,7 @@ from ._cluster import Cluster
 from ._frames import batches_of
 from ._settings import Settings
 from ._types import BINARY, STRING
-from ._writing import Session, Writer, table_metadata
+from ._writing import Session, Writer, column_names, table_metadata
 from .errors import DataError
 
 _BATCH_BYTES = 8 << 20
@@ -52,7 +52,8 @@ class ParallelWrite:
 
     def write(self, task: int, data: Any) -> int:
         """Writes all rows of a task, and returns their number."""
-        parts = [pa.table(each) for each in batches_of(data, _BATCH_BYTES)]
+        batches = batches_of(data, _BATCH_BYTES, lambda: column_names(Cluster(self._settings), self._table))
+        parts = [pa.table(each) for each in batches]
         if not parts:
             return 0
         try:

@@ -13,8 +13,9 @@ import pyarrow as pa
 from pyarrow import flight
 
 from ._cluster import Cluster, Failover, Node
+from ._reading import encode
 from ._status import FAILURES, Call, is_transient
-from .errors import DataError, Error, InterfaceError, OutcomeUnknownError, UnavailableError
+from .errors import DataError, Error, InterfaceError, OutcomeUnknownError, TableNotFoundError, UnavailableError
 
 _WINDOW_BYTES = 64 << 20
 # The cluster detects duplicates among the last 1,024 batches of a session.
@@ -54,6 +55,14 @@ def table_metadata(
     if not all(isinstance(each, str) for each in options.values()):
         raise InterfaceError('the values of table_options must be strings, such as "true"')
     return {f"marble.{name.removeprefix('marble.')}".encode(): value.encode() for name, value in options.items()}
+
+
+def column_names(cluster: Cluster, table: str) -> list[str] | None:
+    """None if the table doesn't exist."""
+    try:
+        return list(cluster.retrying(lambda node: node.schema(encode({"table": table}))).names)
+    except TableNotFoundError:
+        return None
 
 
 class _Put:

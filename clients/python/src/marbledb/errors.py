@@ -4,7 +4,7 @@ import builtins
 
 
 class Warning(builtins.Warning):
-    """Required by PEP 249; the package raises no warnings."""
+    """Reports data that a write leaves out, such as a pandas index for which the table has no column."""
 
 
 class Error(Exception):
