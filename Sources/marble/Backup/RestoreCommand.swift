@@ -65,10 +65,13 @@ struct RestoreCommand: AsyncParsableCommand {
     private static func isOnCalendar(_ text: String) -> Bool {
         let numbers = text.split { !$0.isNumber }.prefix(6).compactMap { Int($0) }
         guard numbers.count == 6 else { return false }
+        // The machine's zone may skip an hour.
+        var calendar = Calendar(identifier: .gregorian)
+        calendar.timeZone = .gmt
         return DateComponents(
             year: numbers[0], month: numbers[1], day: numbers[2], hour: numbers[3],
             minute: numbers[4], second: numbers[5]
-        ).isValidDate(in: Calendar(identifier: .gregorian))
+        ).isValidDate(in: calendar)
     }
 
     func run() async throws {
