@@ -29,6 +29,8 @@ package struct SQLRequest: Codable, Sendable {
     package var session: String?
     /// For the SQL process; nil if the statement reads no view, and its session has no default schema.
     package var names: SQLRequestNames?
+    /// For the SQL process, the time zone of the statement's session; nil for UTC.
+    package var timeZone: String?
 
     package init(
         sql: String, change: SQLRowChange? = nil, parameters: ArrowRecordBatch? = nil,

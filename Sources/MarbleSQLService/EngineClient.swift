@@ -71,6 +71,7 @@ struct EngineClient: Sendable {
         try await sql.resources.tables.exposing(source, of: sql, reading: names.tables) { token in
             var request = request
             request.transaction = token
+            request.timeZone = request.timeZone ?? sql.session?.timeZone
             if !names.views.isEmpty || sql.session?.schemas.isEmpty == false {
                 request.names = SQLRequestNames(
                     views: names.views, schemas: sql.session?.schemas ?? [])

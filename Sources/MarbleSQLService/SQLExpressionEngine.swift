@@ -16,6 +16,7 @@ package protocol SQLEngineProcess: Sendable {
 package struct SQLExpressionEngine: ExpressionEngine {
     private let tables: SQLTables
     private let process: any SQLEngineProcess
+    private var timeZone: String?
 
     private static let table: String = "marble_written"
     /// As large as a batch can be.
@@ -24,6 +25,14 @@ package struct SQLExpressionEngine: ExpressionEngine {
     package init(tables: SQLTables, process: any SQLEngineProcess) {
         self.tables = tables
         self.process = process
+    }
+
+    /// The engine for a writer whose session has a time zone; nil for UTC. Expressions are evaluated before their rows are
+    /// proposed, so replicas never need the zone.
+    package func inTimeZone(_ timeZone: String?) -> SQLExpressionEngine {
+        var engine: SQLExpressionEngine = self
+        engine.timeZone = timeZone
+        return engine
     }
 
     package func defaults(of columns: ArrowSchema, rowCount: Int) async throws -> ArrowRecordBatch {
@@ -97,6 +106,7 @@ package struct SQLExpressionEngine: ExpressionEngine {
             return try await tables.exposing(rows: state) { token in
                 var request: SQLRequest = request
                 request.transaction = token
+                request.timeZone = timeZone
                 let ticket = FlightTicket(try ByteBuffer(json: request))
                 return try await RunningStatements.interruptibly {
                     try await process.call { try await Self.rows(of: ticket, from: $0) }

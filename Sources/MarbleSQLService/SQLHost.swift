@@ -135,3 +135,8 @@ extension DatabaseError {
 func withStatus<Result>(_ body: () throws(DatabaseError) -> Result) throws(FlightError) -> Result {
     do throws(DatabaseError) { return try body() } catch { throw error.status }
 }
+
+extension SQLHost {
+    /// The time zone of the caller's session; nil for UTC.
+    package var timeZone: String? { access.session?.timeZone }
+}

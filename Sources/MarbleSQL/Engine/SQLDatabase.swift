@@ -87,13 +87,17 @@ package final class SQLDatabase: @unchecked Sendable {
         }
         let connection = try connect()
         try SQLScanFunction.register(on: connection, for: self)
-        try connection.run("SET TimeZone = 'UTC'")
+        // DuckDB takes these from the machine's time zone and locale.
+        try connection.run("SET GLOBAL TimeZone = \(SQLTimeZone.utc.sqlText)")
+        try connection.run("SET GLOBAL Calendar = 'gregorian'")
         // As Grafana's Flight SQL plugin calls it.
         try connection.run(
             "CREATE MACRO date_bin(width, moment, origin := TIMESTAMP '1970-01-01') AS time_bucket(width, moment, origin)"
         )
         guard !limits.reachesFiles else { return }
         try connection.run("SET enable_external_access = false")
+        // A library without this setting still runs statements in UTC, and refuses other zones.
+        try? connection.run("SET allowed_configs = ['TimeZone']")
         try connection.run("SET lock_configuration = true")
     }
 
@@ -105,6 +109,22 @@ package final class SQLDatabase: @unchecked Sendable {
             throw FlightError(.resourceExhausted, "DuckDB can't open another connection")
         }
         return SQLConnection(connection)
+    }
+
+    /// A connection in a time zone; nil for UTC. Throws `invalidArgument` for a zone that DuckDB doesn't know.
+    func connect(timeZone: String?) throws(FlightError) -> SQLConnection {
+        let connection: SQLConnection = try connect()
+        guard let timeZone else { return connection }
+        do throws(FlightError) {
+            try connection.run("SET SESSION TimeZone = \(timeZone.sqlText)")
+        } catch {
+            guard error.code == .unimplemented else { throw error }
+            throw FlightError(
+                .invalidArgument,
+                "unknown time zone \(String(timeZone.prefix(100)).sqlText); use a name from pg_timezone_names(), such as 'Europe/Berlin'",
+                cause: error)
+        }
+        return connection
     }
 
     /// How DuckDB takes a column.

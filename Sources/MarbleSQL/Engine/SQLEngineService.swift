@@ -134,6 +134,9 @@ package final class SQLEngineService: FlightService {
     ) async throws -> Result {
         let change = request.change
         let (sql, syntax) = try await parser.check(request, parameters: Self.constants(parameters))
+        let conditions: [String: [ScanComparison]] = try await ZonedComparisons(
+            database: database, threads: threads
+        ).resolve(syntax.conditions, in: request.timeZone)
         let views = Set<[UInt8]>(request.names?.views.map(\.name.sqlKey) ?? [])
         let names = syntax.tables.filter { !views.contains($0.sqlKey) } + (change?.tables ?? [])
         let state = try await node.open(
@@ -149,7 +152,7 @@ package final class SQLEngineService: FlightService {
                 state.tables.filter { named.contains($0.name.exact) }
                 + state.tables.filter { !named.contains($0.name.exact) }
             let tables = try ordered.map {
-                try node.source($0, of: state, comparisons: syntax.conditions[$0.name] ?? [])
+                try node.source($0, of: state, comparisons: conditions[$0.name] ?? [])
             }
             let existing: [(SQLExistingRows, NodeTable)] = try (change?.existing ?? []).compactMap {
                 rows in
@@ -173,6 +176,7 @@ package final class SQLEngineService: FlightService {
                     readsRows: readsRows,
                     existing: existing, numbered: numbered,
                     catalog: state.catalog, names: request.names, types: request.types ?? [],
+                    timeZone: request.timeZone,
                     database: database)
             }
             result = .success(try await body(query, state))

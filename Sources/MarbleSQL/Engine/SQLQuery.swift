@@ -36,7 +36,8 @@ final class SQLQuery: @unchecked Sendable {
     init(
         _ sql: String, change: SQLRowChange?, tables: [NodeTable], definitions: [SQLCatalog.Table?],
         readsRows: Bool, existing: [(SQLExistingRows, NodeTable)], numbered: NodeTable?,
-        catalog: SQLCatalog?, names: SQLRequestNames?, types: [SQLNamedType], database: SQLDatabase
+        catalog: SQLCatalog?, names: SQLRequestNames?, types: [SQLNamedType], timeZone: String?,
+        database: SQLDatabase
     ) throws(FlightError) {
         self.database = database
         var catalogText: CatalogQueryText?
@@ -58,7 +59,7 @@ final class SQLQuery: @unchecked Sendable {
         readsEnums = tables.contains { table in
             table.schema.fields.contains { $0.declaresType(where: \.isEnum) }
         }
-        connection = try database.connect()
+        connection = try database.connect(timeZone: timeZone)
         for type in types { try connection.run(type.creation) }
         for text in [sql] + (names?.views.map(\.query) ?? []) {
             for table in tables { try Self.checkNames(text, table) }

@@ -80,6 +80,8 @@ struct ScanComparison: Sendable, Equatable {
     var column: String
     var kind: Kind
     var constants: [SQLConstant]
+    /// For each constant, the time in UTC that it means in the session's zone, if it is a time. Nil for a session in UTC.
+    var instants: [SQLConstant?]?
 
     /// The comparison in the syntax of a ticket's `where`; nil if it may mean another one there than to DuckDB, which casts
     /// constants to the column's type.
@@ -87,13 +89,23 @@ struct ScanComparison: Sendable, Equatable {
         guard constants.allSatisfy({ $0.isKept(by: field.type) }), fits(field.declaredType) else {
             return nil
         }
-        let values = constants.map(\.text)
+        guard let values = scanConstants(for: field.type)?.map(\.text) else { return nil }
         let name = field.name.sqlName
         return switch kind {
         case .sign(let sign): "\(name) \(sign) \(values[0])"
         case .between: "\(name) between \(values[0]) and \(values[1])"
         case .oneOf: "\(name) in (\(values.joined(separator: ", ")))"
         }
+    }
+
+    /// The constants for a scan, which reads times in UTC; nil if they aren't known.
+    private func scanConstants(for type: ArrowType) -> [SQLConstant]? {
+        guard let instants, case .timestamp(let unit, _?) = type else { return constants }
+        // For nanoseconds, DuckDB applies the session's zone to strings, but not to all other types.
+        let areStrings: Bool = constants.allSatisfy { if case .text = $0 { true } else { false } }
+        guard unit != .nanosecond || areStrings else { return nil }
+        let known: [SQLConstant] = instants.compactMap { $0 }.filter { $0.isKept(by: type) }
+        return known.count == constants.count ? known : nil
     }
 
     /// Whether a scan compares the stored values of a declared type as DuckDB compares those of the type itself.
@@ -116,7 +128,7 @@ struct ScanComparison: Sendable, Equatable {
 
 extension SQLConstant {
     /// Whether a cast to the type loses nothing.
-    fileprivate func isKept(by type: ArrowType) -> Bool {
+    func isKept(by type: ArrowType) -> Bool {
         switch (self, type) {
         case (.number, .int8), (.number, .int16), (.number, .int32), (.number, .int64),
             (.number, .uint8), (.number, .uint16), (.number, .uint32), (.number, .uint64),

@@ -210,10 +210,11 @@ package enum FlightSQLAction: Sendable, Equatable {
             description: "Flight SQL: commits a transaction, or rolls it back."),
         FlightActionType(
             type: "SetSessionOptions",
-            description: "Flight: sets the session option schema, the default schema."),
+            description:
+                "Flight: sets the session options schema (the default schema) and timezone."),
         FlightActionType(
             type: "GetSessionOptions",
-            description: "Flight: returns the session options catalog and schema."),
+            description: "Flight: returns the session options catalog, schema and timezone."),
         FlightActionType(
             type: "CloseSession",
             description:

@@ -1,6 +1,6 @@
 internal import MarbleFlight
 
-/// Reads the statements about schemas and views.
+/// Reads the statements about schemas, views and the session's settings.
 struct ObjectStatementReader {
     private let tokens: SQLTokens
     private let path: SQLSearchPath
@@ -95,8 +95,10 @@ struct ObjectStatementReader {
         return .renameView(name, to: other, ifExists: ifExists)
     }
 
-    /// `SET` or `RESET` of `schema` or `search_path`; nil for another setting.
+    /// `SET` or `RESET` of `schema`, `search_path` or `TimeZone`; nil for another setting.
     private mutating func setting() throws(FlightError) -> SQLObjectChange? {
+        position = 1
+        if let change = try timeZoneSetting() { return change }
         position = 1
         _ = skip("SESSION")
         let isList: Bool = skip("SEARCH_PATH")
@@ -107,6 +109,37 @@ struct ObjectStatementReader {
         }
         try expectEnd(of: "resetting the schema")
         return .use([])
+    }
+
+    /// What follows `SET` or `RESET`; nil for another setting.
+    private mutating func timeZoneSetting() throws(FlightError) -> SQLObjectChange? {
+        let hasOtherScope: Bool = skip("GLOBAL") || skip("LOCAL")
+        if !hasOtherScope { _ = skip("SESSION") }
+        let isStandard: Bool = skip("TIME", "ZONE")
+        if !isStandard {
+            guard tokens.name(position)?.sqlKey == "timezone".sqlKey else { return nil }
+            position += 1
+        }
+        guard !hasOtherScope else {
+            throw .unsupported(
+                tokens.text(0..<position), "a time zone belongs to a session; use SET TimeZone")
+        }
+        let isSet: Bool = tokens.isWord(0, "SET")
+        if isSet, !isStandard {
+            guard tokens.isSymbol(position, "=") || tokens.isWord(position, "TO") else {
+                throw .syntax("expected = or TO after SET TimeZone")
+            }
+            position += 1
+        }
+        if !isSet || skip("DEFAULT") || isStandard && skip("LOCAL") {
+            try expectEnd(of: "resetting the time zone")
+            return .setTimeZone(expression: nil)
+        }
+        guard position < end, tokens.subqueries.isEmpty, !tokens.beginsQuery(position) else {
+            throw .syntax("expected the name of a time zone, such as 'Europe/Berlin'")
+        }
+        let name: String? = position + 1 == end ? tokens.name(position) : nil
+        return .setTimeZone(expression: name?.sqlText ?? tokens.text(position..<end))
     }
 
     /// The rest of the statement: names, or a string that has them.

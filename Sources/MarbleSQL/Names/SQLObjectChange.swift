@@ -1,6 +1,6 @@
 internal import MarbleFlight
 
-/// A statement about schemas or views. Views have their stored names.
+/// A statement about schemas, views or the session's settings. Views have their stored names.
 package enum SQLObjectChange: Sendable, Equatable {
     /// What `CREATE` does if the name is taken.
     package enum IfExists: Sendable { case fail, keep, replace }
@@ -12,13 +12,15 @@ package enum SQLObjectChange: Sendable, Equatable {
     case renameView(String, to: String, ifExists: Bool)
     /// Sets the schemas that the session searches before `main`.
     case use([String])
+    /// Sets the session's time zone to the value of an expression; nil for UTC.
+    case setTimeZone(expression: String?)
 
     /// The view that changes; nil for any other statement.
     package var view: String? {
         switch self {
         case .createView(let view, _): view.name
         case .dropView(let name, _), .renameView(let name, _, _): name
-        case .createSchema, .dropSchema, .use: nil
+        case .createSchema, .dropSchema, .use, .setTimeZone: nil
         }
     }
 }

@@ -14,7 +14,7 @@ package enum UnsupportedStatement {
         (["ATTACH", "DETACH"], oneCatalog),
         (
             ["SET", "RESET"],
-            "statements can't change variables, or settings other than schema and search_path"
+            "statements can't change variables, or settings other than schema, search_path and TimeZone"
         ),
         (["INSTALL", "LOAD"], "statements can't load extensions"),
         (["CHECKPOINT", "VACUUM", "ANALYZE"], "nodes maintain their files automatically"),

@@ -15,6 +15,8 @@ struct SQLResultColumns {
 
     /// - Parameter exported: the schema that DuckDB has made of the types.
     init(_ types: [duckdb_logical_type?], exported: ArrowSchema, form: SQLResultForm) {
+        let exported: ArrowSchema =
+            form.isStored ? SQLTimeZone.applying(SQLTimeZone.utc, to: exported) : exported
         self.types = zip(types, exported.fields).map { SQLResultType($0, exported: $1, form: form) }
         schema = ArrowSchema(self.types.map(\.field))
         (self.exported, self.form) = (exported, form)

@@ -41,7 +41,10 @@ struct ChangeRun: Sendable {
         }
         try transactions.checkUser(of: ticket.transaction, context)
         let transaction = try ticket.transaction.map { try transactions.find($0) }
-        if case .object(.use) = change {} else { try transaction?.checkWritable() }
+        switch change {
+        case .object(.use), .object(.setTimeZone): break
+        default: try transaction?.checkWritable()
+        }
         do {
             switch change {
             case .object, .type, .create, .drop, .alter, .rename, .partition, .options, .index:
@@ -59,6 +62,9 @@ struct ChangeRun: Sendable {
                         scope: scope, context: context
                     ).perform()
                     result.rows = try result.rows.map(SQLResultForm.returned)
+                    if let rows = result.rows, let zone = sql.session?.timeZone {
+                        result.rows = try SQLTimeZone.applying(zone, to: rows)
+                    }
                     return result
                 }
             }

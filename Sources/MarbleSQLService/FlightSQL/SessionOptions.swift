@@ -2,7 +2,7 @@ internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
 
-/// Flight's session options `catalog` and `schema`, by which drivers read and set the default schema.
+/// Flight's session options `catalog`, `schema` and `timezone`, by which drivers read and change a session's settings.
 struct SessionOptions: Sendable {
     let sql: SQLService
     let context: FlightCallContext
@@ -11,6 +11,7 @@ struct SessionOptions: Sendable {
         let options: [String: FlightSessionValue] = [
             "catalog": .string(SQLCatalog.name),
             "schema": .string(sql.session?.schemas.first ?? SQLCatalog.defaultSchema),
+            "timezone": .string(sql.session?.timeZone ?? SQLTimeZone.utc),
         ]
         return FlightResult(options)
     }
@@ -24,13 +25,25 @@ struct SessionOptions: Sendable {
     private func set(_ name: String, to value: FlightSessionValue) async throws
         -> FlightSessionError?
     {
-        switch (name, value) {
+        switch (name == "TimeZone" ? "timezone" : name, value) {
         case ("catalog", .unset): nil
         case ("catalog", .string(let text)) where text.sqlKey == SQLCatalog.name.sqlKey: nil
         case ("schema", .unset), ("schema", .string("")): try await use([])
         case ("schema", .string(let text)): try await use([text])
-        case ("catalog", _), ("schema", _): .invalidValue
+        case ("timezone", .unset), ("timezone", .string("")): try await setTimeZone(SQLTimeZone.utc)
+        case ("timezone", .string(let text)): try await setTimeZone(text)
+        case ("catalog", _), ("schema", _), ("timezone", _): .invalidValue
         default: .invalidName
+        }
+    }
+
+    private func setTimeZone(_ name: String) async throws -> FlightSessionError? {
+        try sql.checkSession(context)
+        do {
+            try await TimeZoneSetting(sql: sql, context: context).set(to: name)
+            return nil
+        } catch let error as FlightError where error.code == .invalidArgument {
+            return .invalidValue
         }
     }
 

@@ -3,7 +3,7 @@ internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
-/// A client's own names: its temporary tables and views, and its default schema.
+/// A client's own state: its temporary tables and views, its default schema and its time zone.
 struct NameSession: Sendable, Hashable {
     /// Stands for the ID of a session that a statement has yet to open.
     static let placeholderID: String = "00000000-0000-0000-0000-000000000000"
@@ -14,9 +14,11 @@ struct NameSession: Sendable, Hashable {
     let token: String
     /// The schemas that are searched before `main`.
     var schemas: [String] = []
+    /// As DuckDB names it; nil for UTC.
+    var timeZone: String?
 }
 
-/// The sessions of this node's clients that have temporary tables or a default schema. Other clients have none.
+/// The sessions of this node's clients that have temporary tables, a default schema or a time zone. Other clients have none.
 ///
 /// A session belongs to a client's cookie, or else to its connection. A client that keeps cookies also gets the session's token as
 /// one. A node that doesn't know the token then refuses a statement, instead of silently resolving its names to other tables.
@@ -126,7 +128,7 @@ package final class NameSessions: Sendable {
 
     private static let lost = FlightError(
         .notFound,
-        "the session's temporary tables and default schema are gone: the session was unused for an hour, or began on another node or before this node restarted. The statement wasn't run; set the session up again",
+        "the session's time zone, temporary tables and default schema are gone: the session was unused for an hour, or began on another node or before this node restarted. The statement wasn't run; set the session up again",
         reason: .objectNotFound)
 
     /// The session of a call's client, which is new unless a concurrent call has opened it.
@@ -134,7 +136,7 @@ package final class NameSessions: Sendable {
         guard let client = SQLSessions.Caller(context).client else {
             throw FlightError(
                 .failedPrecondition,
-                "temporary tables and a default schema need a session, and the connection doesn't identify the client behind a proxy or over plain HTTP; \(SQLSessions.cookieRemedy)"
+                "a time zone, temporary tables and a default schema need a session, and the connection doesn't identify the client behind a proxy or over plain HTTP; \(SQLSessions.cookieRemedy)"
             )
         }
         let owner = Owner(client: client, user: context.identity?.name)
@@ -153,7 +155,7 @@ package final class NameSessions: Sendable {
         guard let session else {
             throw FlightError(
                 .resourceExhausted,
-                "\(Self.countMax) sessions on this node have temporary tables or a default schema, which is the limit; close some of them"
+                "\(Self.countMax) sessions on this node have temporary tables, a default schema or a time zone, which is the limit; close some of them"
             )
         }
         if let unwatched {
@@ -168,6 +170,10 @@ package final class NameSessions: Sendable {
 
     func setSchemas(_ schemas: [String], of session: NameSession) {
         state.withLockedValue { $0.entries[session.token]?.session.schemas = schemas }
+    }
+
+    func setTimeZone(_ timeZone: String?, of session: NameSession) {
+        state.withLockedValue { $0.entries[session.token]?.session.timeZone = timeZone }
     }
 
     /// `CloseSession`.

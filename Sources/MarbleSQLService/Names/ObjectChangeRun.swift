@@ -33,6 +33,8 @@ struct ObjectChangeRun: Sendable {
             try await apply(
                 .renameView(name, to: other), ignoring: ifExists ? .objectNotFound : nil)
         case .use(let names): try use(names)
+        case .setTimeZone(let expression):
+            try await TimeZoneSetting(sql: sql, context: context).set(toValueOf: expression)
         }
     }
 

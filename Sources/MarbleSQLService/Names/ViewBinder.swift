@@ -35,12 +35,13 @@ struct ViewBinder: Sendable {
                 "a table of view \"\(view.name)\" was altered meanwhile; run the statement again",
                 reason: .tableAltered)
         }
+        let stored: ArrowSchema = SQLTimeZone.applying(SQLTimeZone.utc, to: schema)
         return ViewDefinition(
             query: view.query, aliases: view.aliases,
             columns: zip(schema.fields, types).map {
                 ViewDefinition.Column(name: $0.name, type: $1)
             },
-            schema: Data(ArrowIPC.encodeEncapsulatedSchema(schema)), sources: sources,
+            schema: Data(ArrowIPC.encodeEncapsulatedSchema(stored)), sources: sources,
             digest: digest)
     }
 

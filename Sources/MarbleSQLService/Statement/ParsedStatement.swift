@@ -34,7 +34,7 @@ extension SQLChange {
     /// The role that a caller needs, where nodes ask for credentials.
     var requiredRole: FlightRole {
         switch self {
-        case .query, .begin, .rollback, .object(.use): .reader
+        case .query, .begin, .rollback, .object(.use), .object(.setTimeZone): .reader
         case .object(.createSchema(_, let ifExists)), .object(.createView(_, let ifExists)):
             ifExists == .replace ? .admin : .writer
         case .object(.dropSchema), .object(.dropView), .object(.renameView): .admin

@@ -119,6 +119,7 @@ struct ColumnTypeRun: Sendable {
             var request = try SQLRequest(
                 sql: "CREATE TEMP TABLE \(own) AS FROM \(input)", change: search, transaction: token
             )
+            request.timeZone = sql.session?.timeZone
             sql.namedTypes.resolve(&request)
             let ticket = FlightTicket(try ByteBuffer(json: request))
             return try await host.callEngine {

@@ -33,7 +33,7 @@ struct NodeSQLHost: SQLHost {
 
     var version: String { MarbleVersion.current }
 
-    var expressions: any ExpressionEngine { router.writes.expressions }
+    var expressions: any ExpressionEngine { router.writes.expressions.inTimeZone(timeZone) }
 
     /// A statement's rows are in memory several times on their way to the log, so they get a quarter of the budget for rows.
     var statementByteCountMax: Int {
@@ -205,7 +205,9 @@ struct NodeSQLHost: SQLHost {
         into table: String, operation: RowOperation,
         _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
     ) async throws -> Int64 {
-        let call = try router.writes.router.ownClient().doPut()
+        var callOptions = FlightCallOptions()
+        if let timeZone { callOptions.metadata.add(Forwarding.timeZoneHeader, timeZone) }
+        let call = try router.writes.router.ownClient().doPut(options: callOptions)
         async let answers = call.remainingResponses()
         var isFirst = true
         let options: ByteBuffer =

@@ -22,6 +22,8 @@ enum Forwarding {
     static let resumptionHeader = "marble-resume"
     /// The header with a number that selects the shard for a table without a key, which must not change when a stream is resumed.
     static let seedHeader = "marble-seed"
+    /// The header with the time zone of the SQL session whose rows a stream has, for the table's defaults and checks.
+    static let timeZoneHeader = "marble-time-zone"
 }
 
 /// Where a `do_put` stream continues after a change of leader (`docs/formats/forwarding.md`).

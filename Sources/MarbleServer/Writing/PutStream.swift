@@ -70,6 +70,10 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
         seed = forwardedSeed.flatMap { UInt64($0) } ?? writes.nextStreamSeed()
     }
 
+    private var expressions: SQLExpressionEngine {
+        writes.expressions.inTimeZone(stream.metadata.first(Forwarding.timeZoneHeader))
+    }
+
     /// Ends the stream because this node stops: it takes nothing more, and ends with the error once what it
     /// has taken is answered. A stream whose client has sent everything is still completed. From any
     /// thread.
@@ -283,7 +287,7 @@ extension PutStream {
         var route: PutRoute = route
         var evaluator: StreamEvaluator?
         if case .here(let writer, let raft) = route, writer.needsEngine {
-            evaluator = StreamEvaluator(writer, engine: writes.expressions)
+            evaluator = StreamEvaluator(writer, engine: expressions)
             do throws(DatabaseError) { route = .here(try writer.afterEvaluation(), raft) } catch {
                 return end(FlightError(error))
             }
@@ -381,7 +385,7 @@ extension PutStream {
         isChecking = true
         stream.pauseReading()
         guard !writer.needsEngine else {
-            let evaluator = StreamEvaluator(writer, engine: writes.expressions)
+            let evaluator = StreamEvaluator(writer, engine: expressions)
             return stream.eventLoop.makeFutureWithTask {
                 for message in messages {
                     let output: StreamEvaluator.Output = await evaluator.evaluate([.init(message)])

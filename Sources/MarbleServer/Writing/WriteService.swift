@@ -3,6 +3,7 @@ internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleFlight
+internal import MarbleSQLService
 internal import NIOCore
 internal import Synchronization
 
@@ -12,7 +13,7 @@ final class WriteService: Sendable {
     let router: LeaderRouter
     let barrier: ReadBarrier
     let gate: WriteGate
-    let expressions: any ExpressionEngine
+    let expressions: SQLExpressionEngine
     let budget = WriteBudget()
     let largePutTurns = TurnQueue()
     let puts = OpenPuts()
@@ -26,7 +27,7 @@ final class WriteService: Sendable {
 
     init(
         _ database: Database, router: LeaderRouter, barrier: ReadBarrier,
-        expressions: any ExpressionEngine, logger: Logger
+        expressions: SQLExpressionEngine, logger: Logger
     ) {
         self.expressions = expressions
         self.logger = logger
