@@ -160,10 +160,12 @@ def test_a_file_is_written_again_into_a_truncated_table_with_other_rows(files):
     assert files.column("id") == [9, 1]
 
 
-@pytest.mark.parametrize("options", [["--date-format", "%m/%d/%Y"], ["--csv", "skip=2, header=false"]])
+@pytest.mark.parametrize(
+    "options", [["--date-format", "%m/%d/%Y"], ["--date-format", "%d/%m/%Y", "--csv", "skip=2, header=false"]]
+)
 def test_an_import_is_not_continued_with_other_options(files, options):
     name = files.add("a.csv", "day\n01/02/2024\n03/04/2024\n")
-    files.load(name)
+    files.load(name, "--date-format", "%d/%m/%Y")
     code, report = files.run("import", files.table, name, *options)
     assert (code, "with other options" in report) == (1, True)
     assert files.column("day") == [dt.date(2024, 2, 1), dt.date(2024, 4, 3)]
@@ -368,7 +370,7 @@ def test_csv_options_leave_the_json_files_of_a_command_json(files):
 def test_an_error_in_json_suggests_no_csv_option(files):
     files.sql("create table TABLE (x int)")
     assert "--csv" not in files.refuse(files.add("a.json", '{"x": "NA"}'))
-    assert "nullstr=['NA', '']" in files.refuse(files.add("a.csv", "x\nNA\n"))
+    assert "nullstr=['NA', '']" in files.refuse(files.add("a.csv", "x\nNA\n"), "--csv", "nullstr=''")
 
 
 def test_a_local_time_that_occurs_twice_is_refused(files):

@@ -187,10 +187,10 @@ def test_a_file_that_can_be_read_in_several_ways_is_refused(cluster, table, tmp_
 
 
 def test_dates_with_the_day_first_are_noted(cluster, table, tmp_path):
-    (tmp_path / "days.csv").write_text("d\n01/02/2024\n")
+    (tmp_path / "days.csv").write_text("d\n13/02/2024\n")
     done = marble(cluster.nodes[0], "import", table, tmp_path / "days.csv")
     assert "day first" in done.stderr
-    assert read(cluster.nodes[0], table).column("d").to_pylist() == [datetime.date(2024, 2, 1)]
+    assert read(cluster.nodes[0], table).column("d").to_pylist() == [datetime.date(2024, 2, 13)]
 
 
 @pytest.mark.parametrize(

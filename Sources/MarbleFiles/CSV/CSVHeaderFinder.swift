@@ -7,8 +7,6 @@ struct CSVHeaderFinder {
     /// A detected header has at most this many rows.
     private static let headerRowCountMax = 4
 
-    private enum Verdict { case header, data, unclear }
-
     let sample: CSVSample
     let options: CSVOptions
     let table: [ArrowField]
@@ -51,7 +49,16 @@ struct CSVHeaderFinder {
         let isNamed = options.names.count >= rows[row].width
         let names = options.names.map { ArrowField($0, .null) }
         let isDefault = !isNamed || Self.names(rows[row], match: names)
-        guard verdict == .header || verdict == .unclear && isDefault else { return row..<row }
+        guard verdict == .header || verdict != .data && isDefault else { return row..<row }
+        guard verdict != .ambiguous || isNamed else {
+            let offset: Int = rows[row].range.lowerBound
+            let skip: String = row > first ? "skip=\(lineCount(offset)), " : ""
+            throw TextFlaw(
+                offset: offset,
+                message:
+                    "the row can be a header or data; specify --csv \"\(skip)header=true\" if it "
+                    + "names the columns, or --csv \"\(skip)header=false\" if it is data")
+        }
         var (start, end) = (row, row + 1)
         // A row of a few captions resembles a title.
         if row > first, rows[row - 1].filledCount > 2, continuesHeader(row, from: row - 1) {
@@ -106,23 +113,13 @@ struct CSVHeaderFinder {
         let row = sample.rows[position]
         let below = sample.rows[(position + 1)...].filter { $0.width == row.width }
         var columns: Set<Int> = []
-        for (column, field) in row.fields.enumerated() where !Self.isMissing(field) {
+        for (column, field) in row.fields.enumerated() where !field.isMissing {
             guard field.kind == .text else { return nil }
-            if Self.kind(of: Self.values(column, in: below)) ?? .text != .text {
+            if below.values(in: column).prevailingKind ?? .text != .text {
                 columns.insert(column)
             }
         }
         return columns
-    }
-
-    private static func values(_ column: Int, in rows: [CSVSample.Row]) -> [CSVSample.Field] {
-        rows.map { $0.fields[column] }.filter { !isMissing($0) }
-    }
-
-    /// The kind of nearly all values, or else text; nil if there are no values.
-    private static func kind(of values: [CSVSample.Field]) -> CSVSample.Kind? {
-        guard let kind = values.last?.kind else { return nil }
-        return values.count(where: { $0.kind != kind }) * 5 <= values.count ? kind : .text
     }
 
     private func isKnown(_ position: Int) -> Bool {
@@ -161,8 +158,8 @@ struct CSVHeaderFinder {
             sample.width > 2 && rows[header - 1].filledCount == sample.width - 1
             && rows[header].fields.contains { $0.kind == .number }
         if isComment || !isTable && !isRow && !isShortHeader,
-            verdict == .header
-                || verdict == .unclear && (isSeparated || isPadded && sample.width > 2)
+            verdict == .header || verdict == .ambiguous
+                || verdict == .presumedHeader && (isSeparated || isPadded && sample.width > 2)
         {
             return header
         }
@@ -177,36 +174,15 @@ struct CSVHeaderFinder {
         )
     }
 
-    /// Compares a row with the columns below it.
-    private func verdict(_ position: Int) -> Verdict {
+    /// Whether a row is a header, judging by the table's columns and the rows below it.
+    func verdict(_ position: Int) -> CSVHeaderEvidence.Verdict {
         if isKnown(position) { return .header }
-        let row = sample.rows[position]
-        let below = sample.rows[(position + 1)...].filter { $0.width == row.width }
-        var (isData, years) = (false, [Int]())
-        for (column, field) in row.fields.enumerated() where !Self.isMissing(field) {
-            let values = Self.values(column, in: below)
-            let kind = Self.kind(of: values) ?? field.kind
-            guard kind != .text else { continue }
-            guard field.kind == kind else { return .header }
-            if let year = Self.year(field), !values.allSatisfy({ Self.year($0) != nil }) {
-                years.append(year)
-            } else {
-                isData = true
-            }
-        }
-        if isData { return .data }
-        let isSeries = zip(years, years.dropFirst()).allSatisfy {
-            (1...10).contains(abs($0 - $1))
-        }
-        return years.isEmpty || years.count == 1 && row.width > 1 && row.fields[0].kind == .text
-            ? .unclear : years.count > 1 && isSeries ? .header : .data
-    }
-
-    private static func isMissing(_ field: CSVSample.Field) -> Bool {
-        field.kind == .empty || field.text.withBytes { NullMarkers.contains($0.withoutBlanks) }
-    }
-
-    private static func year(_ field: CSVSample.Field) -> Int? {
-        Int(field.text.trimmed).flatMap { (1900...2100).contains($0) ? $0 : nil }
+        let row: CSVSample.Row = sample.rows[position]
+        let verdict = CSVHeaderEvidence(row, above: sample.rows[(position + 1)...]).verdict
+        // Generated names show that earlier files had no header.
+        let followsHeaderless: Bool =
+            table.count == row.width
+            && table.allSatisfy { $0.name.hasPrefix("column") && Int($0.name.dropFirst(6)) != nil }
+        return verdict == .presumedHeader && followsHeaderless ? .ambiguous : verdict
     }
 }

@@ -94,6 +94,11 @@ struct CSVLayout: Sendable {
             notes.append(
                 "\(lines) skipped as a title; --csv \"skip=0, header=true\" skips nothing")
         }
+        if options.delimiter == nil, names.count == 1, sample.isSpaceSeparated {
+            notes.append(
+                "each line is read as one value; if spaces separate columns, specify --csv \"delim=' '\""
+            )
+        }
         guard options.hasHeader == nil, options.headerRowCount == nil else { return }
         if !hasHeader {
             notes.append(
@@ -106,6 +111,10 @@ struct CSVLayout: Sendable {
             notes.append(
                 "line \(lineCount(dataStart) + 1) is read as data; if it belongs to the header, "
                     + "specify --csv \"skip=\(titleLineCount), header_rows=2\"")
+        } else if finder.verdict(first) == .presumedHeader {
+            notes.append(
+                "line \(titleLineCount + 1) is assumed to be the header; if it is data, specify "
+                    + "--csv \"header=false\"")
         }
     }
 

@@ -28,13 +28,36 @@ struct CSVOptions: Sendable {
     var values = ValueOptions()
     /// The options that only DuckDB implements. If there are any, DuckDB reads the file.
     private(set) var delegated: [String] = []
+    /// The options with which DuckDB returns every field as text.
+    private(set) var untyped: [String] = ["all_varchar=true"]
+
+    /// Whether an option specifies types or date formats in a way that only DuckDB implements.
+    var delegatesTypes: Bool {
+        let names: Set<String> = [
+            "types", "dtypes", "column_types", "columns", "auto_type_candidates", "dateformat",
+            "date_format", "timestampformat", "timestamp_format", "thousands",
+        ]
+        return delegated.contains { names.contains($0.lowercased()) }
+    }
+
+    /// Whether markers such as `NA` can be null in a column. An option that specifies what is null takes precedence.
+    func detectsNulls(in column: String) -> Bool {
+        nullTexts == nil && allowsQuotedNulls != false
+            && !notNullColumns.contains { $0.lowercased() == column.lowercased() }
+    }
 
     init() {}
 
     init(parsing text: String) throws {
         var parser = OptionParser(text)
-        for (name, value) in try parser.options() {
+        for (name, value, source) in try parser.options() {
             if try !apply(name.lowercased(), value) { delegated.append(name) }
+            switch name.lowercased() {
+            case "types", "dtypes", "column_types", "all_varchar", "auto_detect": break
+            case "columns":
+                untyped.append("names=[\(names.map(\.optionLiteral).joined(separator: ", "))]")
+            default: untyped.append(source)
+            }
         }
         guard hasHeader != false || headerRowCount == nil && !hasRowNames else {
             throw FileError(
@@ -177,15 +200,18 @@ private struct OptionParser {
 
     init(_ text: String) { rest = text[...].unicodeScalars }
 
-    mutating func options() throws -> [(String, OptionValue)] {
-        var options: [(String, OptionValue)] = []
+    /// The name, value and source text of each option.
+    mutating func options() throws -> [(String, OptionValue, String)] {
+        var options: [(String, OptionValue, String)] = []
         skipSpaces()
         while !rest.isEmpty {
+            let start: Substring.UnicodeScalarView = rest
             let name = try scalar()
             _ = take(":")
             guard take("=") else { throw failure }
             _ = take(">")
-            options.append((name, try value()))
+            let parsed: OptionValue = try value()
+            options.append((name, parsed, String(start.dropLast(rest.count))))
             guard take(",") || rest.isEmpty else { throw failure }
             skipSpaces()
         }

@@ -11,6 +11,11 @@ struct CSVSample {
         var text: String
         var isQuoted: Bool
         var kind: Kind
+
+        var isMissing: Bool {
+            kind == .empty
+                || kind == .text && text.withBytes { NullMarkers.contains($0.withoutBlanks) }
+        }
     }
 
     struct Row {
@@ -86,6 +91,15 @@ struct CSVSample {
             ? .bool : .text
     }
 
+    /// Whether the last rows are text that consists mostly of numbers between spaces.
+    var isSpaceSeparated: Bool {
+        rows.filter { !$0.isBlankLine }.suffix(3).allSatisfy { row in
+            let words: [Substring] = row.fields[0].text.prefix(200).split(separator: " ")
+            return row.fields[0].kind == .text && words.count > 1
+                && words.count(where: { Double($0) != nil }) * 2 > words.count
+        }
+    }
+
     /// The share of fields that don't look like several fields of another dialect.
     private var cleanliness: Double {
         let fields = rows.flatMap(\.fields)
@@ -144,5 +158,21 @@ struct CSVSample {
             single.regularity > double.regularity
             || isUsed && single.regularity == double.regularity
         return isPlausible && isBetter ? single : double
+    }
+}
+
+extension [CSVSample.Row] {
+    /// The fields of a column that every row has, without those that are missing.
+    func values(in column: Int) -> [CSVSample.Field] {
+        map { $0.fields[column] }.filter { !$0.isMissing }
+    }
+}
+
+extension [CSVSample.Field] {
+    /// The kind of nearly all fields, or else text; nil if there are none.
+    var prevailingKind: CSVSample.Kind? {
+        guard !isEmpty else { return nil }
+        let kinds: [CSVSample.Kind] = [.number, .date, .bool]
+        return kinds.first { kind in count(where: { $0.kind != kind }) * 5 <= count } ?? .text
     }
 }

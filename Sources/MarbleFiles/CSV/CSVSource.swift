@@ -129,6 +129,9 @@ struct CSVSource: RowSource {
             let profile = ValueProfile()
             profile.scalars = survey.profiles[position]
             profile.isCommaSeparated = layout.scanner.separator == 0x2C && fields.count > 1
+            if options.detectsNulls(in: layout.names[position]) {
+                profile.nulls = profile.scalars.markers
+            }
             return SourceColumn(
                 name: layout.names[position], content: .text(profile),
                 cast: types[position] ?? (options.isAllText ? .utf8 : nil),
@@ -173,9 +176,12 @@ struct CSVSource: RowSource {
         let (reader, holdsEmpty, isRequired) = (
             plan.reader, plan.reader.holdsEmpty, plan.isRequired
         )
+        let hasMarkers: Bool = plan.hasNullMarkers
         try rows.forEachField(column, of: block, nulls: nulls) { field, offset in
             do throws(ValueFlaw) {
-                if let field, holdsEmpty || !field.withoutBlanks.isEmpty {
+                if let field, holdsEmpty || !field.withoutBlanks.isEmpty,
+                    !hasMarkers || !NullMarkers.contains(field.withoutBlanks)
+                {
                     try buffer.append(field, reader)
                 } else {
                     guard !isRequired else { throw plan.nullFlaw }

@@ -9,6 +9,7 @@ struct ExaminedFile {
     /// Covers the decompressed content and the partition values.
     let hash: UInt64
     private(set) var notes: [String] = []
+    private let datePatterns: [DatePattern]
 
     /// - Parameters:
     ///   - number: of the file within the command.
@@ -36,6 +37,7 @@ struct ExaminedFile {
             "\(name.quoted)=\(value?.quoted ?? "")".withBytes { hash.add($0) }
         }
         self.file = file
+        datePatterns = options.values.datePatterns
         self.format = format
         self.hash = hash.value
         func plain() throws -> InputFile {
@@ -80,14 +82,9 @@ struct ExaminedFile {
                 // DuckDB decodes a file itself if --csv names the encoding.
                 let isDecoded = text.encoding != .utf8 && options.csv.encoding == nil
                 let input = try isDecoded ? InputFile(copying: text.stream(), name: name) : plain()
-                source = try TypedSource(input, summary: "CSV") {
-                    try readers.query(
-                        "FROM read_csv('\($0.literalPath)', \(given))", name: name,
-                        remedy: "check the options in --csv"
-                    ) {
-                        $0
-                    }
-                }
+                source = try DelegatedCSV(
+                    file: input, optionText: given, options: options.csv, readers: readers
+                ).source(number: number)
             } else {
                 source = try await CSVSource(
                     text, number: number, delimiter: format == .tsv ? 0x09 : 0x2C,
@@ -114,7 +111,8 @@ struct ExaminedFile {
                 profile.isCommaSeparated = true
                 value?.withBytes { bytes in
                     guard !bytes.isEmpty else { return }
-                    profile.scalars.add(bytes, at: Place(file: -1, offset: 0), datePatterns: [])
+                    profile.scalars.add(
+                        bytes, at: Place(file: -1, offset: 0), datePatterns: datePatterns)
                 }
                 return SourceColumn(name: name, content: .text(profile), hasNulls: value == nil)
             }

@@ -86,6 +86,8 @@ package struct ImportPlan {
     package private(set) var files: [File] = []
     /// What was guessed about columns, or skipped in folders.
     package let notes: [String]
+    /// By column name, the markers such as `NA` that are read as null, and how often each occurs.
+    package let nullMarkers: [String: [(text: String, count: Int)]]
     /// The kinds of rules that the table has, but that are only checked while rows are written.
     package let uncheckedRules: [String]
 
@@ -118,6 +120,7 @@ package struct ImportPlan {
         }
         let columns = try TableColumns(examined, options: options, table: table)
         (schema, key, notes) = (columns.schema, columns.key, found.notes + columns.notes)
+        nullMarkers = columns.nullMarkers.mapValues(\.occurrences)
         uncheckedRules = columns.rules.enforcedSubjects
         var copies: [UInt64: [InputFile]] = [:]
         for (source, mapping) in zip(examined, columns.mappings) {

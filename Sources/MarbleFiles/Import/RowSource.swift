@@ -36,6 +36,8 @@ struct SourceColumn {
     var cast: ArrowType?
     /// False if there certainly is no null.
     var hasNulls: Bool
+
+    var isText: Bool { if case .text = content { true } else { false } }
 }
 
 /// How a file's values become those of a table's column.
@@ -44,6 +46,8 @@ struct ColumnPlan: Sendable {
     let reader: ValueReader
     let isKey: Bool
     let roundsFloats: Bool
+    /// Whether CSV fields such as `NA` are null.
+    var hasNullMarkers: Bool = false
 
     var isRequired: Bool { isKey || !field.nullable }
 
@@ -60,6 +64,7 @@ struct ColumnPlan: Sendable {
     func message(_ flaw: ValueFlaw, isCSV: Bool = false) -> String {
         let remedy =
             switch isCSV ? flaw.csvRemedy : nil {
+            case .null where isRequired: ". The column can't be null"
             case .null(let text): ". If it means null, specify --csv \"nullstr=['\(text)', '']\""
             case .integer:
                 ". To drop the zeros, specify --csv \"types={\(field.name.optionLiteral): 'BIGINT'}\""

@@ -28,6 +28,8 @@ struct TableColumns {
     let rules: TableRules
     let notes: [String]
     private(set) var mappings: [Mapping] = []
+    /// The markers that are read as null, by column name.
+    private(set) var nullMarkers: [String: NullMarkers] = [:]
 
     init(_ files: [ExaminedFile], options: ImportOptions, table: ImportTable?) throws {
         var columns = (table?.schema.fields ?? []).map {
@@ -52,14 +54,19 @@ struct TableColumns {
                 planned.append(nil)
                 continue
             }
+            if key.contains(column.field.name) || !column.field.nullable {
+                column.profile?.nulls = NullMarkers()
+            }
             let field = try Self.field(of: column, planner, fileCount: files.count)
             let reader = try planner.reader(
                 field.name, field.type, column.profile, isCast: column.cast != nil)
+            let nulls: NullMarkers = planner.nulls(field.name, reader.type, column.profile)
+            nullMarkers[field.name] = nulls
             let plan = ColumnPlan(
                 field: ArrowField(
                     field.name, reader.type, nullable: field.nullable, metadata: field.metadata),
                 reader: reader, isKey: key.contains(field.name),
-                roundsFloats: options.values.roundsFloats)
+                roundsFloats: options.values.roundsFloats, hasNullMarkers: !nulls.isEmpty)
             planned.append(
                 (plan, column.profile.map { planner.isProven(reader.type, $0) } ?? false))
         }

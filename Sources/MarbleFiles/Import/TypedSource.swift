@@ -35,7 +35,7 @@ struct TypedSource: RowSource {
 
     let summary: String
     let notes: [String]
-    let columns: [SourceColumn]
+    var columns: [SourceColumn]
     let rowCount: Int? = nil
     let hasLongRows = true
     /// The key that an exported Arrow file names.
@@ -67,6 +67,14 @@ struct TypedSource: RowSource {
 
     func place(of offset: Int) -> String { file.name }
 
+    /// Reads all rows without converting them.
+    func forEachBatch(_ body: (ArrowRecordBatch) -> Void) throws {
+        let opened: OpenFile = try file.open()
+        defer { withExtendedLifetime(opened) {} }
+        let batches: TypedBatches = try open(opened)
+        while let batch = try batches.next() { body(batch) }
+    }
+
     func read(as plans: [ColumnPlan], deliver: ([ArrowArray]) async throws -> Void) async throws {
         let opened = try file.open()
         defer { withExtendedLifetime(opened) {} }
@@ -85,8 +93,9 @@ struct TypedSource: RowSource {
                     let whole = pending.count == 1 ? pending[0] : try .concatenate(pending)
                     (pending, byteCount, pendingCount) = ([], 0, 0)
                     for part in whole.parts(byteCountMax: 2 * Self.batchByteCount) {
-                        let arrays = try zip(part.columns, plans).map {
-                            try $1.convert($0, file: file.name, firstRow: rowCount)
+                        let arrays = try zip(part.columns, zip(plans, columns)).map {
+                            try $1.0.convert(
+                                $0, file: file.name, firstRow: rowCount, isCSV: $1.1.isText)
                         }
                         rowCount += part.rowCount
                         try await deliver(arrays)
@@ -103,7 +112,11 @@ struct TypedSource: RowSource {
 
 extension ColumnPlan {
     /// Converts typed values exactly: directly if Arrow defines the conversion, and otherwise through their text.
-    func convert(_ array: ArrowArray, file: String, firstRow: Int) throws -> ArrowArray {
+    ///
+    /// - Parameter isCSV: whether the values are the text of CSV fields, which can be blank or null markers.
+    func convert(_ array: ArrowArray, file: String, firstRow: Int, isCSV: Bool = false) throws
+        -> ArrowArray
+    {
         func failure(_ row: Int, _ flaw: ValueFlaw) -> FileError {
             FileError("\(file), row \(firstRow + row + 1): \(message(flaw))")
         }
@@ -111,7 +124,10 @@ extension ColumnPlan {
             throw failure(row, nullFlaw)
         }
         let isRounded = roundsFloats && reader.type.isFloat && array.type != reader.type
-        if !isRounded, let conversion = ArrowConversion(from: array.type, to: reader.type) {
+        let isParsed: Bool = isCSV && !reader.holdsEmpty
+        if !isRounded, !isParsed,
+            let conversion = ArrowConversion(from: array.type, to: reader.type)
+        {
             func converted(_ array: ArrowArray) throws -> ArrowArray {
                 var byteCountMax = 1 << 30
                 return try conversion.convert(array, name: field.name, byteCountMax: &byteCountMax)
@@ -141,7 +157,19 @@ extension ColumnPlan {
             }
             writer.bytes.removeAll(keepingCapacity: true)
             writer.append(value, array.type)
-            do throws(ValueFlaw) { try reader.append(writer.bytes, to: builder) } catch {
+            let isNull: Bool =
+                isParsed
+                && writer.bytes.withUnsafeBytes {
+                    $0.withoutBlanks.isEmpty
+                        || hasNullMarkers && NullMarkers.contains($0.withoutBlanks)
+                }
+            do throws(ValueFlaw) {
+                if isNull {
+                    try appendNull(to: builder)
+                } else {
+                    try reader.append(writer.bytes, to: builder)
+                }
+            } catch {
                 throw failure(row, error)
             }
         }

@@ -27,7 +27,7 @@ final class ColumnPlanner {
     private let options: ValueOptions
     private let describe: (Place) -> String
     /// What columns that leave no doubt show. It resolves ambiguous columns if they all agree.
-    private var provenOrders: Set<DateOrder> = []
+    private var provenOrders: DateOrderEvidence = DateOrderEvidence()
     private var provenMarks: Set<DecimalMark> = []
 
     /// - Parameter describe: names the file and line of a place.
@@ -35,10 +35,8 @@ final class ColumnPlanner {
         self.options = options
         self.describe = describe
         for values in profiles.map(\.scalars) {
-            if values.dates.tally.holds, !values.dates.hasShortYears,
-                let order = values.dates.provenOrder
-            {
-                provenOrders.insert(order)
+            if values.dates.tally.holds, !values.dates.hasShortYears {
+                provenOrders.merge(values.dates.orders)
             }
             // Groups without a fraction prove nothing: 192.168.100.200 has them too.
             let numbers = values.point.tally.holds ? values.point : values.comma
@@ -94,9 +92,18 @@ final class ColumnPlanner {
             [values.dates.tally, values.times] + (profile.hasStrings ? [] : [values.bools])
         guard (numbers + others).contains(where: \.holds) else {
             try explainText(name, numbers + others, isJSON: profile.isJSON)
+            if values.contradictsDateFormat {
+                note(name, "is a string column because not all of its dates match --date-format")
+            } else if profile.nulls.count == values.valueCount, let marker = values.firstMarker {
+                note(
+                    name,
+                    "is a string column because it has only values such as \(marker.shown); if they are "
+                        + "missing numbers, specify --csv \"types={\(name.optionLiteral): 'DOUBLE'}\""
+                )
+            }
             return nil
         }
-        if let marker = values.markers.firstMiss {
+        if let marker = values.firstMarker, profile.nulls.count < values.markers.count {
             let remedy =
                 "; if it means null, specify --csv \"nullstr=['\(marker.shown.unquoted)', '']\""
             noteString(name, because: marker, remedy: profile.isJSON ? "" : remedy)
@@ -164,8 +171,10 @@ final class ColumnPlanner {
     private func inferDate(_ name: String, _ profile: ValueProfile) throws -> ArrowType? {
         let dates = profile.scalars.dates
         if dates.hasShortYears {
-            let remedy = "specify their format, such as --date-format '\(format(dates, "%y"))'"
-            guard profile.isJSON || !dates.allowsDayFirst || !dates.allowsMonthFirst else {
+            let formats: String = Self.formats(
+                dates.ambiguousSeparator, "%y", dates.orders.provenOrder)
+            let remedy = "specify their format, such as \(formats)"
+            guard profile.isJSON || !dates.orders.allowsBoth else {
                 let place = profile.scalars.firstPlace.map { describe($0) + ": " } ?? ""
                 throw FileError(
                     "\(place)the dates in column \(name.quoted) have years of two digits; \(remedy), "
@@ -175,7 +184,7 @@ final class ColumnPlanner {
             note(name, "is a string column; if it holds dates with years of two digits, \(remedy)")
             return nil
         }
-        guard dates.allowsDayFirst || dates.allowsMonthFirst else {
+        guard !dates.orders.isContradictory else {
             note(
                 name,
                 "is a string column because some dates have the day first and others the month")
@@ -236,6 +245,20 @@ final class ColumnPlanner {
         }
     }
 
+    /// The markers that are null in a column of this type.
+    func nulls(_ name: String, _ type: ArrowType, _ profile: ValueProfile?) -> NullMarkers {
+        if case .fixedSizeBinary(let width) = type, width < 8 { return NullMarkers() }
+        guard let nulls = profile?.nulls, !nulls.isEmpty, !type.isVariableLength else {
+            return NullMarkers()
+        }
+        let list: String = nulls.occurrences.map {
+            "\($0.text.optionLiteral) (\($0.count.counting("value")))"
+        }
+        .joined(separator: ", ")
+        note(name, "is read with null for \(list); --csv \"nullstr=''\" disables this")
+        return nulls
+    }
+
     /// Nil if the values are different numbers with either mark, and nothing shows which is meant.
     private func decimalMark(_ profile: ValueProfile) -> DecimalMark? {
         let (point, comma) = (profile.scalars.point, profile.scalars.comma)
@@ -281,16 +304,7 @@ final class ColumnPlanner {
     ) throws {
         let dates = values.dates
         if dates.ambiguousSeparator != 0, !dates.hasShortYears {
-            let shared = provenOrders.count == 1 ? provenOrders.first : nil
-            let order = dates.provenOrder ?? shared ?? .dayFirst
-            conventions.dateOrder = order
-            let other = format(dates, "%Y", order == .dayFirst ? .monthFirst : .dayFirst)
-            note(
-                name,
-                "is read with the \(order == .dayFirst ? "day" : "month") first"
-                    + (dates.provenOrder == nil
-                        ? "; its values allow both orders, and --date-format '\(other)' selects the other"
-                        : ""))
+            conventions.dateOrder = try dateOrder(name, values)
         }
         var isTimestamp = false
         if case .timestamp(_, let zone) = type {
@@ -322,9 +336,40 @@ final class ColumnPlanner {
         }
     }
 
-    private func format(_ dates: DateProfile, _ year: String, _ order: DateOrder? = nil) -> String {
-        let parts = (order ?? dates.provenOrder) == .monthFirst ? ["%m", "%d"] : ["%d", "%m"]
-        return (parts + [year]).joined(separator: String(Unicode.Scalar(dates.ambiguousSeparator)))
+    /// The order of day and month; nil if it makes no difference.
+    ///
+    /// It is never guessed, because the next file could be read the other way.
+    private func dateOrder(_ name: String, _ values: ColumnProfile) throws -> DateOrder? {
+        let orders: DateOrderEvidence = values.dates.orders
+        guard !orders.isContradictory else {
+            throw FileError(
+                "some dates in column \(name.quoted) have the day first and others the month; import "
+                    + "files of each order separately, or find the dates to correct with "
+                    + Self.formats(values.dates.ambiguousSeparator, "%Y"))
+        }
+        do throws(DateOrderEvidence.Doubt) {
+            guard let order = try orders.order(among: provenOrders) else { return nil }
+            let reason: String =
+                orders.allowsBoth ? ", like the other columns; --date-format overrides this" : ""
+            note(name, "is read with the \(order == .dayFirst ? "day" : "month") first\(reason)")
+            return order
+        } catch {
+            throw FileError(
+                "\(describe(error.place)): column \(name.quoted) has \(error.shown), and the data doesn't "
+                    + "show whether the month or the day comes first; specify "
+                    + Self.formats(error.separator, "%Y"))
+        }
+    }
+
+    /// The option for an order of day and month, or those for both.
+    private static func formats(_ separator: UInt8, _ year: String, _ order: DateOrder? = nil)
+        -> String
+    {
+        let orders: [DateOrder] = order.map { [$0] } ?? [.monthFirst, .dayFirst]
+        return orders.map { order in
+            let parts: [String] = order == .monthFirst ? ["%m", "%d", year] : ["%d", "%m", year]
+            return "--date-format '\(parts.joined(separator: String(Unicode.Scalar(separator))))'"
+        }.joined(separator: " or ")
     }
 }
 

@@ -130,8 +130,7 @@ struct DateProfile: Sendable {
     var tally = Tally()
     /// The separator of dates whose day and month may be swapped; 0 if there are none.
     private(set) var ambiguousSeparator: UInt8 = 0
-    private(set) var allowsDayFirst = true
-    private(set) var allowsMonthFirst = true
+    private(set) var orders: DateOrderEvidence = DateOrderEvidence()
     private(set) var hasShortYears = false
     private(set) var hasTimes = false
     private(set) var hasOffsets = false
@@ -141,16 +140,12 @@ struct DateProfile: Sendable {
 
     /// False, without any effect, if the date doesn't exist.
     @inline(__always)
-    mutating func add(_ date: WrittenDate) -> Bool {
-        let isDayFirst = date.isValid(.dayFirst)
+    mutating func add(_ date: WrittenDate, _ bytes: Bytes, at place: Place) -> Bool {
         if date.ambiguousSeparator == 0 {
-            guard isDayFirst, date.year >= 0, date.year <= 9999 else { return false }
+            guard date.isValid(.dayFirst), date.year >= 0, date.year <= 9999 else { return false }
         } else {
-            let isMonthFirst = date.isValid(.monthFirst)
-            guard isDayFirst || isMonthFirst else { return false }
+            guard orders.add(date, bytes, at: place) else { return false }
             ambiguousSeparator = date.ambiguousSeparator
-            allowsDayFirst = allowsDayFirst && isDayFirst
-            allowsMonthFirst = allowsMonthFirst && isMonthFirst
             hasShortYears = hasShortYears || date.hasShortYear
         }
         tally.match()
@@ -175,19 +170,13 @@ struct DateProfile: Sendable {
     mutating func merge(_ other: DateProfile) {
         tally.merge(other.tally)
         ambiguousSeparator = max(ambiguousSeparator, other.ambiguousSeparator)
-        allowsDayFirst = allowsDayFirst && other.allowsDayFirst
-        allowsMonthFirst = allowsMonthFirst && other.allowsMonthFirst
+        orders.merge(other.orders)
         hasShortYears = hasShortYears || other.hasShortYears
         hasTimes = hasTimes || other.hasTimes
         hasOffsets = hasOffsets || other.hasOffsets
         lacksOffsets = lacksOffsets || other.lacksOffsets
         hasNanoseconds = hasNanoseconds || other.hasNanoseconds
         fitsNanoseconds = fitsNanoseconds && other.fitsNanoseconds
-    }
-
-    /// The only order in which all dates exist, if there is exactly one.
-    var provenOrder: DateOrder? {
-        allowsDayFirst == allowsMonthFirst ? nil : allowsDayFirst ? .dayFirst : .monthFirst
     }
 }
 
@@ -212,8 +201,11 @@ struct ColumnProfile: Sendable {
     private(set) var times = Tally()
     private(set) var hasNanosecondTimes = false
     private(set) var bools = Tally()
-    /// Its misses are words such as `NA`, which no other tally counts.
-    private(set) var markers = Tally()
+    /// Words such as `NA`, which no tally counts.
+    private(set) var markers: NullMarkers = NullMarkers()
+    private(set) var firstMarker: Tally.Miss?
+    /// Whether some value looks like a date, but doesn't exist in the specified format.
+    private(set) var contradictsDateFormat: Bool = false
 
     /// False once the column can only hold strings.
     var isOpen: Bool { candidates != .none }
@@ -221,7 +213,12 @@ struct ColumnProfile: Sendable {
     @inline(__always)
     mutating func add(_ bytes: Bytes, at place: Place, datePatterns: [DatePattern]) {
         valueCount &+= 1
-        guard isOpen, !addPlain(bytes) else { return }
+        guard isOpen else {
+            // The table may have a type that is never inferred, such as an interval.
+            _ = markers.add(bytes)
+            return
+        }
+        guard !addPlain(bytes) else { return }
         addWritten(bytes, at: place, datePatterns)
     }
 
@@ -261,7 +258,12 @@ struct ColumnProfile: Sendable {
     {
         if firstPlace == nil { firstPlace = place }
         defer { updateCandidates(hasPatterns: !datePatterns.isEmpty) }
-        if !bytes[0].isDigit, NullMarkers.contains(bytes) { return markers.miss(bytes, at: place) }
+        if markers.add(bytes) {
+            if firstMarker == nil {
+                firstMarker = Tally.Miss(place: place, shown: bytes.shown, precedingMatchCount: 0)
+            }
+            return
+        }
         var isPlainInteger = false
         if point.tally.isOpen {
             if let number = WrittenNumber(bytes, mark: .point) {
@@ -286,7 +288,8 @@ struct ColumnProfile: Sendable {
     }
 
     private mutating func addDate(_ bytes: Bytes, at place: Place, _ patterns: [DatePattern]) {
-        if let date = patterns.date(bytes), dates.add(date) { return }
+        if let date = patterns.date(bytes), dates.add(date, bytes, at: place) { return }
+        if !patterns.isEmpty, WrittenDate(bytes) != nil { contradictsDateFormat = true }
         dates.tally.miss(bytes, at: place)
     }
 
@@ -319,5 +322,7 @@ struct ColumnProfile: Sendable {
         hasNanosecondTimes = hasNanosecondTimes || other.hasNanosecondTimes
         bools.merge(other.bools)
         markers.merge(other.markers)
+        firstMarker = firstMarker ?? other.firstMarker
+        contradictsDateFormat = contradictsDateFormat || other.contradictsDateFormat
     }
 }

@@ -4,6 +4,8 @@ final class ValueProfile: @unchecked Sendable {
     static let fieldCountMax = 200
 
     var scalars = ColumnProfile()
+    /// Those of the scalars' markers that may be read as null. Only CSV has them: other formats have syntax for null.
+    var nulls: NullMarkers = NullMarkers()
     /// Whether the values come from JSON, which has syntax for numbers and null.
     var isJSON = false
     /// Whether there are JSON strings, which are never inferred to be numbers or booleans.
@@ -57,6 +59,7 @@ final class ValueProfile: @unchecked Sendable {
     /// - Parameter other: the profile of later values.
     func merge(_ other: ValueProfile) {
         scalars.merge(other.scalars)
+        nulls.merge(other.nulls)
         isJSON = isJSON || other.isJSON
         hasStrings = hasStrings || other.hasStrings
         hasBlankStrings = hasBlankStrings || other.hasBlankStrings

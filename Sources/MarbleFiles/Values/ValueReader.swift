@@ -235,7 +235,8 @@ final class ValueReader: Sendable {
     private func date(_ bytes: Bytes) throws(ValueFlaw) -> (date: WrittenDate, days: Int)? {
         guard let date = conventions.datePatterns.date(bytes) else { return nil }
         let order = conventions.dateOrder ?? .dayFirst
-        guard !date.hasShortYear, date.ambiguousSeparator == 0 || conventions.dateOrder != nil,
+        guard !date.hasShortYear,
+            date.ambiguousSeparator == 0 || conventions.dateOrder != nil || date.day == date.month,
             date.isValid(order)
         else { throw flaw(bytes, Self.dateRemedy) }
         return (date, date.days(order))

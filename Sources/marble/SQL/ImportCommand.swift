@@ -56,7 +56,10 @@ struct ImportCommand: AsyncParsableCommand {
         help: ArgumentHelp("The encoding of text files, such as windows-1251.", valueName: "name"))
     var encoding: String?
 
-    @Option(help: ArgumentHelp("The format of dates, such as %m/%d/%y.", valueName: "format"))
+    @Option(
+        help: ArgumentHelp(
+            "The format of dates, such as %m/%d/%Y; required if the data doesn't show the order of day and month.",
+            valueName: "format"))
     var dateFormat: String?
 
     @Option(
@@ -79,6 +82,9 @@ struct ImportCommand: AsyncParsableCommand {
 
     @Flag(help: "Check the files and show their first rows, without writing.")
     var preview = false
+
+    @Flag(help: "Print the report as JSON on standard output; with --preview, instead of the rows.")
+    var json: Bool = false
 
     @OptionGroup(title: "TLS and credentials") var access: ClientAccess
 
@@ -109,16 +115,18 @@ struct ImportCommand: AsyncParsableCommand {
             }
             let prefix = plan.files.count == 1 ? "\(plan.files[0].name): " : ""
             for note in plan.notes { StandardOutput.error(prefix + note) }
+            var report: ImportReport = ImportReport(table: table, plan: plan)
             if preview {
-                for file in plan.files { try await showFirstRows(of: file) }
+                for file in plan.files where !json { try await showFirstRows(of: file) }
                 if !plan.uncheckedRules.isEmpty {
                     StandardOutput.error(
                         "warning: the import can still fail, because these are only checked while "
                             + "rows are written: \(plan.uncheckedRules.joined(separator: ", "))")
                 }
             } else {
-                try await target.write(plan, again: again, resume: resume)
+                report = try await target.write(plan, again: again, resume: resume)
             }
+            if json { try StandardOutput.line(report.json) }
         }
     }
 

@@ -31,7 +31,7 @@ struct ImportTarget {
     /// - Parameters:
     ///   - again: whether files that were imported before are written again.
     ///   - resume: whether rows that were imported before the columns changed are still in the table.
-    func write(_ plan: ImportPlan, again: Bool, resume: Bool) async throws {
+    func write(_ plan: ImportPlan, again: Bool, resume: Bool) async throws -> ImportReport {
         // Empty batches create the table, and let it refuse the columns of any file before a row is written.
         var schemas: Set<ArrowSchema> = []
         for schema in [plan.schema] + plan.files.map(\.schema)
@@ -64,7 +64,9 @@ struct ImportTarget {
         var keys = KeyCensus(key: plan.key, rowCount: plan.files.reduce(0) { $0 + $1.rowCount })
         defer { for note in keys.notes { StandardOutput.error(note) } }
         var written: Set<String> = []
-        for (file, var start) in zip(plan.files, starts) {
+        var report: ImportReport = ImportReport(table: table, plan: plan)
+        for (position, file) in plan.files.enumerated() {
+            var start: ImportPosition = starts[position]
             // The command names one file twice.
             if !written.insert(file.identity).inserted { start.rowCount = file.rowCount }
             if start.rowCount < file.rowCount { try await write(file, from: start, history, &keys) }
@@ -78,7 +80,10 @@ struct ImportTarget {
                 }
             let rows = file.rowCount == 1 ? "1 row" : "\(file.rowCount) rows"
             StandardOutput.error("\(file.name): \(rows)\(note)")
+            report.writtenCounts[position] = file.rowCount - start.rowCount
         }
+        report.notes = keys.notes
+        return report
     }
 
     private func write(
