@@ -90,6 +90,7 @@ package final class SQLDatabase: @unchecked Sendable {
         // DuckDB takes these from the machine's time zone and locale.
         try connection.run("SET GLOBAL TimeZone = \(SQLTimeZone.utc.sqlText)")
         try connection.run("SET GLOBAL Calendar = 'gregorian'")
+        SQLCompatibility.enable(on: connection)
         // As Grafana's Flight SQL plugin calls it.
         try connection.run(
             "CREATE MACRO date_bin(width, moment, origin := TIMESTAMP '1970-01-01') AS time_bucket(width, moment, origin)"
