@@ -77,7 +77,7 @@ prepare() {
 }
 
 # What only computes takes the processor time that the other tests leave while they wait for elections and timeouts.
-computing='^Marble(Arrow|Backup|Files|Fuzz|Environment|JSON|Log|Metrics|Query|Raft|SQL|Simulator|Store)Tests\.'
+computing='^Marble(Arrow|Backup|DB|Files|Fuzz|Environment|JSON|Log|Metrics|Query|Raft|SQL|Simulator|Store)Tests\.'
 compute() {
     renice -n 10 -p "$(exec sh -c 'echo $PPID')" >/dev/null
     step "unit tests that compute" unit_tests --filter "$computing" --xunit-output "$results/computing.xml"
@@ -130,9 +130,9 @@ join || exit 1
 [ $built -eq 0 ] || summary
 
 beside compute
-# A few at a time: the timeouts of servers and clients must not expire because all tests start at once.
-SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=6 \
-    step "unit tests that talk" unit_tests --skip "$computing" --xunit-output "$results/talking.xml"
+# One at a time: a test that computes or blocks holds one of Swift's few cooperative threads, and another test's
+# heartbeats and timeouts would wait for it.
+step "unit tests that talk" unit_tests --no-parallel --skip "$computing" --xunit-output "$results/talking.xml"
 step "end-to-end tests" end_to_end_tests "${selection[@]}" --numprocesses 3 --dist loadfile --no-loadscope-reorder \
     --junitxml "$results/end-to-end.xml"
 join

@@ -395,7 +395,7 @@ def test_a_node_that_joins_again_at_its_endpoint_says_whose_place_to_take(make_c
 
 
 def test_a_change_that_would_lose_the_majority_is_refused(make_cluster):
-    cluster = make_cluster(flags=FAST)
+    cluster = make_cluster()
     fill(cluster.nodes[0], 0, 5)
     follower, other = cluster.followers()
     leader = cluster.leader()

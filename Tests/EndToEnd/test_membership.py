@@ -137,7 +137,7 @@ class Foreigner(Cluster):
 def test_a_process_that_does_not_belong_is_refused_and_changes_nothing(
     make_cluster, tmp_path, cluster_id
 ):
-    cluster = make_cluster(flags=FAST)
+    cluster = make_cluster()
     fill(cluster.nodes[0], 0, 10)
     before = group_of(cluster.leader())
     foreigner = Foreigner(tmp_path / "foreign", cluster, cluster_id or cluster.cluster_id)

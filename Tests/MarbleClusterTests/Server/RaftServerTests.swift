@@ -128,7 +128,8 @@ struct RaftServerTests {
     @Test func `a snapshot that can't be restored is tried after pauses, and health says why`()
         async throws
     {
-        let cluster = try TestCluster(count: 3, snapshotDistance: 20)
+        let cluster = try TestCluster(
+            count: 3, snapshotDistance: 20, electionTimeout: .milliseconds(300))
         try await cluster.startAll()
         _ = try await cluster.allCount()
         await cluster.stop(2)

@@ -20,9 +20,11 @@ final class TestCluster {
 
     init(
         count: Int, snapshotDistance: UInt64 = 10_000,
-        electionTimeout: Duration = .milliseconds(300), fileSystems: [any FileSystem] = []
+        electionTimeout: Duration? = nil, fileSystems: [any FileSystem] = []
     ) throws {
         self.fileSystems = fileSystems
+        // Tests keep using the leader that they found, so a slow sync must not depose it. A single node has no rival.
+        let electionTimeout = electionTimeout ?? .milliseconds(count == 1 ? 300 : 1500)
         let endpoints = try (0..<count).map { _ in try freeEndpoint() }
         config = RaftClusterConfig(
             clusterID: "test", nodeEndpoints: endpoints,
@@ -110,8 +112,7 @@ struct DeadlineMissed: Error, CustomStringConvertible {
     var description: String
 }
 
-/// Polls until there is a value, for two minutes at most: tests that compute run beside this one, and
-/// may keep the test runner's few threads busy for a while.
+/// Polls until there is a value, for two minutes at most.
 func eventually<T>(
     _ what: String, _ body: () async throws -> T?
 ) async throws -> T {
