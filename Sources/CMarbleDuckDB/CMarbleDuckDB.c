@@ -14,5 +14,7 @@ const char *marble_duckdb_load(const char *path) {
   void *library = dlopen(path, RTLD_LAZY | RTLD_LOCAL);
   if (!library) return dlerror();
   MARBLE_DUCKDB_FUNCTIONS(MARBLE_DUCKDB_FIND)
+  functions.create_timestamp_tz_ns =
+      (duckdb_value(*)(duckdb_timestamp_ns))dlsym(library, "duckdb_create_timestamp_tz_ns");
   return NULL;
 }

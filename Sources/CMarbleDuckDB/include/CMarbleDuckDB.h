@@ -44,6 +44,11 @@ typedef struct {
 } duckdb_hugeint;
 
 typedef struct {
+  uint64_t lower;
+  uint64_t upper;
+} duckdb_uhugeint;
+
+typedef struct {
   uint8_t width;
   uint8_t scale;
   duckdb_hugeint value;
@@ -56,6 +61,10 @@ typedef struct {
 typedef struct {
   int64_t micros;
 } duckdb_time;
+
+typedef struct {
+  int64_t nanos;
+} duckdb_time_ns;
 
 typedef struct {
   int64_t micros;
@@ -104,6 +113,7 @@ typedef void (*duckdb_table_function_t)(duckdb_function_info info, duckdb_data_c
   F(duckdb_state, bind_value, (duckdb_prepared_statement, idx_t, duckdb_value))                          \
   F(duckdb_state, execute_prepared_streaming, (duckdb_prepared_statement, duckdb_result *))              \
   F(const char *, result_error, (duckdb_result *))                                                       \
+  F(int, result_error_type, (duckdb_result *))                                                           \
   F(void, destroy_result, (duckdb_result *))                                                             \
   F(idx_t, column_count, (duckdb_result *))                                                              \
   F(const char *, column_name, (duckdb_result *, idx_t))                                                 \
@@ -149,6 +159,7 @@ typedef void (*duckdb_table_function_t)(duckdb_function_info info, duckdb_data_c
   F(void, destroy_error_data, (duckdb_error_data *))                                                     \
   F(duckdb_value, create_null_value, (void))                                                             \
   F(duckdb_value, create_bool, (bool))                                                                   \
+  F(duckdb_value, create_int32, (int32_t))                                                               \
   F(duckdb_value, create_int64, (int64_t))                                                               \
   F(duckdb_value, create_uint64, (uint64_t))                                                             \
   F(duckdb_value, create_float, (float))                                                                 \
@@ -156,15 +167,18 @@ typedef void (*duckdb_table_function_t)(duckdb_function_info info, duckdb_data_c
   F(duckdb_value, create_varchar_length, (const char *, idx_t))                                          \
   F(duckdb_value, create_blob, (const uint8_t *, idx_t))                                                 \
   F(duckdb_value, create_hugeint, (duckdb_hugeint))                                                      \
+  F(duckdb_value, create_uhugeint, (duckdb_uhugeint))                                                    \
   F(duckdb_value, create_decimal, (duckdb_decimal))                                                      \
   F(duckdb_value, create_interval, (duckdb_interval))                                                    \
   F(duckdb_value, create_date, (duckdb_date))                                                            \
   F(duckdb_value, create_time, (duckdb_time))                                                            \
+  F(duckdb_value, create_time_ns, (duckdb_time_ns))                                                      \
   F(duckdb_value, create_timestamp, (duckdb_timestamp))                                                  \
   F(duckdb_value, create_timestamp_tz, (duckdb_timestamp))                                               \
   F(duckdb_value, create_timestamp_ns, (duckdb_timestamp_ns))                                            \
   F(duckdb_value, create_list_value, (duckdb_logical_type, duckdb_value *, idx_t))                       \
   F(duckdb_value, create_struct_value, (duckdb_logical_type, duckdb_value *))                            \
+  F(duckdb_value, create_map_value, (duckdb_logical_type, duckdb_value *, duckdb_value *, idx_t))        \
   F(int64_t, get_int64, (duckdb_value))                                                                  \
   F(char *, get_varchar, (duckdb_value))                                                                 \
   F(void, destroy_value, (duckdb_value *))                                                               \
@@ -201,6 +215,8 @@ typedef void (*duckdb_table_function_t)(duckdb_function_info info, duckdb_data_c
 /// The library's functions, without `duckdb_` in front.
 typedef struct {
   MARBLE_DUCKDB_FUNCTIONS(MARBLE_DUCKDB_MEMBER)
+  /// Null before DuckDB 2.0, which added the type.
+  duckdb_value (*create_timestamp_tz_ns)(duckdb_timestamp_ns);
 } marble_duckdb;
 
 /// Loads the library that this process uses, and finds its functions. To be called once, before anything else.

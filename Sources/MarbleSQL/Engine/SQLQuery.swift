@@ -206,7 +206,9 @@ final class SQLQuery: @unchecked Sendable {
             try connection.run("BEGIN TRANSACTION READ ONLY")
             isReadOnly = true
         }
-        try naming { () throws(FlightError) in try statement.start() }
+        try naming { () throws(FlightError) in
+            try statement.start(isInReadOnlyTransaction: isReadOnly)
+        }
     }
 
     private func bind(_ row: Int, of parameters: ArrowRecordBatch) throws(FlightError) {

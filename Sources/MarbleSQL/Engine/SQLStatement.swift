@@ -10,6 +10,9 @@ final class SQLStatement {
     static let fillingKinds: Set<Int32> = [2, 7]
     /// DuckDB's type of what it doesn't know yet.
     private static let unknownType: duckdb_type = 0
+    /// The values of `duckdb_error_type` with which DuckDB rejects a parameter's type.
+    private static let conversionError: Int32 = 2
+    private static let binderError: Int32 = 24
 
     private let connection: SQLConnection
     private var handle: duckdb_prepared_statement?
@@ -17,6 +20,13 @@ final class SQLStatement {
     private var options: duckdb_arrow_options?
     private let form: SQLResultForm
     private var resultColumns: SQLResultColumns?
+    private var parameters: [SQLParameter] = []
+    /// Read before the first values are bound, after which DuckDB reports the types of those.
+    private lazy var inferredTypes: [duckdb_type?] = (0..<parameterCount).map { position in
+        var type: duckdb_logical_type? = duckdb.param_logical_type(handle, idx_t(position + 1))
+        defer { duckdb.destroy_logical_type(&type) }
+        return type.map { duckdb.get_type_id($0) }
+    }
 
     /// The schema of the result, once the statement runs.
     var resultSchema: ArrowSchema? { resultColumns?.schema }
@@ -108,14 +118,21 @@ final class SQLStatement {
         guard batch.columns.count == parameterCount else {
             throw Self.misfit(parameterCount, batch.columns.count)
         }
-        for (position, column) in batch.columns.enumerated() {
-            var value = try SQLValue.make(column.value(at: row), column.type, on: connection)
-            guard value != nil else {
-                throw FlightError(
-                    .unimplemented, "parameter \(position + 1) can't be \(column.type)")
+        parameters = batch.columns.indices.map { SQLParameter($0, row: row, of: batch) }
+        try bindParameters(as: [])
+    }
+
+    private func bindParameters(as form: SQLParameterForm) throws(FlightError) {
+        for (position, parameter) in parameters.enumerated() {
+            let value: SQLValue
+            do throws(FlightError) {
+                value = try .make(
+                    parameter, form: form, expected: inferredTypes[position], on: connection)
+            } catch {
+                throw FlightError(error.code, "parameter \(position + 1) \(error.message)")
             }
-            defer { duckdb.destroy_value(&value) }
-            guard duckdb.bind_value(handle, idx_t(position + 1), value) == 0 else {
+            defer { withExtendedLifetime(value) {} }
+            guard duckdb.bind_value(handle, idx_t(position + 1), value.handle) == 0 else {
                 throw SQLFailure.error(duckdb.prepare_error(handle))
             }
         }
@@ -136,11 +153,38 @@ final class SQLStatement {
         return try columns(types, names).schema
     }
 
-    func start() throws(FlightError) {
+    /// Nil on success. A statement that fails has no effect.
+    private func execute() -> (error: FlightError, type: Int32)? {
         duckdb.destroy_result(&result)
-        guard duckdb.execute_prepared_streaming(handle, &result) == 0 else {
-            throw SQLFailure.error(duckdb.result_error(&result))
+        guard duckdb.execute_prepared_streaming(handle, &result) != 0 else { return nil }
+        return (SQLFailure.error(duckdb.result_error(&result)), duckdb.result_error_type(&result))
+    }
+
+    /// Executes the statement with the first form of its parameters that DuckDB accepts.
+    private func executeWithAcceptedForm(isInReadOnlyTransaction: Bool) throws(FlightError) {
+        guard var reported = execute() else { return }
+        let rejections: [Int32] = [Self.binderError, Self.conversionError]
+        for form in SQLParameterForm.alternatives(for: parameters)
+        where rejections.contains(reported.type) {
+            if isInReadOnlyTransaction {
+                // The failure has aborted it.
+                try connection.run("ROLLBACK")
+                try connection.run("BEGIN TRANSACTION READ ONLY")
+            }
+            try bindParameters(as: form)
+            guard let failure = execute() else { return }
+            // Report what remains wrong once the integers are no obstacle.
+            if !rejections.contains(failure.type)
+                || form == .narrowIntegers && reported.type == Self.binderError
+            {
+                reported = failure
+            }
         }
+        throw reported.error
+    }
+
+    func start(isInReadOnlyTransaction: Bool = false) throws(FlightError) {
+        try executeWithAcceptedForm(isInReadOnlyTransaction: isInReadOnlyTransaction)
         let count = duckdb.column_count(&result)
         var types = (0..<count).map { duckdb.column_logical_type(&result, $0) }
         defer { for position in types.indices { duckdb.destroy_logical_type(&types[position]) } }
@@ -159,15 +203,12 @@ final class SQLStatement {
         return try resultColumns.batch(of: chunk, options: options)
     }
 
-    /// The schema as clients know it: DuckDB's name of the zone, in which it gives all points in time, isn't the usual one, and
-    /// JDBC's driver takes a decimal's digits from metadata alone.
+    /// The schema as clients know it: JDBC's driver takes a decimal's digits from metadata alone.
     private static func adapted(_ schema: ArrowSchema) -> ArrowSchema {
         ArrowSchema(
             schema.fields.map { field in
                 var field = field
                 switch field.type {
-                case .timestamp(let unit, "Etc/UTC"):
-                    field.type = .timestamp(unit, timezone: "UTC")
                 case .decimal32(let precision, let scale), .decimal64(let precision, let scale),
                     .decimal128(let precision, let scale), .decimal256(let precision, let scale):
                     field.metadata[FlightSQLColumn.precision] = "\(precision)"

@@ -25,7 +25,8 @@ enum SQLConstant: Sendable, Equatable {
 extension SQLConstant {
     /// A row's value of a column; nil if conditions can't have it.
     init?(_ column: ArrowArray, row: Int = 0) {
-        switch (column.value(at: row), column.type) {
+        let parameter = SQLParameter(column.value(at: row), ArrowField("", column.type))
+        switch (parameter.value, parameter.field.type) {
         case (.text(let text), _): self = .text(text)
         case (.bool(let value), _): self = .bool(value)
         case (.int(let value), .int8), (.int(let value), .int16), (.int(let value), .int32),

@@ -55,6 +55,7 @@ struct RowChangeRun: Sendable {
         if !search.isDependent, let rows = insert.rows(for: table, parameters) {
             return try await write(rows, operation, to: table)
         }
+        if let parameters, insert.values != nil { try table.checkSpansAreMicroseconds(parameters) }
         if search.isDependent, hasSeveralRuns { return try await performEach() }
         let found = try await sql.engine.findRows(search.text, search.change, parameters, in: scope)
         // Each run must see the rows of the runs before it.

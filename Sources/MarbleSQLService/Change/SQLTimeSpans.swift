@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
+internal import MarbleSQL
 
 /// Spans of time in rows that DuckDB has made of a table's, as the table has them: DuckDB knows durations as intervals, and
 /// counts their microseconds, where the table may count nanoseconds.
@@ -68,6 +69,23 @@ extension DatabaseState.TableOutline {
                 throw FlightError(
                     .unimplemented,
                     "the key column \"\(field.name)\" has values with nanoseconds, which SQL rounds to microseconds; update or delete these rows with do_put"
+                )
+            }
+        }
+    }
+
+    /// Throws if DuckDB would drop nanoseconds of a parameter that a column could store.
+    func checkSpansAreMicroseconds(_ parameters: ArrowRecordBatch) throws(FlightError) {
+        guard hasNanoseconds else { return }
+        for position in parameters.columns.indices {
+            for row in 0..<parameters.rowCount {
+                let parameter = SQLParameter(position, row: row, of: parameters)
+                guard parameter.isFinerThanInterval,
+                    schema.fields.contains(where: { $0.type == parameter.field.type })
+                else { continue }
+                throw FlightError(
+                    .invalidArgument,
+                    "parameter \(position + 1) has nanoseconds, which this statement would lose because SQL's intervals count microseconds; round the value, or write the rows with do_put"
                 )
             }
         }

@@ -22,7 +22,9 @@ private struct LiteralColumn {
 
 extension SQLLiteral {
     /// The value, and the type of one that came as a parameter.
-    private func value(_ row: Int, of parameters: ArrowRecordBatch?) -> (ArrowValue, ArrowType?)? {
+    private func given(_ row: Int, of parameters: ArrowRecordBatch?, for type: ArrowType) -> (
+        ArrowValue, ArrowType?
+    )? {
         switch self {
         case .null: return (.null, nil)
         case .bool(let value): return (.bool(value), nil)
@@ -32,7 +34,9 @@ extension SQLLiteral {
         case .parameter(let position):
             guard let parameters, parameters.columns.indices.contains(position) else { return nil }
             let column = parameters.columns[position]
-            return (column.value(at: row), column.type)
+            if column.type == type { return (column.value(at: row), type) }
+            let parameter = SQLParameter(position, row: row, of: parameters)
+            return (parameter.value, parameter.field.type)
         }
     }
 
@@ -55,8 +59,22 @@ extension SQLLiteral {
     private func value(
         _ row: Int, of parameters: ArrowRecordBatch?, for type: ArrowType
     ) -> ArrowValue? {
-        guard let (value, given) = value(row, of: parameters) else { return nil }
+        guard let (value, given) = given(row, of: parameters, for: type) else { return nil }
         if value == .null || given == type { return value }
+        switch (value, given, type) {
+        case (_, .timestamp(let unit, .some)?, .timestamp(let stored, .some)) where unit == stored:
+            return value
+        case (.int(let count), .duration(.microsecond)?, .duration(.nanosecond)):
+            let (nanoseconds, overflow) = count.multipliedReportingOverflow(by: 1000)
+            return overflow ? nil : .int(nanoseconds)
+        case (
+            .decimal(let number), .decimal128(let digits, let scale)?,
+            .decimal128(let precision, let stored)
+        )
+        where scale >= 0 && scale <= stored && digits - scale <= precision - stored:
+            return number.shifted(by: stored - scale).map { .decimal($0) }
+        default: break
+        }
         guard given == nil || given?.isPlainNumber == true || given == .utf8 else { return nil }
         return switch (value, type) {
         case (.bool, .bool), (.text, .utf8), (.text, .largeUtf8), (.text, .utf8View),
