@@ -7,7 +7,7 @@ extension ArrowSchema {
     /// It omits the retention, because a table that is created from the rows, such as an archive, would inherit it and lose them.
     /// It also omits the constraints of columns that the read leaves out.
     var forRows: ArrowSchema {
-        let schema: ArrowSchema = TableConstraints.restricting(withoutPandasRangeLabels)
+        let schema: ArrowSchema = TableConstraints.restricting(withCurrentPandasMetadata)
         guard schema.metadata[TableOptions.Name.retention.metadataKey] != nil else { return schema }
         var metadata: ArrowMetadata = schema.metadata
         for name in [TableOptions.Name.retention, .retentionColumn] {

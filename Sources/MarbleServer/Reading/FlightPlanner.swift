@@ -24,7 +24,7 @@ struct FlightPlanner: Sendable {
             to: request.table, columns: request.columns, after: request.index,
             options: request.options)
         return FlightInfo(
-            schema: ByteBuffer(encapsulating: subscription.schema.withoutPandasRangeLabels),
+            schema: ByteBuffer(encapsulating: subscription.schema.withCurrentPandasMetadata),
             descriptor: descriptor,
             endpoints: [FlightEndpoint(ticket: FlightTicket(request.json), locations: locations)],
             isOrdered: true)
@@ -170,7 +170,7 @@ struct FlightPlanner: Sendable {
         pinned.endpointCountMax = 1
         return FlightInfo(
             schema: ByteBuffer(
-                encapsulating: try database.schema(of: pinned).withoutPandasRangeLabels),
+                encapsulating: try database.schema(of: pinned).withCurrentPandasMetadata),
             descriptor: descriptor,
             endpoints: [
                 FlightEndpoint(ticket: FlightTicket(pinned.json), locations: locations)
