@@ -4,6 +4,7 @@ import shutil
 import signal
 from pathlib import Path
 
+from . import regions
 from .client import act, status_of
 from .processes import Process, binary, free_ports, wait_until
 
@@ -56,7 +57,9 @@ class Node:
     def start(self, wait=True):
         """Starts the process, and waits for its ready line."""
         log = self.cluster.directory / f"node{self.number}.log"
-        self.process = Process(self.arguments(), log)
+        # Releases up to 0.3.0 give correct results only in UTC.
+        region = {"TZ": "UTC"} if self.program else regions.environment(self.number)
+        self.process = Process(self.arguments(), log, region)
         if wait:
             self.wait_ready()
         return self

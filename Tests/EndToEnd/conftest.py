@@ -1,14 +1,40 @@
 """Fixtures: a shared healthy cluster, clusters of a test's own, and table names."""
 
 import itertools
+import os
+import subprocess
+import time
+import zlib
 
 import partitioning
 import pytest
-from rig import network, placement
+from rig import network, placement, regions
 from rig.cluster import Cluster
+from rig.processes import build_folder
 from rig.wan import WanCluster
 
 numbers = itertools.count(1)
+
+# The tests compute their expected values in UTC, also with DuckDB.
+os.environ["TZ"] = "UTC"
+time.tzset()
+
+
+@pytest.fixture(autouse=True)
+def command_line_regions(request):
+    """Each run of `marble` has another time zone and locale, unless it is given a zone. The test's name decides which."""
+    turns = itertools.count(zlib.crc32(request.node.name.encode()))
+    program, start = str(build_folder() / "marble"), subprocess.Popen.__init__
+
+    def start_in_region(process, args, *others, env=None, **options):
+        given = os.environ if env is None else env
+        if isinstance(args, list | tuple) and program in map(str, args) and given.get("TZ") == "UTC":
+            env = {**given, **regions.environment(next(turns))}
+        start(process, args, *others, env=env, **options)
+
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setattr(subprocess.Popen, "__init__", start_in_region)
+        yield
 
 
 @pytest.fixture(scope="module", autouse=True)
