@@ -7,6 +7,7 @@ from typing import Any
 import pyarrow as pa
 
 from ._pandas_index import TableColumns, check_series, with_index_columns
+from ._values import column_of
 from .errors import DataError, InterfaceError
 
 BATCH_BYTES = 4 << 20
@@ -46,7 +47,7 @@ def _reader_of(data: Any, table_columns: TableColumns) -> pa.RecordBatchReader |
                 raise InterfaceError("a dict must map names to columns; convert rows with pyarrow.Table.from_pylist")
             if pandas is not None:
                 check_series((each for each in data.values() if isinstance(each, pandas.Series)), data.values())
-            data = pa.table(dict(data))
+            data = pa.table({name: _column(name, each) for name, each in data.items()})
         if isinstance(data, pa.RecordBatchReader):
             return data
         if isinstance(data, pa.Table):
@@ -60,6 +61,13 @@ def _reader_of(data: Any, table_columns: TableColumns) -> pa.RecordBatchReader |
     except _CONVERSION_FAILURES as error:
         raise DataError(f"can't convert the {type(data).__name__} to Arrow: {error}") from error
     return None
+
+
+def _column(name: str, values: Any) -> Any:
+    try:
+        return column_of(values) if isinstance(values, list | tuple) else values
+    except (*_CONVERSION_FAILURES, TypeError, ValueError) as error:
+        raise DataError(f"can't convert column {name!r} to Arrow: {error}") from error
 
 
 def _read(reader: pa.RecordBatchReader, batch_bytes: int) -> Iterator[pa.RecordBatch]:

@@ -6,11 +6,11 @@ from dataclasses import replace
 import pyarrow as pa
 
 from ._cluster import Backoff, Cluster
-from ._parameters import many_rows
+from ._parameters import concatenated, many_rows
 from ._sql_text import tokens
 from ._statements import Kind, Result, Statement
 from ._transaction import Isolation, Transaction, begin_statement
-from .errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, TransactionLostError
+from .errors import Error, NotSupportedError, OperationalError, ProgrammingError, TransactionLostError
 
 _NAME = r'(?:\w+|"(?:[^"]|"")*+")'
 # Reads nothing, and inserts one row for each row of parameters.
@@ -123,10 +123,7 @@ class ImplicitTransaction:
         transaction, inserts, is_deferred = self._transaction, self._inserts, self._is_deferred
         self._reset()
         if is_deferred and inserts:
-            try:
-                rows = pa.concat_tables(map(_rows_of, inserts), promote_options="permissive")
-            except pa.ArrowException as error:
-                raise DataError(f"the inserted values of a column have incompatible types: {error}") from error
+            rows = concatenated([_rows_of(each) for each in inserts])
             replace(inserts[0], parameters=rows, is_many=True).run(self._cluster)
         elif transaction is not None:
             transaction._commit()
@@ -144,5 +141,4 @@ def _options_of(statement: Statement) -> list[str]:
 
 
 def _rows_of(statement: Statement) -> pa.Table:
-    rows = many_rows([statement.parameters]) if isinstance(statement.parameters, list) else statement.parameters
-    return rows.rename_columns([str(each) for each in range(rows.num_columns)])
+    return many_rows([statement.parameters]) if isinstance(statement.parameters, list) else statement.parameters

@@ -47,7 +47,8 @@ def condition_value(value: Any) -> Any:
     if isinstance(value, datetime.date | datetime.time):
         return value.isoformat()
     if isinstance(value, datetime.timedelta):
-        return f"{value // datetime.timedelta(microseconds=1)} us"
+        microseconds, nanoseconds = value // datetime.timedelta(microseconds=1), getattr(value, "nanoseconds", 0)
+        return f"{microseconds * 1000 + nanoseconds} ns" if nanoseconds else f"{microseconds} us"
     if isinstance(value, bytes | bytearray | memoryview):
         return "\\x" + value.hex()
     if isinstance(value, decimal.Decimal | uuid.UUID):
