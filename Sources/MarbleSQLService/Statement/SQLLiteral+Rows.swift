@@ -62,6 +62,10 @@ extension SQLLiteral {
         guard let (value, given) = given(row, of: parameters, for: type) else { return nil }
         if value == .null || given == type { return value }
         switch (value, given, type) {
+        // A narrow key is announced as a double, and not every driver returns the metadata of `NumberParameter`.
+        case (.double(let number), .float64?, _)
+        where type.isWholeNumber && type != .int64 && type != .uint64:
+            return Int32(exactly: number).map { .int(Int64($0)) }
         case (_, .timestamp(let unit, .some)?, .timestamp(let stored, .some)) where unit == stored:
             return value
         case (.int(let count), .duration(.microsecond)?, .duration(.nanosecond)):
