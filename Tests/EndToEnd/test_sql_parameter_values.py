@@ -253,7 +253,7 @@ def test_inserts_above_the_limit_of_a_transaction_keep_their_types(cluster, tabl
         ("? + ? * ?", [dt.date(2026, 1, 10), 2, 7], "2026-01-24"),
         ("lpad(?, ?, '0') || ?", ["a", 2, 2**40], f"0a{2**40}"),
         ("regexp_extract('a7', '(a)(7)', ?)", [2], "7"),
-        (f"{2**60}::uhugeint = ?", [2**60 + 1], "false"),
+        (f"{2**127}::uhugeint > ?", [1], "true"),
         ("100000::integer * ?", [10**5], str(10**10)),
         ("? * ?", [10**5, 10**5], str(10**10)),
     ],

@@ -40,7 +40,7 @@ final class SQLValue {
     private static func literal(
         _ parameter: SQLParameter, _ form: SQLParameterForm, _ expected: TypeID?
     ) -> duckdb_value? {
-        // DuckDB compares a UHUGEINT with a signed integer as a DOUBLE.
+        // Beside a signed integer, DuckDB casts a UHUGEINT to a type that lacks its largest values.
         if expected == .unsignedHugeint, let number = parameter.integer, number >= 0 {
             return duckdb.create_uint64(UInt64(number))
         }
