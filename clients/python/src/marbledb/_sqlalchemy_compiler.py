@@ -1,12 +1,15 @@
 """Compiles SQLAlchemy's constructs to DuckDB's dialect, which is close to PostgreSQL's."""
 
+import functools
 from typing import Any
 
 from sqlalchemy import types
 from sqlalchemy.dialects.postgresql.base import RESERVED_WORDS, PGCompiler
-from sqlalchemy.sql import compiler
+from sqlalchemy.sql import compiler, functions, operators, visitors
 
+from ._arithmetic import PRECISION, SCALE, floor_division
 from ._sql_text import quoted_text
+from ._sqlalchemy_decimals import is_decimal, undecorated, unscaled_assignments
 
 _DUCKDB_WORDS = """
     anti asof at by collation columns concurrently describe generated glob lambda lateral map pivot pivot_longer
@@ -22,6 +25,39 @@ class Preparer(compiler.IdentifierPreparer):
 
 
 class StatementCompiler(PGCompiler):
+    unscaled_assignments = functools.cached_property(unscaled_assignments)
+
+    def visit_floordiv_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
+        operand_types = [undecorated(each.type) for each in (binary.left, binary.right)]
+        if any(isinstance(each, types.Float) for each in operand_types):
+            return str(super().visit_floordiv_binary(binary, operator, **kw))
+        left, right = self.process(binary.left, **kw), self.process(binary.right, **kw)
+        return floor_division(left, right, has_decimals=any(map(is_decimal, operand_types)))
+
+    def visit_neg_unary_operator(self, unary: Any, operator: Any, **kw: Any) -> str:
+        # Before a negative literal, the sign would begin a comment.
+        return f"-({self.process(unary.element, **kw)})"
+
+    def visit_binary(self, binary: Any, *arguments: Any, **kw: Any) -> str:
+        return str(super().visit_binary(binary, *arguments, **_within(binary, kw)))
+
+    def visit_expression_clauselist(self, clauselist: Any, **kw: Any) -> str:
+        return str(super().visit_expression_clauselist(clauselist, **_within(clauselist, kw)))
+
+    def visit_cast(self, cast: Any, **kw: Any) -> str:
+        """A cast to `Numeric` without a precision or a scale keeps as many digits as it can."""
+        source, target = undecorated(cast.clause.type), undecorated(cast.type)
+        if not is_decimal(target) or (target.precision, target.scale) != (None, None):
+            return str(super().visit_cast(cast, **kw))
+        value = self.process(cast.clause, **kw)
+        if is_decimal(source) and not any(map(_may_be_double, visitors.iterate(cast.clause))):
+            # The sum keeps the scale of a decimal, and makes a decimal of an integer literal.
+            return f"(({value}) + CAST(0 AS DECIMAL(19, 0)))"
+        if isinstance(source, types.Integer | types.Boolean):
+            return f"CAST({value} AS DECIMAL({PRECISION}, {SCALE}))"
+        # A direct cast of the double 1.1 gives 1.100000000000000128.
+        return f"CAST(CAST({value} AS VARCHAR) AS DECIMAL({PRECISION}, {SCALE if kw.get('is_factor') else 2 * SCALE}))"
+
     def visit_regexp_match_op_binary(self, binary: Any, operator: Any, **kw: Any) -> str:
         # DuckDB's operator ~ matches the whole string.
         arguments = [self.process(binary.left, **kw), self.process(binary.right, **kw)]
@@ -44,7 +80,29 @@ class StatementCompiler(PGCompiler):
     visit_json_path_getitem_op_binary = visit_json_getitem_op_binary
 
 
+def _may_be_double(element: Any) -> bool:
+    """Whether DuckDB may compute a double where SQLAlchemy infers a decimal."""
+    return (
+        getattr(element, "operator", None) is operators.truediv
+        or isinstance(element, functions.FunctionElement)
+        or isinstance(getattr(element, "type", None), types.Float)
+    )
+
+
+def _within(operation: Any, options: dict[str, Any]) -> dict[str, Any]:
+    """The options for compiling the operands."""
+    return options | {"is_factor": True} if operation.operator is operators.mul else options
+
+
 class TypeCompiler(compiler.GenericTypeCompiler):
+    def visit_NUMERIC(self, type_: Any, **kw: Any) -> str:
+        if type_.precision is not None:
+            return str(super().visit_NUMERIC(type_, **kw))
+        # DuckDB's default is (18, 3).
+        return f"NUMERIC({PRECISION}, {SCALE if type_.scale is None else type_.scale})"
+
+    visit_DECIMAL = visit_NUMERIC
+
     def visit_FLOAT(self, type_: Any, **kw: Any) -> str:
         # DuckDB's FLOAT has single precision, but Python's has double.
         return "FLOAT" if type_.precision is not None and type_.precision <= 24 else "DOUBLE"

@@ -3,6 +3,7 @@
 import datetime
 import decimal
 import json
+import math
 import re
 import uuid
 from collections.abc import Callable
@@ -12,7 +13,8 @@ import pyarrow as pa
 from sqlalchemy import types
 from sqlalchemy.dialects import postgresql
 
-from ._sql_text import tokens, unquoted
+from ._sql_text import quoted_text, tokens, unquoted
+from .errors import DataError
 
 Processor = Callable[[Any], Any]
 
@@ -21,26 +23,106 @@ _UUID: Any = getattr(types, "Uuid", postgresql.UUID)
 
 
 class _Number:
-    """Converts by the type of the result, because DuckDB returns a quotient of decimals as a float."""
+    """Converts by the type of each value, because DuckDB returns a quotient of decimals as a float."""
 
     asdecimal: Any
-    _effective_decimal_return_scale: Any
+    decimal_return_scale: Any
+
+    def literal_processor(self, dialect: Any) -> Processor:
+        return _number_literal
 
     def result_processor(self, dialect: Any, coltype: Any) -> Processor | None:
         if not self.asdecimal:
             return lambda value: None if value is None else float(value)
-        if pa.types.is_floating(coltype):
-            scale = self._effective_decimal_return_scale
-            return lambda value: None if value is None else decimal.Decimal(f"{value:.{scale}f}")
-        return None
+        return lambda value: self._decimal(value) if isinstance(value, float | int) else value
+
+    def _decimal(self, value: float) -> decimal.Decimal:
+        if isinstance(value, int):
+            return decimal.Decimal(value)
+        if self.decimal_return_scale is not None:
+            return decimal.Decimal(f"{value:.{self.decimal_return_scale}f}")
+        return decimal.Decimal(self._digits(value))
+
+    def _digits(self, value: float) -> str:
+        return repr(value)
+
+
+def _number_literal(value: Any) -> str:
+    """DuckDB reads a number with an exponent as a double, and one without as a decimal."""
+    number = decimal.Decimal(str(value))
+    if not number.is_finite():
+        return f"CAST('{number}' AS DOUBLE)"
+    return f"{number:e}" if isinstance(value, float) else f"{number:f}"
 
 
 class _Numeric(_Number, types.Numeric):  # type: ignore[type-arg]
-    pass
+    def bind_processor(self, dialect: Any) -> Processor:
+        return _as_decimal
+
+    def literal_processor(self, dialect: Any) -> Processor:
+        return lambda value: _number_literal(_as_decimal(value))
+
+    def _digits(self, value: float) -> str:
+        """Without the error of converting the operands, so that 0.3 / 0.1 is 3."""
+        short = f"{value:.15g}"
+        return short if not value.is_integer() and abs(float(short) - value) <= 2 * math.ulp(value) else repr(value)
+
+
+def _as_decimal(value: Any) -> Any:
+    """DuckDB would convert the double 1.1 to 1.100000000000000128."""
+    if type(value) in (str, int) or isinstance(value, float) and 1e-20 < abs(value) < 1e38:
+        try:
+            return decimal.Decimal(str(value))
+        except decimal.InvalidOperation:
+            raise DataError(f"can't convert {value!r} to a decimal") from None
+    return value
 
 
 class _Float(_Number, types.Float):  # type: ignore[type-arg]
     pass
+
+
+class _Integer(types.Integer):
+    """A HUGEINT, such as a sum of integers, arrives as a decimal."""
+
+    def result_processor(self, dialect: Any, coltype: Any) -> Processor | None:
+        if coltype is not None and pa.types.is_decimal(coltype) and coltype.scale == 0:
+            return lambda value: value if value is None or value != int(value) else int(value)
+        return None
+
+
+class _SmallInteger(_Integer, types.SmallInteger):
+    __visit_name__ = "small_integer"
+
+
+class _BigInteger(_Integer, types.BigInteger):
+    __visit_name__ = "big_integer"
+
+
+class _Binary(types.LargeBinary):
+    def literal_processor(self, dialect: Any) -> Processor:
+        # DuckDB interprets the backslashes in a string that it converts to bytes.
+        return lambda value: f"from_hex('{bytes(value).hex()}')"
+
+
+class _DateTime(types.DateTime):
+    def literal_processor(self, dialect: Any) -> Processor:
+        # DuckDB ignores the offset in a string that it converts to TIMESTAMP.
+        return lambda value: f"{'TIMESTAMPTZ ' if getattr(value, 'tzinfo', None) else ''}{quoted_text(str(value))}"
+
+
+class _Time(types.Time):
+    def bind_processor(self, dialect: Any) -> Processor:
+        return _naive_time
+
+    def literal_processor(self, dialect: Any) -> Processor:
+        return lambda value: quoted_text(str(_naive_time(value)))
+
+
+def _naive_time(value: Any) -> Any:
+    if getattr(value, "tzinfo", None):
+        raise DataError(f"a Time column would lose the time zone of {value}; convert it to a time without a zone")
+    return value
 
 
 class _Uuid(_UUID):
@@ -110,6 +192,12 @@ class _NamedType(types.UserDefinedType):  # type: ignore[type-arg]
 COLUMN_SPECIFICATIONS: dict[Any, Any] = {
     types.Numeric: _Numeric,
     types.Float: _Float,
+    types.Integer: _Integer,
+    types.SmallInteger: _SmallInteger,
+    types.BigInteger: _BigInteger,
+    **dict.fromkeys((types.LargeBinary, types.BINARY, types.VARBINARY), _Binary),
+    types.DateTime: _DateTime,
+    types.Time: _Time,
     _UUID: _Uuid,
     types.Interval: _Interval,
     types.JSON.JSONIndexType: _JSONIndex,

@@ -12,13 +12,14 @@ import ibis
 import pandas
 import pyarrow as pa
 from ibis.backends import CanCreateDatabase, HasCurrentCatalog, HasCurrentDatabase, SupportsTempTables
-from ibis.backends.sql import SQLBackend, compilers
+from ibis.backends.sql import SQLBackend
 from ibis.common.exceptions import TableNotFound, UnsupportedOperationError
 from ibis.formats.pandas import PandasData
 
 from ._connection import Connection, connect
 from ._cursor import Cursor
 from ._frames import batches_of
+from ._ibis_compiler import Compiler
 from ._settings import parse_url
 from ._sql_text import quoted_name
 from .errors import Error, SessionLostError, TableNotFoundError
@@ -30,7 +31,7 @@ class Backend(SupportsTempTables, SQLBackend, CanCreateDatabase, HasCurrentCatal
     """A connection for Ibis. Its attribute `con` is the `marbledb.Connection`."""
 
     name = "marbledb"
-    compiler = compilers.duckdb.compiler
+    compiler = Compiler()
     current_catalog = "memory"
     current_database = "main"
 

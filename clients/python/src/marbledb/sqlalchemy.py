@@ -13,6 +13,7 @@ import marbledb
 
 from ._settings import parse_url
 from ._sqlalchemy_compiler import Preparer, StatementCompiler, TypeCompiler
+from ._sqlalchemy_decimals import ExecutionContext
 from ._sqlalchemy_reflection import ReflectingDialect
 from ._sqlalchemy_types import COLUMN_SPECIFICATIONS
 
@@ -29,6 +30,7 @@ class _Dialect(ReflectingDialect):
     default_paramstyle = "qmark" if _IS_VERSION_1 else "numeric_dollar"
     statement_compiler = StatementCompiler
     type_compiler_cls = TypeCompiler
+    execution_ctx_cls = ExecutionContext
     preparer = Preparer
     colspecs = COLUMN_SPECIFICATIONS
     max_identifier_length = 255
