@@ -1,4 +1,4 @@
-"""Runs a tool against three nodes: `python_tools.py dbt|dlt|ibis|superset FOLDER`.
+"""Runs a tool against three nodes: `python_tools.py dbt|dbt_suite|dlt|ibis|superset FOLDER`.
 
 test_python_tools.py starts it in a network namespace. Each tool runs its recipe, loses the first node, and does more.
 """
@@ -8,6 +8,7 @@ import decimal
 import json
 import os
 import shlex
+import shutil
 import sys
 from pathlib import Path
 
@@ -121,8 +122,18 @@ def run_dbt(cluster, db):
     assert rows(db, "select (select count(*) from analytics.replaced), count(*) from analytics.appended") == [(4, 12)]
 
 
+def run_dbt_suite(cluster, db):
+    import pytest
+
+    # A copy is out of the reach of this folder's conftest.py and pytest.ini.
+    suite = shutil.copy(Path(__file__).with_name("dbt_suite.py"), Path.cwd())
+    assert pytest.main(["-p", "dbt.tests.fixtures.project", "--quiet", "--tb=short", suite]) == 0
+
+
 def run_dlt(cluster, db):
     import dlt
+    import pytest
+    from dlt.pipeline.exceptions import PipelineStepFailed
 
     variables = recipes.run_recipe("dlt")
     pipeline = variables["pipeline"]
@@ -150,6 +161,12 @@ def run_dlt(cluster, db):
     pipeline.run(large, table_name="large", write_disposition="merge", primary_key="id")
     assert rows(db, "select count(distinct text), count(*) from shop.large") == [(2400, 2400)]
 
+    rates = [{"rate": decimal.Decimal("0.000000000123")}]
+    pipeline.run(rates, table_name="hinted", columns={"rate": {"data_type": "decimal", "precision": 38, "scale": 12}})
+    assert db.sql("select rate from shop.hinted").to_pylist() == rates
+    with pytest.raises(PipelineStepFailed, match="has the scale 9"):
+        pipeline.run(rates, table_name="rounded")
+
 
 def run_ibis(cluster, db):
     import ibis
@@ -168,6 +185,18 @@ def run_ibis(cluster, db):
     assert trades.mutate(rank=ibis.rank().over(order_by="price")).order_by("id")["rank"].to_list() == [1, 0]
     assert trades.cache().count().execute() == 2
     assert con.sql("select 1.5::decimal(3, 1) as x").x.execute().tolist() == [decimal.Decimal("1.5")]
+
+    large, rate = 1_790_000_000_999_999_999, decimal.Decimal("0.000123")
+    numbers = con.create_table("numbers", pandas.DataFrame({"n": [large], "rate": [rate]}))
+    for expression, expected in (
+        (numbers.n // 10**9, large // 10**9),
+        ((1 - numbers.n) // 7, (1 - large) // 7),
+        (numbers.rate // decimal.Decimal("0.000041"), 3),
+        (numbers.rate.cast("string").cast("decimal"), rate),
+        (numbers.rate + rate, 2 * rate),
+        (numbers.rate < rate + decimal.Decimal("1e-20"), True),
+    ):
+        assert expression.execute().tolist() == expression.to_list() == [expected], con.compile(expression)
 
     con.create_database("lab")
     assert con.list_databases(like="^(lab|main)$") == ["lab", "main"]

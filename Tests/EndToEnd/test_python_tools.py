@@ -20,6 +20,14 @@ def installed(tmp_path_factory):
 
 @pytest.mark.parametrize("tool", ["dbt", "dlt", "ibis", "superset"])
 def test_a_tool_runs_its_recipe_and_survives_a_node(tmp_path, installed, tool):
+    run(tool, tmp_path, installed)
+
+
+def test_the_adapter_passes_the_test_suite_of_dbt(tmp_path, installed):
+    run("dbt_suite", tmp_path, installed)
+
+
+def run(tool, tmp_path, installed):
     python = ROOT / ".build/python" / ("superset" if tool == "superset" else "tools") / "bin/python"
     if not python.exists():
         pytest.skip(f"{tool} isn't installed; `make test-all` installs it")

@@ -6,12 +6,14 @@ from typing import Any
 from dbt.adapters.base import Column, ConstraintSupport, available
 from dbt.adapters.sql import SQLAdapter
 from dbt_common.contracts.constraints import ConstraintType
-from dbt_common.exceptions import DbtDatabaseError
+from dbt_common.exceptions import DbtDatabaseError, DbtRuntimeError
 
 import marbledb
-from marbledb._sql_text import quoted_name, quoted_text
+from marbledb._sql_text import quoted_name, quoted_text, statements
 
+from . import seeds
 from .connections import IDEMPOTENT, MarbleConnectionManager
+from .swap import Swap
 
 _INTEGERS = {f"{sign}{size}" for sign in ("", "U") for size in "TINYINT SMALLINT INTEGER BIGINT HUGEINT".split()}
 
@@ -63,7 +65,14 @@ class MarbleDBAdapter(SQLAdapter):
 
     @classmethod
     def convert_number_type(cls, agate_table: Any, col_idx: int) -> str:
-        return "bigint" if super().convert_number_type(agate_table, col_idx) == "integer" else "double"
+        return seeds.number_type(agate_table.columns[col_idx])
+
+    def run_sql_for_tests(self, sql: str, fetch: str | None, conn: Any) -> Any:
+        """dbt's test fixtures pass scripts, but a cursor accepts one statement."""
+        result = None
+        for statement in statements(sql):
+            result = super().run_sql_for_tests(statement, fetch, conn)
+        return result
 
     def valid_incremental_strategies(self) -> list[str]:
         return ["append", "delete+insert", "merge"]
@@ -92,8 +101,34 @@ class MarbleDBAdapter(SQLAdapter):
         """The comment that permits running a statement again if a node failure leaves its outcome unknown."""
         return IDEMPOTENT
 
+    @available
+    def swap(self, target: Any) -> Swap:
+        """The steps that replace a relation where no single statement can."""
+        return Swap(self, target)
+
+    @available
+    def seed_types(self, agate_table: Any, declared: dict[str, str]) -> dict[str, str]:
+        """The type of each column of a seed, given its `column_types`."""
+        return {
+            name: seeds.declared_type(declared[name], column) if name in declared else self.convert_type(agate_table, at)
+            for at, (name, column) in enumerate(agate_table.columns.items())
+        }
+
+    @available.parse_none
+    def check_seed(self, relation: Any, agate_table: Any, declared: dict[str, str]) -> None:
+        """Refuses values that would be rounded to a type that was chosen for an earlier version of the seed."""
+        stored = {each.name.lower(): each for each in self.get_columns_in_relation(relation)}
+        for name, column in agate_table.columns.items():
+            is_chosen = name not in declared or declared[name].strip().lower() in seeds.UNSCALED
+            if is_chosen and name.lower() in stored and not seeds.is_exact(column, stored[name.lower()]):
+                raise DbtRuntimeError(
+                    f"Column {name!r} of {relation} has the type {stored[name.lower()].dtype}, which would round the"
+                    " seed's values; run dbt seed --full-refresh"
+                )
+
     @available.parse_none
     def insert_rows(self, sql: str, agate_table: Any) -> None:
         """Runs an INSERT once, with all rows of a seed as its parameters."""
+        rows = (tuple(map(seeds.parameter, each)) for each in agate_table.rows)
         with self.connections.exception_handler(sql):
-            self.connections.get_thread_connection().handle.cursor().executemany(sql, map(tuple, agate_table.rows))
+            self.connections.get_thread_connection().handle.cursor().executemany(sql, rows)

@@ -12,11 +12,14 @@
   {% if config.get('contract').enforced and not temporary %}
     {{ get_assert_columns_equivalent(sql) }}
     {# CREATE TABLE … AS accepts no constraints. #}
-    {% set staging = make_intermediate_relation(relation) %}
+    {% set is_staged = relation.identifier.endswith('__dbt_new') %}
+    {% set staging = relation if is_staged else make_intermediate_relation(relation) %}
     {{ adapter.idempotent() }} create or replace table {{ staging }} {{ get_table_columns_and_constraints() }};
     insert into {{ staging }} ({{ adapter.dispatch('get_column_names', 'dbt')() }}) {{ get_select_subquery(sql) }};
-    {{ marbledb__drop_table(relation) }};
-    alter table {{ staging }} rename to {{ adapter.quote(relation.identifier) }}
+    {% if not is_staged %}
+      {{ marbledb__drop_table(relation) }};
+      alter table {{ staging }} rename to {{ adapter.quote(relation.identifier) }}
+    {% endif %}
   {% else %}
     {{ adapter.idempotent() if relation.render() not in sql }}
     create or replace table {{ relation }} as (
@@ -74,7 +77,9 @@
   {% if not index.get('columns') or index['columns'] is string or index.keys() | reject('in', ['columns', 'unique']) | list %}
     {% do exceptions.raise_compiler_error("An index has a list of columns, and optionally unique; found " ~ index) %}
   {% endif %}
-  {% set name = relation.identifier ~ '_' ~ local_md5(index | string)[:8] %}
+  {# The index of a staged table keeps its name, which must differ from that of the previous table's index. #}
+  {% set table = relation.identifier.removesuffix('__dbt_new') %}
+  {% set name = table ~ '_' ~ local_md5(index ~ ('' if table == relation.identifier else invocation_id))[:8] %}
   {{ adapter.idempotent() }}
   create {{ 'unique' if index.get('unique') }} index if not exists {{ adapter.quote(name) }}
   on {{ relation }} ({{ index['columns'] | join(', ') }})
