@@ -118,6 +118,9 @@ struct ServeCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        // The log handler prints local times, and the logs of several nodes are read side by side.
+        setenv("TZ", "UTC", 1)
+        tzset()
         // Connections are files, and the usual limit is for programs with a few of them.
         let fileLimit = OpenFiles.raiseLimit()
         var configuration = try await NodeConfiguration.load(
