@@ -70,10 +70,12 @@ struct ClientAccess: ParsableArguments {
 
     /// Runs `body` with a client of a node, and gives what a call says as the command's error.
     func call<Answer: Sendable>(
-        _ endpoint: String, _ body: (FlightClient) async throws -> Answer
+        _ endpoint: String, middleware: [FlightClientMiddlewareFactory] = [],
+        _ body: (FlightClient) async throws -> Answer
     ) async throws -> Answer {
         let address = try Endpoint(endpoint, field: "--endpoint")
         var configuration = FlightClientConfiguration(host: address.host, port: address.port)
+        configuration.middleware = middleware
         try apply(to: &configuration)
         do {
             return try await FlightClient.with(configuration, body)

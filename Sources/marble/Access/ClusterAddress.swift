@@ -61,8 +61,9 @@ struct ClusterAddress: ParsableArguments {
 extension ClientAccess {
     /// Runs `body` with a client of an available node.
     func call<Answer: Sendable>(
-        _ cluster: ClusterAddress, _ body: (FlightClient) async throws -> Answer
+        _ cluster: ClusterAddress, middleware: [FlightClientMiddlewareFactory] = [],
+        _ body: (FlightClient) async throws -> Answer
     ) async throws -> Answer {
-        try await call(cluster.available(configuration()), body)
+        try await call(cluster.available(configuration()), middleware: middleware, body)
     }
 }

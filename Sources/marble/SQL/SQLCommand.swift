@@ -45,7 +45,8 @@ struct SQLCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await access.call(cluster) { client in
+        // Without cookies, a new connection would silently continue in UTC and in the schema main.
+        try await access.call(cluster, middleware: [FlightCookies().middleware]) { client in
             let session = SQLSession(client, format: format)
             do {
                 if let statement {

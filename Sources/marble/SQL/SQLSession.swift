@@ -54,11 +54,13 @@ final class SQLSession {
         try output.finish()
     }
 
-    /// Rolls back what wasn't committed. Returns what to say of it; nil if there was nothing.
+    /// Rolls back what wasn't committed, and closes the session. Returns what to say of the rollback; nil if there was none.
     func end() async -> String? {
-        guard transaction != nil else { return nil }
-        try? await run("ROLLBACK")
-        return "rolled back, as there was no COMMIT"
+        let isOpen: Bool = transaction != nil
+        if isOpen { try? await run("ROLLBACK") }
+        // A session that isn't closed expires.
+        _ = try? await client.closeSession(options: FlightCallOptions(timeout: .seconds(2)))
+        return isOpen ? "rolled back, as there was no COMMIT" : nil
     }
 
     // MARK: A person's
@@ -146,6 +148,9 @@ final class SQLSession {
                     if case .text(let name) = batch.columns[0].value(at: row) { names.append(name) }
                 }
             }
+        } catch let error where error.reason == .objectNotFound {
+            // The node reports a lost session only once.
+            StandardOutput.error("error: \(error.message)")
         } catch {
             // Without names, there is none to complete.
         }
