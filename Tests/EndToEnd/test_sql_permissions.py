@@ -663,6 +663,31 @@ def test_a_stream_ends_at_a_batch_that_is_denied(cluster, ann, table):
         assert len(results) == 1
 
 
+@pytest.mark.parametrize("definition", ["(id bigint)", "(id bigint primary key) partitioned by (id)", "(id bigint check (hash(id) is not null))", None])
+def test_a_denial_names_its_batch_however_early_it_arrives(cluster, root, ann, table, definition):
+    denied = json.dumps({"unchanged_since": 1, "unchanged_tables": ["hr.salaries"]}).encode()
+    batches = [pa.record_batch({"id": [number]}) for number in range(5)]
+
+    def send(node, name, position):
+        with connected(Caller(node, ann.token)) as client:
+            writer, _ = client.do_put(flight.FlightDescriptor.for_path(name), batches[0].schema, TIMEOUT)
+            with writer:
+                for number, batch in enumerate(batches):
+                    writer.write_with_metadata(batch, denied if number == position else b"{}")
+
+    for number, node in enumerate(3 * [cluster.leader(), ann.node]):
+        for position in (0, 3):
+            name = f"sales.{table}_{number}_{position}"
+            if definition:
+                root.sql(f"create table {name} {definition}")
+            assert f"batch {position} (counted from 0): " in refusal(send, node, name, position)
+            if definition or position:
+                assert sorted(read(root, name)["id"].to_pylist()) == list(range(position))
+                act(root, "drop_table", {"table": name})
+            else:
+                assert name not in [each["name"] for each in act(root, "tables")["tables"]]
+
+
 @pytest.mark.parametrize("name", ["rita", "reader"])
 def test_a_reader_has_temporary_tables_of_its_own(cluster, root, name):
     caller = cluster.caller(name, root.node)

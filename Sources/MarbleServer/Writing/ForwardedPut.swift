@@ -24,6 +24,7 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
     private var isLeaderPaused = false
     private var isClientClosed = false
     private var hasInputEnded = false
+    private var inputRefusal: FlightError?
     /// Why this node takes no more of the stream.
     private var ending: FlightError?
     /// The memory that large messages take on this node until they have been sent.
@@ -85,9 +86,15 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
         client.pauseReading()
     }
 
-    func inputEnded() {
-        hasInputEnded = true
+    /// - Parameter refusal: the error of the batch after the last one that it has received.
+    func inputEnded(refusal: FlightError?) {
+        (hasInputEnded, inputRefusal) = (true, refusal)
         guard ending == nil, let upstream else { return }
+        if let refusal, replay.isAnswered, !isClientClosed {
+            // If a stream without batches ended normally, the leader would create its table.
+            clientClosed()
+            return client.finish(refusal.inBatch(resultCount))
+        }
         upstream.endInput()
         // The leader's status can only be OK now, and waiting for it would cost a round trip.
         guard resultCount > 0, replay.isAnswered, !isClientClosed, !isLeaderPaused else { return }
@@ -144,7 +151,9 @@ final class ForwardedPut: FlightStreamDelegate, @unchecked Sendable {
         upstream = nil
         giveMemoryBack()
         guard !isClientClosed else { return }
-        guard let error else { return client.finish(ending?.inBatch(resultCount)) }
+        guard let error else {
+            return client.finish((ending ?? inputRefusal)?.inBatch(resultCount))
+        }
         // After any other error, the leader may have taken something already: sent again, its rows would be
         // there twice.
         let isRefused = stream.trailingMetadata.first(Forwarding.refusedTrailer) != nil

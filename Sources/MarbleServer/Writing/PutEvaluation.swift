@@ -46,16 +46,11 @@ final class PutEvaluation: @unchecked Sendable {
         proceed()
     }
 
-    func inputEnded() {
-        hasInputEnded = true
-        proceed()
-    }
-
-    /// Takes no more batches, and ends the stream with the error once those that were taken are answered.
-    func end(_ error: FlightError) {
+    /// Takes no more batches. With a refusal, the stream fails once those that were taken are answered.
+    func inputEnded(refusal: FlightError?) {
         guard !hasInputEnded else { return }
-        interruption = error
-        inputEnded()
+        (hasInputEnded, interruption) = (true, refusal)
+        proceed()
     }
 
     func cancel() {

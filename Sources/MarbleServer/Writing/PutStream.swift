@@ -57,7 +57,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     private let seed: UInt64
     /// Nil until the stream has been permitted, and for a caller without grants.
     private var batchAccess: BatchAccess?
-    /// Why a batch wasn't permitted. The stream ends with it once the batches before it are answered.
+    /// Why a batch wasn't permitted. It ends the input, and becomes the stream's status once the batches before it are answered.
     private var denial: FlightError?
 
     init(_ call: FlightCall, writes: WriteService, flightSQL: FlightSQLService) {
@@ -82,21 +82,21 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
             // The node that has forwarded the stream continues it with the next leader.
             var error = error
             if self.isForwarded { error.reason = .noLeader }
-            self.endInput(with: error)
+            self.interrupt(with: error)
         }
     }
 
-    private func endInput(with error: FlightError) {
-        if let evaluation { return evaluation.end(error) }
+    private func interrupt(with error: FlightError) {
+        if let evaluation { return evaluation.inputEnded(refusal: error) }
         switch state {
         case .leading(let put): put.end(error)
         case .forwarding(let put): put.end(error)
         case .partitioned(let put): put.end(error)
         case .opening(let task) where !hasInputEnded:
             task.cancel()
-            refuse(error)
+            refuse(error, atBatch: 0)
         case .waiting: refuse(error)
-        case .checking where !hasInputEnded: refuse(error)
+        case .checking where !hasInputEnded: refuse(error, atBatch: 0)
         case .sql, .opening, .checking, .ended: break
         }
     }
@@ -104,7 +104,7 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     func flightStream(_ stream: FlightStream, received messages: inout [FlightData]) {
         guard denial == nil else { return }
         denial = batchAccess?.admit(&messages)
-        defer { if let denial { endInput(with: denial) } }
+        defer { if denial != nil { endInput() } }
         replay?.append(messages)
         if let evaluation { return evaluation.received(messages) }
         switch state {
@@ -124,13 +124,16 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     }
 
     func flightStreamInputEnded(_ stream: FlightStream) {
-        guard denial == nil else { return }
+        if denial == nil { endInput() }
+    }
+
+    private func endInput() {
         hasInputEnded = true
-        if let evaluation { return evaluation.inputEnded() }
+        if let evaluation { return evaluation.inputEnded(refusal: denial) }
         switch state {
-        case .leading(let put): put.inputEnded()
-        case .forwarding(let put): put.inputEnded()
-        case .partitioned(let put): put.inputEnded()
+        case .leading(let put): put.inputEnded(refusal: denial)
+        case .forwarding(let put): put.inputEnded(refusal: denial)
+        case .partitioned(let put): put.inputEnded(refusal: denial)
         case .sql(let put): put.inputEnded()
         case .waiting:
             end(
@@ -172,11 +175,13 @@ final class PutStream: FlightStreamDelegate, @unchecked Sendable {
     }
 
     /// Ends a stream that has no leader at the moment, so that none of its unanswered batches has had an effect.
-    private func refuse(_ error: FlightError) {
+    ///
+    /// - Parameter batch: the batch that the error names unless the stream was resumed; nil if it is about the whole stream.
+    private func refuse(_ error: FlightError, atBatch batch: UInt64? = nil) {
         if isForwarded, error.code == .unavailable {
             stream.responseTrailers.add(Forwarding.refusedTrailer, "1")
         }
-        end(resumption.map { error.inBatch($0.firstBatch) } ?? error)
+        end((resumption?.firstBatch ?? batch).map(error.inBatch) ?? error)
     }
 }
 
@@ -279,7 +284,14 @@ extension PutStream {
         guard case .opening = state else { return }
         if batchAccess == nil {
             batchAccess = BatchAccess(TableAccess(call.identity, writes.database))
-            if let error = batchAccess?.admit(&held) { return end(error) }
+            denial = batchAccess?.admit(&held)
+            if let denial {
+                hasInputEnded = true
+                // The options may have been those of the schema's message.
+                guard held.contains(where: { $0.dataHeader.readableBytes > 0 }) else {
+                    return refuse(denial, atBatch: 0)
+                }
+            }
         }
         if case .here(let writer, _) = route, writer.preparation != nil {
             return awaitBatch(for: writer)
@@ -337,7 +349,7 @@ extension PutStream {
             state = .forwarding(put)
             put.open(client, resuming: resumption, seed: seed)
             put.received(&messages)
-            if hasInputEnded { put.inputEnded() }
+            if hasInputEnded { put.inputEnded(refusal: denial) }
         }
         // An evaluation resumes reading itself.
         guard evaluation == nil else { return }
@@ -354,12 +366,12 @@ extension PutStream {
     ) {
         guard let evaluator else {
             if !messages.isEmpty { sink.received(&messages) }
-            if hasInputEnded { sink.inputEnded(refusal: nil) }
+            if hasInputEnded { sink.inputEnded(refusal: denial) }
             return
         }
         evaluation = PutEvaluation(stream: stream, evaluator: evaluator, sink: sink)
         evaluation?.received(messages)
-        if hasInputEnded { evaluation?.inputEnded() }
+        if hasInputEnded { evaluation?.inputEnded(refusal: denial) }
     }
 
     /// Waits for the first batch before the table is created or altered, so that nothing changes for a
@@ -423,7 +435,9 @@ extension PutStream {
 
     /// A table is created even if it stays empty.
     private func endWithoutBatch(_ writer: TableWriter) {
-        if writer.preparation?.createsTable == true {
+        if let denial {
+            refuse(denial, atBatch: 0)
+        } else if writer.preparation?.createsTable == true {
             prepare(writer)
         } else {
             end(nil)
@@ -445,7 +459,6 @@ extension PutStream {
     private func handOver(_ error: FlightError, table: String, tableID: UInt64?) {
         evaluation.take()?.cancel()
         if case .ended = state { return }
-        guard denial == nil else { return end(error) }
         guard let replay else {
             stream.responseTrailers.add(Forwarding.refusedTrailer, "1")
             if let tableID { stream.responseTrailers.add(Forwarding.tableTrailer, "\(tableID)") }
