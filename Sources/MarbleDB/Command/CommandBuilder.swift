@@ -400,7 +400,7 @@ package final class CommandBuilder: Sendable {
         return CommandEncoder.unpin(index)
     }
 
-    /// A proposal of writes that take effect together, or not at all.
+    /// A proposal of writes that take effect together and in order, or not at all.
     ///
     /// - Parameters:
     ///   - index: refuses them if one of `tables` has changed since this entry of the log; nil for no such condition.
@@ -427,7 +427,10 @@ package final class CommandBuilder: Sendable {
         var (rowCount, byteCount) = (0, 0)
         var removesRows: Bool = false
         for write in writes {
-            guard write.operation != .insert || insertedTables.insert(write.table).inserted else {
+            guard
+                !isCommit || write.operation != .insert
+                    || insertedTables.insert(write.table).inserted
+            else {
                 throw DatabaseError(
                     .invalidArgument,
                     "table \"\(write.table)\": combine all inserts into this table in one write"
@@ -446,6 +449,8 @@ package final class CommandBuilder: Sendable {
                 "the writes have \(byteCount) bytes together, the limit is \(byteCountMax); write fewer rows at once"
             )
         }
+        // A commit has the net effect of its statements already.
+        if !isCommit { payloads = try OrderedWrites.rewrite(payloads, in: catalog.current) }
         return CommandEncoder.transaction(
             payloads, rowCount: rowCount, condition: condition, truncations: truncations,
             removesRows: removesRows)

@@ -56,7 +56,7 @@ extension ServerAction {
             )
         case .writeTables:
             Declaration(
-                purpose: "Writes to several tables atomically.",
+                purpose: "Writes to several tables atomically, in the order given.",
                 body:
                     #"{"writes": [{"table", "operation", "rows": base64 of an IPC stream}, …], "unchanged_since", "unchanged_tables"}"#,
                 details:
