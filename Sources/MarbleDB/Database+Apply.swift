@@ -7,6 +7,9 @@ import Synchronization
 
 extension Database {
     /// Applies committed commands and returns their outcomes, which `WriteOutcome` decodes.
+    ///
+    /// The database stops at a command that this version doesn't understand, and so does its `RaftServer`. That entry and all
+    /// later ones fail with `dataLoss`, and `lastApplied` stays before them.
     public func apply(_ entries: [RaftEntry]) -> [ByteBuffer] {
         applying.withLock { _ in applyAlone(entries) }
     }
@@ -21,7 +24,8 @@ extension Database {
         let joiner = UpsertJoiner(
             catalog: catalog, storage: storage, rows: rows, sequencer: sequencer,
             changeFeed: changeFeed)
-        while ends.count < entries.count {
+        var unknown: RaftError? = unknownEntry.withLock { $0 }
+        while unknown == nil, ends.count < entries.count {
             let entry: RaftEntry = entries[ends.count]
             precondition(
                 entry.index > lastApplied,
@@ -36,10 +40,26 @@ extension Database {
             }
             if joined.isEmpty {
                 watches.willApply(entry, after: lastApplied, catalog: catalog)
-                if entry.kind == .command { apply(entry).write(to: &buffer) }
+                if entry.kind == .command {
+                    let outcome: AppliedOutcome = apply(entry)
+                    // Whatever can't be decoded is rejected, so successful writes need no validation.
+                    if outcome.failure != nil, let error = stopIfUnknown(entry) {
+                        unknown = error
+                        break
+                    }
+                    outcome.write(to: &buffer)
+                }
                 ends.append(buffer.writerIndex)
             }
             setLastApplied(joined.last?.index ?? entry.index)
+        }
+        if let unknown {
+            let error = DatabaseError(.dataLoss, unknown.message)
+            for entry in entries[ends.count...] {
+                AppliedOutcome(index: entry.index, term: entry.term, error: error).write(
+                    to: &buffer)
+                ends.append(buffer.writerIndex)
+            }
         }
         if failure == nil { changeFeed.publish(through: lastApplied) }
         pins.releaseExpired()
@@ -53,13 +73,25 @@ extension Database {
         return outcomes
     }
 
+    /// Returns why the database has stopped; nil if the entry's rejection is one that all replicas share.
+    private func stopIfUnknown(_ entry: RaftEntry) -> RaftError? {
+        guard let flaw = CommandValidator.flaw(of: entry.payload, attachments: entry.attachments)
+        else { return nil }
+        let error = RaftError(
+            .storage,
+            "log entry \(entry.index) has a command that this version doesn't know, and skipping it could make this node's tables differ from the others'; upgrade this node to the version that wrote the entry, and keep its data directory (\(flaw))"
+        )
+        unknownEntry.withLock { $0 = error }
+        return error
+    }
+
     private func apply(_ entry: RaftEntry) -> AppliedOutcome {
         rows.dropStagedBatch { $0.term != entry.term }
         do throws(DatabaseError) {
-            let (time, timed) = try CommitTime.split(entry.payload)
+            let time: CommitTime? = try CommitTime.split(entry.payload).time
             rows.journal.entryTime = time ?? CommitTime(microseconds: 0)
-            let (verdict, payload) = try Verdict.split(timed)
-            switch try CommandDecoder.decode(payload, attachments: entry.attachments) {
+            let (verdict, payload) = try Verdict.split(entry.payload)
+            switch try CommandDecoder.decode(unwrapped: payload, attachments: entry.attachments) {
             case .write(var command):
                 command.verdict = verdict
                 return sequencer.apply(command, entry)
@@ -218,6 +250,10 @@ extension Database {
 
 extension Database: RaftEvolvingStateMachine {
     package static var features: RaftFeatures { .database }
+
+    package static func flaw(of command: ByteBuffer) -> String? {
+        CommandValidator.flaw(of: command)
+    }
 
     package static func isIncompatible(_ command: ByteBuffer) -> Bool {
         CommandFormat.isIncompatible(command)

@@ -129,7 +129,8 @@ extension Database: RaftFileStateMachine {
     }
 
     package var failure: (any Error)? {
-        storage.failure ?? files?.directory.lookups.failure
+        if let unknown = unknownEntry.withLock({ $0 }) { return unknown }
+        return storage.failure ?? files?.directory.lookups.failure
     }
 
 }

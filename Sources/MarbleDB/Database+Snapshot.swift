@@ -8,6 +8,7 @@ extension Database {
     public func snapshot() throws -> any RaftSnapshotCapture { try capture() }
 
     func capture() throws -> DatabaseCapture {
+        if let unknown = unknownEntry.withLock({ $0 }) { throw unknown }
         if let failure = storage.failure { throw failure }
         storage.placeFiles()
         let (sessions, refusedStreams) = sequencer.state

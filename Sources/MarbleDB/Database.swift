@@ -36,6 +36,8 @@ public final class Database: RaftStateMachine {
     let transactionEpoch = Atomic<UInt64>(0)
     /// The memory budget in effect, in bytes. Determining the default reads several system files.
     let memoryBudget: Atomic<Int>
+    /// Set at the first entry that this version doesn't understand. Nothing is applied from then on.
+    let unknownEntry = Mutex<RaftError?>(nil)
     private let applied = Atomic<UInt64>(0)
 
     /// Creates an empty database that keeps its tables in memory.

@@ -91,7 +91,8 @@ extension MarbleDatabase {
             configuration: configuration, logging: logging, metrics: MetricsRegistry(),
             listens: listens)
         try await node.start()
-        _ = await node.waitUntilReady()
+        // For a node that has failed, this closes the directory and throws the cause.
+        if await !node.waitUntilReady(), !Task.isCancelled { try await node.run() }
         return MarbleDatabase(EmbeddedNode(node))
     }
 }

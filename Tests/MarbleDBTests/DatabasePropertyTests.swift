@@ -1,8 +1,9 @@
 import MarbleArrow
 import MarbleCluster
-import MarbleDB
 import NIOCore
 import Testing
+
+@testable import MarbleDB
 
 /// Random operations against a model of dictionaries and arrays.
 @Suite struct DatabasePropertyTests {
@@ -100,7 +101,7 @@ import Testing
         #expect(replica.stateHash() != log.database.stateHash())
     }
 
-    @Test func `damaged payloads are refused or applied, alike on all nodes, and never trap`()
+    @Test func `damaged payloads stop a node or have the same outcome on all, and never trap`()
         throws
     {
         let log = LoggedDatabase()
@@ -122,16 +123,27 @@ import Testing
         // The last of parts that aren't there.
         var part = try #require(streamed)
         part.setInteger(2 as UInt8, at: 3)
+        let creation = log.entries[0].payload
+        func apply(_ payload: ByteBuffer) throws {
+            guard CommandValidator.flaw(of: payload) != nil else {
+                try log.apply(payload)
+                return
+            }
+            let stopped = LoggedDatabase()
+            try stopped.commit(creation)
+            try stopped.apply(payload)
+            #expect(stopped.database.failure != nil)
+        }
         for payload in [write, create, drop, try #require(streamed), part] {
             for position in 0..<payload.readableBytes {
                 let byte = payload.getInteger(at: position, as: UInt8.self) ?? 0
                 for flip in [0x01, 0x80, 0xFF] as [UInt8] {
                     var damaged = payload
                     damaged.setInteger(byte ^ flip, at: position)
-                    try log.apply(damaged)
+                    try apply(damaged)
                     _ = log.database.summary(of: damaged)
                 }
-                try log.apply(payload.getSlice(at: 0, length: position) ?? ByteBuffer())
+                try apply(payload.getSlice(at: 0, length: position) ?? ByteBuffer())
             }
         }
         try log.write([Row(id: 3)])

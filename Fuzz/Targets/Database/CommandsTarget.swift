@@ -8,7 +8,7 @@ import NIOCore
 /// Entries of the log as the database applies them: each is a length in two bytes and a payload.
 /// They begin with two tables, `k` with a key and `a` without.
 ///
-/// A database that has applied them must be restored by its own snapshot.
+/// Unless it stops at an unknown command, the database must be restored by its own snapshot.
 enum CommandsTarget {
     static func run(_ bytes: UnsafeRawBufferPointer) -> FuzzTarget.Outcome {
         var input = FuzzInput(bytes)
@@ -22,6 +22,7 @@ enum CommandsTarget {
         }
         let outcomes = database.apply(entries)
         precondition(outcomes.count == entries.count, "an entry has no outcome")
+        guard database.failure == nil else { return .refused }
         DatabaseChecks.checkSnapshot(of: database)
         let isDone = outcomes.dropFirst(2).contains { outcome in
             if case .done? = try? WriteOutcome(decoding: outcome) { true } else { false }

@@ -493,9 +493,10 @@ final class RaftGroup: @unchecked Sendable {
         }
         guard let failure = fileStateMachine?.failure else { return false }
         logFailed(
-            RaftError(
-                .storage,
-                "\(failure); a write needed that data, so restart this node"))
+            failure as? RaftError
+                ?? RaftError(
+                    .storage,
+                    "\(failure); a write needed that data, so restart this node"))
         return true
     }
 

@@ -200,9 +200,15 @@ public final class RaftServer: Sendable {
     /// - Returns: The entry's index and term, and the state machine's outcome.
     /// - Throws: `RaftError` with code `.notLeader` (its `leader` identifies the leader),
     ///   `.outcomeUnknown` if the command may or may not take effect, `.superseded` if it won't,
-    ///   `.unavailable`, `.overloaded`, `.tooLarge` or `.stopped`.
+    ///   `.unavailable`, `.overloaded`, `.tooLarge` or `.stopped`; `.malformed` if the state
+    ///   machine is a database that doesn't understand the command.
     public func propose(_ payload: ByteBuffer) async throws -> RaftProposalResult {
         guard let group else { throw RaftGroup.notRunning }
+        if let machine = stateMachine as? any RaftEvolvingStateMachine,
+            let flaw = type(of: machine).flaw(of: payload)
+        {
+            throw RaftError(.malformed, "nothing was proposed, because \(flaw)")
+        }
         return try await withCheckedThrowingContinuation { continuation in
             let owner = SingleProposal(continuation) { self.naming($0) }
             group.enqueue(

@@ -38,6 +38,17 @@ package struct TableOptions: Sendable, Equatable {
 
         package var metadataKey: String { "marble." + rawValue }
 
+        /// Whether a text is a possible value. `TableConstraints` reads those of constraints.
+        func accepts(_ text: String) -> Bool {
+            switch self {
+            case .retention, .keepChanges: OptionQuantity.duration(text) != nil
+            case .keepChangesBytes: OptionQuantity.byteCount(text) != nil
+            case .compression: TableCompression(rawValue: text.lowercased()) != nil
+            case .addColumns, .sqlTypes: Bool(text.lowercased()) != nil
+            case .retentionColumn, .checks, .unique, .indexes: true
+            }
+        }
+
         /// The option that has no meaning without this one.
         fileprivate var dependent: Name? {
             switch self {

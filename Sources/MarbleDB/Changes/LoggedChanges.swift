@@ -5,8 +5,8 @@ import MarbleStore
 
 /// Derives a table's changes from the entries of the log, for a subscriber whose changes are no longer in memory.
 ///
-/// It stops at the first entry whose changes the log alone doesn't determine: a merge, an expiry, or a multi-part batch whose
-/// first parts precede the range.
+/// It stops at the first entry whose changes the log alone doesn't determine: a merge, an expiry, an unknown command, or a
+/// multi-part batch whose first parts precede the range.
 package struct LoggedChanges: Sendable {
     /// The entry that it needs next.
     package private(set) var nextIndex: RaftIndex
@@ -66,6 +66,8 @@ package struct LoggedChanges: Sendable {
     private mutating func changes(of entry: RaftEntry, in table: Table) throws -> [TableChange]? {
         guard entry.kind == .command else { return index == 0 ? nil : [] }
         let command: Command? = try? CommandDecoder.decode(entry.payload)
+        // After a downgrade, a snapshot may cover entries that this version couldn't apply.
+        if command == nil, CommandValidator.flaw(of: entry.payload) != nil { return nil }
         if index == 0 { return command?.operation == .createTable ? [] : nil }
         let writes: [WriteCommand] = (command?.writes ?? []).filter {
             table.writeIDs.contains($0.tableID)

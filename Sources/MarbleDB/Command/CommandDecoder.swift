@@ -4,8 +4,8 @@ import MarbleReplication
 import MarbleStore
 import NIOCore
 
-/// Reads commands. Whatever the bytes are, it reads them or throws; a write's Arrow data is not
-/// looked at.
+/// Reads commands. Whatever the bytes are, it reads them or throws, and it ignores no field. Pieces, Arrow messages and the
+/// values of options are read when a command is applied, or by `CommandValidator`.
 enum CommandDecoder {
     /// The fixed fields at the beginning, and where what follows them lies.
     struct Prefix {
@@ -24,6 +24,11 @@ enum CommandDecoder {
         var body: Range<Int>
 
         var hasPieces: Bool { operation.isWrite && layout & CommandFormat.piecesFlag != 0 }
+
+        /// Whether it is a whole batch without a session or a condition.
+        var isPlainWrite: Bool {
+            operation.isWrite && part == nil && condition == nil && text.isEmpty && !hasPieces
+        }
     }
 
     /// Reads a command, without its verdict.
@@ -32,14 +37,24 @@ enum CommandDecoder {
     static func decode(
         _ payload: ByteBuffer, attachments: [ByteBuffer] = []
     ) throws(DatabaseError) -> Command {
-        let payload = try Verdict.split(payload).command
+        try decode(unwrapped: Verdict.split(payload).command, attachments: attachments)
+    }
+
+    /// Reads what `Verdict.split` has left.
+    static func decode(unwrapped payload: ByteBuffer, attachments: [ByteBuffer])
+        throws(DatabaseError) -> Command
+    {
         let bytes = ArrowBuffer(payload)
         let prefix = try prefix(of: bytes)
+        guard attachments.isEmpty || prefix.hasPieces else { throw unknownField(in: prefix) }
         switch prefix.operation {
         case .upsert, .insert, .delete, .merge:
             var write = try write(prefix, bytes)
             if prefix.hasPieces {
-                guard prefix.part == nil else { throw damaged("it has both parts and pieces") }
+                guard prefix.part == nil else { throw undecodable("it has both parts and pieces") }
+                guard write.header.count == 0 || BatchPieces.Summary(write.header) != nil else {
+                    throw unknownField(in: prefix)
+                }
                 // In an archive, the pieces are in the body.
                 write.pieces = try commands(in: slice(payload, prefix.body)) + attachments
             }
@@ -53,15 +68,20 @@ enum CommandDecoder {
                 AlterTableCommand(
                     tableID: prefix.tableID, schemaMessage: try slice(payload, prefix.header)))
         case .pin:
+            guard let purpose = PinPurpose(rawValue: prefix.layout) else {
+                throw undecodable("its pin's purpose \(prefix.layout) is unknown")
+            }
             return .pin(
                 PinCommand(
                     index: prefix.tableID == 0 ? nil : prefix.tableID,
                     duration: .milliseconds(prefix.sequence),
-                    purpose: PinPurpose(rawValue: prefix.layout) ?? .client))
+                    purpose: purpose))
         case .unpin: return .unpin(prefix.tableID)
         case .compactTable: return .compactTable(prefix.tableID)
         case .compactUnkeyedTable: return .compactUnkeyedTable(prefix.tableID)
-        case .truncateTable: return .truncateTable(prefix.tableID)
+        case .truncateTable:
+            guard prefix.sequence == 0 else { throw unknownField(in: prefix) }
+            return .truncateTable(prefix.tableID)
         case .transaction: return .transaction(try transaction(prefix, payload))
         case .redefineTable: return .redefineTable(try redefineTable(prefix, payload))
         case .changeColumns: return .changeColumns(try redefineTable(prefix, payload))
@@ -69,25 +89,23 @@ enum CommandDecoder {
             return .addColumns(
                 AlterTableCommand(
                     tableID: prefix.tableID, schemaMessage: try slice(payload, prefix.header)))
-        case .checked: throw damaged("it has two verdicts")
-        case .timed: throw damaged("it has two commit times")
+        case .checked: throw undecodable("it has two verdicts")
+        case .timed: throw undecodable("it has two commit times")
         case .expireChanges:
             return .expireChanges(
                 ExpireChangesCommand(journalID: prefix.tableID, index: prefix.sequence))
         case .setLayout:
             guard let layout = ShardLayout(shardCount: prefix.tableID, splitCount: prefix.sequence)
-            else { throw damaged("its number of shards is invalid") }
+            else { throw undecodable("its number of shards is invalid") }
             return .setLayout(layout)
         case .adoptShards:
             return .adoptShards(ShardSet(rawValue: prefix.tableID), nodeID: prefix.sequence)
         case .partitionTable:
-            guard let keyMask = UInt16(exactly: prefix.sequence) else {
-                throw damaged("its partitioning is invalid")
-            }
             return .partitionTable(
                 PartitionTableCommand(
                     tableID: prefix.tableID,
-                    partitioning: Partitioning(keyMask: keyMask, shardCount: prefix.rowCount),
+                    partitioning: try partitioning(
+                        keyMask: prefix.sequence, shardCount: UInt64(prefix.rowCount)),
                     schemaMessage: try slice(payload, prefix.header)))
         case .expireRows:
             return .expireRows(
@@ -108,20 +126,27 @@ enum CommandDecoder {
         }
     }
 
+    /// Reads an entry of a shard's log.
+    static func piece(_ payload: ByteBuffer) throws(DatabaseError) -> WriteCommand {
+        let bytes = ArrowBuffer(payload)
+        let prefix: Prefix = try prefix(of: bytes)
+        guard prefix.isPlainWrite else {
+            throw undecodable("one of its pieces is not a plain write")
+        }
+        return try write(prefix, bytes)
+    }
+
     static func prefix(of bytes: ArrowBuffer) throws(DatabaseError) -> Prefix {
         guard bytes.count >= CommandFormat.prefixByteCount else {
-            throw damaged("it has only \(bytes.count) bytes")
+            throw undecodable("it has only \(bytes.count) bytes")
         }
         let version = bytes[CommandFormat.versionOffset]
         guard (CommandFormat.version...CommandFormat.conditionVersion).contains(version) else {
-            throw DatabaseError(
-                .unimplemented,
-                "a command is of format version \(version), this node reads versions up to "
-                    + "\(CommandFormat.conditionVersion); upgrade all nodes")
+            throw undecodable("its format version \(version) is unknown")
         }
         guard let operation = CommandOperation(rawValue: bytes[CommandFormat.operationOffset])
         else {
-            throw damaged("its operation \(bytes[CommandFormat.operationOffset]) is unknown")
+            throw undecodable("its operation \(bytes[CommandFormat.operationOffset]) is unknown")
         }
         let textByteCount = Int(load(bytes, CommandFormat.textByteCountOffset, as: UInt32.self))
         let headerByteCount = Int(load(bytes, CommandFormat.headerByteCountOffset, as: UInt32.self))
@@ -137,9 +162,9 @@ enum CommandDecoder {
         let bodyStart =
             headerStart + headerByteCount + CommandFormat.padding(after: headerByteCount)
         guard bodyStart <= bytes.count else {
-            throw damaged("its parts end at byte \(bodyStart) of \(bytes.count)")
+            throw undecodable("its parts end at byte \(bodyStart) of \(bytes.count)")
         }
-        return Prefix(
+        let prefix = Prefix(
             operation: operation, layout: bytes[CommandFormat.layoutOffset],
             tableID: load(bytes, CommandFormat.tableIDOffset, as: UInt64.self),
             sequence: load(bytes, CommandFormat.sequenceOffset, as: UInt64.self),
@@ -147,25 +172,33 @@ enum CommandDecoder {
             rowCount: Int(load(bytes, CommandFormat.rowCountOffset, as: UInt32.self)),
             text: textStart..<textStart + textByteCount,
             header: headerStart..<headerStart + headerByteCount, body: bodyStart..<bytes.count)
+        guard
+            operation.isWrite
+                || CommandFields.present(in: prefix).isSubset(of: .used(by: operation))
+        else { throw unknownField(in: prefix) }
+        return prefix
     }
 
     /// What version 2 has behind the prefix, and where that ends.
     private static func stream(
         of bytes: ArrowBuffer, version: UInt8
     ) throws(DatabaseError) -> (UInt64?, BatchPart?, end: Int) {
+        let role: UInt8 = bytes[CommandFormat.partOffset]
         guard version >= CommandFormat.streamVersion else {
+            guard role == 0 else { throw undecodable("it has a part, but no stream") }
             return (nil, nil, CommandFormat.prefixByteCount)
         }
         let partStart = CommandFormat.prefixByteCount + CommandFormat.streamByteCount
-        guard bytes.count >= partStart else { throw damaged("it ends before its stream's ID") }
+        guard bytes.count >= partStart else { throw undecodable("it ends before its stream's ID") }
         let streamID = load(bytes, CommandFormat.streamOffset, as: UInt64.self)
-        let role = bytes[CommandFormat.partOffset]
         guard role != 0 else { return (streamID, nil, partStart) }
         let textStart = partStart + CommandFormat.partByteCount
-        guard let role = BatchPart.Role(rawValue: role), bytes.count >= textStart else {
-            throw damaged("its batch part header is invalid")
+        guard let role = BatchPart.Role(rawValue: role), bytes.count >= textStart,
+            let number = UInt32(
+                exactly: load(bytes, CommandFormat.partNumberOffset, as: UInt64.self))
+        else {
+            throw undecodable("its batch part header is invalid")
         }
-        let number = load(bytes, CommandFormat.partNumberOffset, as: UInt32.self)
         return (streamID, BatchPart(role: role, number: number), textStart)
     }
 
@@ -174,10 +207,10 @@ enum CommandDecoder {
         of bytes: ArrowBuffer, at start: Int
     ) throws(DatabaseError) -> WriteCondition {
         let tablesStart = start + CommandFormat.conditionByteCount
-        guard bytes.count >= tablesStart else { throw damaged("it ends before its condition") }
+        guard bytes.count >= tablesStart else { throw undecodable("it ends before its condition") }
         let count = load(bytes, start + 8, as: UInt64.self)
         guard count <= UInt64((bytes.count - tablesStart) / 8) else {
-            throw damaged("its condition claims \(count) tables")
+            throw undecodable("its condition claims \(count) tables")
         }
         return WriteCondition(
             index: load(bytes, start, as: UInt64.self),
@@ -191,12 +224,12 @@ enum CommandDecoder {
         let count: UInt64 =
             bytes.count >= position + 8 ? load(bytes, position, as: UInt64.self) : .max
         guard count < (bytes.count - position) / 8 else {
-            throw damaged("it ends before its columns")
+            throw undecodable("it ends before its columns")
         }
         var words = ByteBuffer(copying: bytes.slice(offset: position, count: 8 + 8 * Int(count)))
         position += words.readableBytes
         guard let columns = BatchLayout.readColumns(from: &words) else {
-            throw damaged("it has too many columns")
+            throw undecodable("it has too many columns")
         }
         return columns
     }
@@ -206,7 +239,7 @@ enum CommandDecoder {
         -> String?
     {
         guard prefix.text.count <= CommandFormat.sessionByteCountMax else {
-            throw damaged("its session's name has \(prefix.text.count) bytes")
+            throw undecodable("its session's name has \(prefix.text.count) bytes")
         }
         return prefix.text.isEmpty ? nil : try text(bytes, prefix.text)
     }
@@ -220,7 +253,7 @@ enum CommandDecoder {
                 rawValue: prefix.layout & ~(flag | CommandFormat.piecesFlag),
                 columns: prefix.columns)
         else {
-            throw damaged("its layout \(prefix.layout) is unknown")
+            throw undecodable("its layout \(prefix.layout) is unknown")
         }
         return WriteCommand(
             operation: prefix.operation, layout: layout, tableID: prefix.tableID,
@@ -239,11 +272,11 @@ enum CommandDecoder {
         var partitioning: Partitioning?
         let hasConstraints: Bool = prefix.operation == .createTableWithConstraints
         let hasOptions = prefix.operation == .createTableWithOptions || hasConstraints
-        if prefix.operation == .createPartitionedTable || hasOptions && prefix.sequence != 0 {
-            guard let keyMask = UInt16(exactly: prefix.tableID),
-                let shardCount = Int(exactly: prefix.sequence)
-            else { throw damaged("its partitioning is invalid") }
-            partitioning = Partitioning(keyMask: keyMask, shardCount: shardCount)
+        if prefix.operation == .createPartitionedTable || prefix.tableID != 0
+            || prefix.sequence != 0
+        {
+            partitioning = try self.partitioning(
+                keyMask: prefix.tableID, shardCount: prefix.sequence)
         }
         return CreateTableCommand(
             name: name, primaryKey: primaryKey,
@@ -252,13 +285,22 @@ enum CommandDecoder {
             hasOptions: hasOptions, hasConstraints: hasConstraints)
     }
 
+    private static func partitioning(keyMask: UInt64, shardCount: UInt64) throws(DatabaseError)
+        -> Partitioning
+    {
+        guard let keyMask = UInt16(exactly: keyMask), shardCount > 0,
+            shardCount <= ShardPool.countMax
+        else { throw undecodable("its partitioning is invalid") }
+        return Partitioning(keyMask: keyMask, shardCount: Int(shardCount))
+    }
+
     private static func objectChange(
         _ prefix: Prefix, _ bytes: ArrowBuffer
     ) throws(DatabaseError) -> ObjectChange {
         guard let kind = UInt8(exactly: prefix.sequence).flatMap(CatalogObject.Kind.init),
             prefix.text.count <= UInt16.max,
-            prefix.operation != .renameView || prefix.body.count <= UInt16.max
-        else { throw damaged("its catalog object is invalid") }
+            prefix.operation != .renameView || kind == .view && prefix.body.count <= UInt16.max
+        else { throw undecodable("its catalog object is invalid") }
         let name: String = try text(bytes, prefix.text)
         let body: String = try text(bytes, prefix.body)
         switch prefix.operation {
@@ -280,7 +322,7 @@ enum CommandDecoder {
             guard
                 let (shard, runID) = body.readMultipleIntegers(
                     endianness: .little, as: (UInt64, UInt64).self), shard < ShardPool.countMax
-            else { throw damaged("its list of runs is invalid") }
+            else { throw undecodable("its list of runs is invalid") }
             runs.append(RunAddress(shard: Int(shard), runID: runID))
         }
         return runs
@@ -292,18 +334,18 @@ enum CommandDecoder {
         while body.readableBytes > 0 {
             let name = try readText(&body)
             guard let isSet = body.readInteger(as: UInt8.self), isSet <= 1 else {
-                throw damaged("an option in it is truncated")
+                throw undecodable("an option in it is truncated")
             }
             values.append((name, isSet == 1 ? try readText(&body) : nil))
         }
         if values.count == 1, let kind = IndexChange.Kind(rawValue: values[0].name) {
             guard let index = IndexChange(kind, text: values[0].text ?? "") else {
-                throw damaged("its index is invalid")
+                throw undecodable("its index is invalid")
             }
             return OptionChange(index)
         }
         guard let change = try? OptionChange(values, table: "") else {
-            throw damaged("an option in it is unknown or repeated")
+            throw undecodable("an option in it is unknown or repeated")
         }
         return change
     }
@@ -315,10 +357,13 @@ enum CommandDecoder {
         var text = text
         let name = try readText(&text)
         guard let keyCount = text.readInteger(endianness: .little, as: UInt16.self) else {
-            throw damaged("it ends before the primary key")
+            throw undecodable("it ends before the primary key")
         }
         var primaryKey: [String] = []
         for _ in 0..<keyCount { primaryKey.append(try readText(&text)) }
+        guard text.readableBytes == 0 else {
+            throw undecodable("unknown fields follow its primary key")
+        }
         return (name, primaryKey)
     }
 
@@ -338,10 +383,10 @@ enum CommandDecoder {
                     ))
                 continue
             }
-            guard prefix.operation.isWrite, prefix.operation != .merge, prefix.part == nil,
-                prefix.condition == nil,
-                prefix.text.isEmpty, !prefix.hasPieces
-            else { throw damaged("its transaction contains a command that is not a plain write") }
+            guard prefix.isPlainWrite, prefix.operation != .merge
+            else {
+                throw undecodable("its transaction contains a command that is not a plain write")
+            }
             writes.append(try self.write(prefix, bytes))
         }
         return TransactionCommand(
@@ -356,9 +401,10 @@ enum CommandDecoder {
             guard let length = Int(exactly: byteCount),
                 let command = body.readSlice(length: length),
                 body.readSlice(length: CommandFormat.padding(after: length)) != nil
-            else { throw damaged("a command inside it is truncated") }
+            else { throw undecodable("a command inside it is truncated") }
             commands.append(command)
         }
+        guard body.readableBytes == 0 else { throw undecodable("a command inside it is truncated") }
         return commands
     }
 
@@ -369,17 +415,18 @@ enum CommandDecoder {
         var body = try slice(payload, prefix.body)
         guard let count = body.readInteger(endianness: .little, as: UInt64.self),
             count <= UInt64(body.readableBytes / 8)
-        else { throw damaged("it ends before its columns") }
+        else { throw undecodable("it ends before its columns") }
         var sources: [Int?] = []
         for _ in 0..<count {
             let source = body.readInteger(endianness: .little, as: UInt64.self) ?? .max
+            guard source == .max || source <= UInt32.max else { throw unknownField(in: prefix) }
             sources.append(Int(exactly: source))
         }
         var defaults: ArrowRecordBatch?
         do throws(ArrowError) {
             defaults = body.readableBytes == 0 ? nil : try ArrowRecordBatch(stream: body)
         } catch {
-            throw damaged("its defaults can't be read: \(error.message)")
+            throw undecodable("its defaults can't be read: \(error.message)", cause: error)
         }
         return RedefineTableCommand(
             tableID: prefix.tableID, name: name, primaryKey: primaryKey,
@@ -391,7 +438,7 @@ enum CommandDecoder {
     ) throws(DatabaseError) -> ByteBuffer {
         let start = payload.readerIndex + range.lowerBound
         guard let slice = payload.getSlice(at: start, length: range.count) else {
-            throw damaged("its parts extend beyond its end")
+            throw undecodable("its parts extend beyond its end")
         }
         return slice
     }
@@ -400,7 +447,7 @@ enum CommandDecoder {
         guard let count = buffer.readInteger(endianness: .little, as: UInt16.self),
             let slice = buffer.readSlice(length: Int(count)),
             let text = String(validating: slice.readableBytesView, as: UTF8.self)
-        else { throw damaged("a name in it is truncated or not UTF-8") }
+        else { throw undecodable("a name in it is truncated or not UTF-8") }
         return text
     }
 
@@ -409,7 +456,7 @@ enum CommandDecoder {
     ) throws(DatabaseError) -> String {
         let slice = bytes.slice(offset: range.lowerBound, count: range.count)
         let text = slice.withUnsafeBytes { String(validating: $0, as: UTF8.self) }
-        guard let text else { throw damaged("a name in it is not UTF-8") }
+        guard let text else { throw undecodable("a name in it is not UTF-8") }
         return text
     }
 
@@ -419,7 +466,11 @@ enum CommandDecoder {
         bytes.load(type, at: offset / MemoryLayout<Number>.size)
     }
 
-    private static func damaged(_ what: String) -> DatabaseError {
-        DatabaseError(.dataLoss, "a command in the log is damaged: \(what)")
+    private static func unknownField(in prefix: Prefix) -> DatabaseError {
+        undecodable("its operation \(prefix.operation.name) has an unknown flag or field")
+    }
+
+    private static func undecodable(_ what: String, cause: ArrowError? = nil) -> DatabaseError {
+        DatabaseError(.dataLoss, "the command can't be decoded: \(what)", cause: cause)
     }
 }

@@ -261,7 +261,8 @@ extension TableConstraints {
         try self.init(TableOptions.texts(in: schema.metadata), schema: schema, table: table)
     }
 
-    private init(unchecked texts: [TableOptions.Name: String]) throws(JSONError) {
+    /// Reads the same without comparing them with a table.
+    init(unchecked texts: [TableOptions.Name: String]) throws(JSONError) {
         func objects(_ option: TableOptions.Name) throws(JSONError) -> [JSONObjectReader] {
             guard let text = texts[option] else { return [] }
             let subject: String = option.metadataKey

@@ -72,10 +72,12 @@ package enum Verdict: Sendable {
         let payload: ByteBuffer = try CommitTime.split(payload).command
         guard CommandFormat.operation(of: payload) == .checked else { return (nil, payload) }
         let prefix = try CommandDecoder.prefix(of: ArrowBuffer(payload))
-        return (
-            try Verdict(decoding: CommandDecoder.slice(payload, prefix.header)),
-            try CommandDecoder.slice(payload, prefix.body)
-        )
+        let bytes: ByteBuffer = try CommandDecoder.slice(payload, prefix.header)
+        // Decoding an outcome skips what it doesn't know.
+        guard let verdict = try? Verdict(decoding: bytes), verdict.encoded == bytes else {
+            throw DatabaseError(.dataLoss, "the command's verdict has an unknown field or value")
+        }
+        return (verdict, try CommandDecoder.slice(payload, prefix.body))
     }
 
     /// A payload without its verdict and commit time; unchanged if that is malformed.

@@ -3,6 +3,7 @@ package import MarbleRaft
 package import MarbleReplication
 import MarbleStore
 package import NIOCore
+import Synchronization
 
 /// Applies an archived log to the snapshot of a backup, for point-in-time recovery. All calls block.
 ///
@@ -42,10 +43,7 @@ package final class LogReplay {
 
     /// Applies the next command. A command that the cluster rejected is rejected again, which is not an error.
     package func apply(_ entry: RaftEntry) throws {
-        guard let command = try? CommandDecoder.decode(entry.payload) else {
-            throw Failure.unknownCommand
-        }
-        switch command {
+        switch try? CommandDecoder.decode(entry.payload) {
         // Pins are not restored, and would retain memory and files until the replay ends.
         case .pin, .unpin: return
         case .write(let write) where write.part != nil && !hasAppliedPart:
@@ -54,6 +52,7 @@ package final class LogReplay {
         default: break
         }
         _ = database.apply([entry])
+        guard database.unknownEntry.withLock({ $0 == nil }) else { throw Failure.unknownCommand }
         if let failure = database.failure { throw failure }
         if let failure = database.storage.filesFailure { throw failure }
     }

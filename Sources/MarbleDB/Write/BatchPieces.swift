@@ -182,8 +182,8 @@ enum BatchPieces {
                 write.missingShards.append(shard)
                 continue
             }
-            guard case .write(let piece) = try CommandDecoder.decode(payload),
-                piece.pieces == nil, piece.operation == command.operation,
+            let piece: WriteCommand = try CommandDecoder.piece(payload)
+            guard piece.operation == command.operation,
                 piece.layout == command.layout, piece.tableID == command.tableID,
                 piece.sequence < shardCount
             else {

@@ -53,8 +53,12 @@ struct LinkResolver {
 
     private mutating func readTrailer() {
         backlog[0].hasLinks = false
-        // The leader has checked the trailer. Without one, the state machine refuses the payload on every node.
-        guard let (command, trailer) = RaftLinks.split(backlog[0].payload) else { return }
+        guard let (command, trailer) = RaftLinks.split(backlog[0].payload) else {
+            // Leaders check trailers, so a later release wrote this one. The state machine stops at an empty command, whereas
+            // it might mistake the trailer for a part of the real one.
+            backlog[0].payload = ByteBuffer()
+            return
+        }
         backlog[0].payload = command
         switch trailer.kind {
         case .command:

@@ -7,6 +7,8 @@ package import NIOCore
 package protocol RaftEvolvingStateMachine: RaftStateMachine {
     /// The features that the node advertises for it.
     static var features: RaftFeatures { get }
+    /// What this release doesn't understand of a command, which would stop its nodes; nil if it may be proposed.
+    static func flaw(of command: ByteBuffer) -> String?
     /// Whether there are releases that don't know a command.
     static func isIncompatible(_ command: ByteBuffer) -> Bool
     /// Whether there are releases that accept incompatible commands, but don't know this one.

@@ -165,20 +165,20 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
         group: RaftGroupID, from first: RaftIndex, through last: RaftIndex, byteCountMax: Int
     ) throws(RaftError) -> [RaftEntry] {
         var entries: [RaftEntry] = []
-        var unknownKind: UInt8?
+        var unknown: (kind: UInt8, index: RaftIndex)?
         do {
             try log.read(
                 group: group, from: first, through: last, byteCountMax: byteCountMax
             ) { index, term, kind, payload in
                 let entry = RaftEntry(
                     index: index, term: term, kindCode: kind, payload: ByteBuffer(bytes: payload))
-                if let entry { entries.append(entry) } else { unknownKind = kind }
+                if let entry { entries.append(entry) } else { unknown = unknown ?? (kind, index) }
             }
         } catch { throw Self.failure(error) }
-        if let unknownKind {
+        if let unknown {
             throw RaftError(
                 .storage,
-                "the log has an entry of kind \(unknownKind) between \(first) and \(last), which this version doesn't know; run the version that wrote it"
+                "the log has an entry of kind \(unknown.kind) at index \(unknown.index), which this version doesn't know; run the version that wrote it"
             )
         }
         return entries

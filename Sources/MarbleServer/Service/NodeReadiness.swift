@@ -56,6 +56,7 @@ final class NodeReadiness: Sendable {
         let start = ContinuousClock.now
         let deadline = router.leaderDeadline
         while stage.withLockedValue({ $0 == .starting }), !Task.isCancelled {
+            guard database.failure == nil else { return false }
             let now = ContinuousClock.now
             let isPatient = now < start + router.configuration.electionTimeout
             guard now < deadline, isPatient || isConnectedToMajority else {

@@ -35,6 +35,15 @@ struct ShardRouter: Sendable {
         case commit = "marble.commit_pieces"
         /// Links that a slow write still needs → nothing.
         case hold = "marble.hold_pieces"
+
+        /// Why an item must not reach a log, where it would stop the replicas.
+        func flaw(of item: ByteBuffer) -> String? {
+            switch self {
+            case .park: CommandValidator.flaw(ofPiece: item)
+            case .commit: CommandValidator.flaw(ofRecord: item)
+            case .hold: nil
+            }
+        }
     }
 
     typealias Completion = @Sendable (ProposalResults.Results) -> Void
@@ -176,6 +185,13 @@ struct ShardRouter: Sendable {
         }
         try context.require(.peer, for: "the action \(action.rawValue)")
         let items = try ShardMessages.items(in: request.body)
+        if let flaw = items.lazy.compactMap({ action.flaw(of: $0.bytes) }).first {
+            let refusal = RaftError(
+                .malformed,
+                "nothing was written, because \(flaw); run the same version on all nodes")
+            let results: ProposalResults.Results = items.map { _ in .failure(refusal) }
+            return FlightResult(body: ShardMessages.encode(results))
+        }
         let raft = try router.raft()
         let results: ProposalResults.Results = await withCheckedContinuation { continuation in
             guard let shards = raft.shards else {

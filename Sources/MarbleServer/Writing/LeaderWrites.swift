@@ -133,6 +133,9 @@ struct LeaderWrites: Sendable {
         _ reservation: inout WriteGate.ReservationID?,
         in sequence: RaftProposalSequence
     ) async throws -> WriteReceipt {
+        if let flaw = CommandValidator.flaw(of: command) {
+            throw DatabaseError(.invalidArgument, "nothing was changed, because \(flaw)")
+        }
         let hasShards = hasShards
         if hasShards { _ = try await shards.latch.enter(raft) }
         defer { if hasShards { shards.latch.leave() } }

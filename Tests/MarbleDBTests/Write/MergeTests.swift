@@ -129,7 +129,7 @@ import Testing
         try log.create(primaryKey: ["id"])
         let payload: ByteBuffer = try merge([1], [1])
         let start: Int = CommandFormat.prefixByteCount
-        for (offset, word) in [(start, UInt64.max), (start + 8, 0b100), (start + 8, 0b10010)] {
+        for (offset, word) in [(start + 8, 0b100), (start + 8, 0b10010), (start, UInt64.max)] {
             var damaged: ByteBuffer = payload
             damaged.setInteger(word, at: offset, endianness: .little)
             #expect(

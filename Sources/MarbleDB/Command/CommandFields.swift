@@ -1,0 +1,59 @@
+/// The fields of the command format that an operation uses. The others are reserved: a later release may give them a meaning.
+struct CommandFields: OptionSet {
+    let rawValue: UInt16
+
+    static let tableID = CommandFields(rawValue: 1 << 8)
+    static let sequence = CommandFields(rawValue: 1 << 9)
+    static let rowCount = CommandFields(rawValue: 1 << 10)
+    static let stream = CommandFields(rawValue: 1 << 11)
+    static let condition = CommandFields(rawValue: 1 << 12)
+    static let text = CommandFields(rawValue: 1 << 13)
+    static let header = CommandFields(rawValue: 1 << 14)
+    static let body = CommandFields(rawValue: 1 << 15)
+
+    /// Bits of the layout byte.
+    static func flags(_ bits: UInt8) -> CommandFields { CommandFields(rawValue: UInt16(bits)) }
+
+    /// The fields of a command that are not zero or empty.
+    static func present(in prefix: CommandDecoder.Prefix) -> CommandFields {
+        var fields: CommandFields = .flags(prefix.layout)
+        if prefix.tableID != 0 { fields.insert(.tableID) }
+        if prefix.sequence != 0 { fields.insert(.sequence) }
+        if prefix.rowCount != 0 { fields.insert(.rowCount) }
+        if prefix.streamID ?? 0 != 0 || prefix.part != nil { fields.insert(.stream) }
+        if prefix.condition != nil { fields.insert(.condition) }
+        if !prefix.text.isEmpty { fields.insert(.text) }
+        if !prefix.header.isEmpty { fields.insert(.header) }
+        if !prefix.body.isEmpty { fields.insert(.body) }
+        return fields
+    }
+
+    static func used(by operation: CommandOperation) -> CommandFields {
+        switch operation {
+        case .upsert, .insert, .delete, .merge: CommandFields(rawValue: .max)
+        case .createTable: [.flags(CommandFormat.ifNotExistsFlag), .text, .header]
+        case .createPartitionedTable, .createTableWithOptions, .createTableWithConstraints:
+            [.flags(CommandFormat.ifNotExistsFlag), .tableID, .sequence, .text, .header]
+        case .dropTable: [.text]
+        case .alterTable, .addColumns: [.tableID, .header]
+        case .pin: [.flags(.max), .tableID, .sequence]
+        case .unpin, .compactTable, .compactUnkeyedTable: [.tableID]
+        case .truncateTable, .setLayout, .adoptShards, .expireRows, .expireChanges:
+            [.tableID, .sequence]
+        case .transaction:
+            [
+                .flags(CommandFormat.truncatesFlag | CommandFormat.removesFlag), .rowCount,
+                .condition, .body,
+            ]
+        case .redefineTable, .changeColumns: [.tableID, .text, .header, .body]
+        case .publishTable: [.flags(CommandFormat.replacesFlag), .tableID, .text]
+        case .checked: [.header, .body]
+        case .timed: [.sequence, .body]
+        case .partitionTable: [.tableID, .sequence, .rowCount, .header]
+        case .setOptions, .rewriteRuns: [.tableID, .body]
+        case .defineObject: [.flags(CommandFormat.replacesFlag), .sequence, .text, .body]
+        case .dropObject: [.flags(CommandFormat.cascadesFlag), .sequence, .text]
+        case .renameView: [.sequence, .text, .body]
+        }
+    }
+}
