@@ -110,6 +110,18 @@ public struct ArrowSchema: Sendable {
         ArrowSchema(checked: fields, metadata: metadata, dictionaryIDs: nil)
     }
 
+    /// The schema with other metadata for each column. Its dictionaries keep their IDs, so it still describes the same stream.
+    package func replacingColumnMetadata(_ replacement: (ArrowField) -> ArrowMetadata)
+        -> ArrowSchema
+    {
+        var changed: [ArrowField] = fields
+        for position in changed.indices {
+            changed[position].metadata = replacement(fields[position])
+        }
+        return ArrowSchema(
+            checked: changed, metadata: metadata, dictionaryIDs: dictionaries.map(\.id))
+    }
+
     /// Whether any column is dictionary-encoded.
     public var hasDictionaries: Bool {
         !storage.dictionaries.isEmpty

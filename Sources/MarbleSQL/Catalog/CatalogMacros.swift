@@ -43,7 +43,8 @@ final class CatalogMacros {
         try connection.run(
             """
             CREATE TEMP MACRO duckdb_functions() AS TABLE FROM system.main.duckdb_functions() \
-            WHERE database_name <> 'temp' AND NOT starts_with(function_name, 'marble_')
+            WHERE database_name <> 'temp' AND NOT starts_with(function_name, 'marble_') \
+            AND (internal OR function_type <> 'table_macro')
             """)
         if !details.catalog.searchPath.isEmpty {
             let schemas: String = details.catalog.searchPath.map(\.sqlText).joined(separator: ", ")

@@ -13,7 +13,7 @@ enum SQLAllowList {
         [
             "columns", "constraints", "coordinate_systems", "databases", "dependencies",
             "extensions", "functions", "indexes", "keywords", "memory", "optimizers",
-            "prepared_statements", "schemas", "sequences", "settings", "tables", "temporary_files",
+            "prepared_statements", "schemas", "sequences", "settings", "tables",
             "triggers", "types", "variables", "views",
         ].map { "duckdb_\($0)" }
             + [

@@ -96,6 +96,7 @@ package final class SQLDatabase: @unchecked Sendable {
             "CREATE MACRO date_bin(width, moment, origin := TIMESTAMP '1970-01-01') AS time_bucket(width, moment, origin)"
         )
         guard !limits.reachesFiles else { return }
+        try SQLFileGuard.install(on: connection)
         try connection.run("SET enable_external_access = false")
         // A library without this setting still runs statements in UTC, and refuses other zones.
         try? connection.run("SET allowed_configs = ['TimeZone']")

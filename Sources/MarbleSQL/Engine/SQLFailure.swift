@@ -21,6 +21,10 @@ enum SQLFailure {
         if isOfMissingTable(text) {
             return FlightError(.notFound, firstLine(text), reason: .tableNotFound)
         }
+        if text.hasPrefix("Invalid Input Error: \(SQLFileGuard.refusal)") {
+            return FlightError(
+                .permissionDenied, firstLine(String(text.trimmingPrefix("Invalid Input Error: "))))
+        }
         guard let type = types.first(where: { text.hasPrefix("\($0.name) Error") }) else {
             return FlightError(.invalidArgument, text)
         }

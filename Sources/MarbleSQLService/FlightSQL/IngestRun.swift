@@ -39,7 +39,13 @@ struct IngestRun: Sendable {
 
     /// - Returns: how many rows were written.
     func perform(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64 {
-        try await sql.showingOwnNames { try await write(messages) }
+        let filter = TypeDependencyFilter(sql.host.access)
+        let permitted = messages.map { (message: FlightData) -> FlightData in
+            var message: FlightData = message
+            if let schema = filter.filtered(message.dataHeader) { message.dataHeader = schema }
+            return message
+        }
+        return try await sql.showingOwnNames { try await write(permitted) }
     }
 
     private func write(_ messages: some AsyncSequence<FlightData, any Error>) async throws -> Int64

@@ -53,21 +53,30 @@ struct NamedTypes: Sendable {
                 ofColumn: field.name, by: lookup(inDefinitionOf: nil)
             ).map(
                 \.name)
-            guard !names.isEmpty else { return field }
-            var writer = JSONWriter()
-            writer.array(names) { $0.value($1) }
-            var field: ArrowField = field
-            field.metadata[Self.metadataKey] = String(buffer: writer.buffer)
-            return field
+            return names.isEmpty ? field : Self.noting(names, in: field)
         }
+    }
+
+    /// The column with a dependency on exactly these types.
+    static func noting(_ names: [String], in field: ArrowField) -> ArrowField {
+        var writer = JSONWriter()
+        writer.array(names) { $0.value($1) }
+        var field: ArrowField = field
+        field.metadata[metadataKey] = names.isEmpty ? nil : String(buffer: writer.buffer)
+        return field
+    }
+
+    /// The stored names of the types that a column was defined with.
+    static func names(of field: ArrowField) -> [String] {
+        field.metadata[metadataKey].flatMap {
+            try? JSONDecoder().decode([String].self, from: Data($0.utf8))
+        } ?? []
     }
 
     /// The first column of a table that was defined with a type.
     static func column(ofType stored: String, in table: TableDescription) -> String? {
         table.schema.fields.first { field in
-            field.metadata[metadataKey].flatMap {
-                try? JSONDecoder().decode([String].self, from: Data($0.utf8))
-            }?.contains(stored) == true
+            names(of: field).contains { $0.exact == stored.exact }
         }?.name
     }
 }

@@ -1,3 +1,4 @@
+internal import Foundation
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
@@ -10,6 +11,7 @@ internal import NIOCore
 /// The switches are exhaustive, so that a new kind of request must decide what a caller with grants may do.
 struct CallAccess: Sendable {
     let tables: TableAccess
+    private let database: Database
     private let router: LeaderRouter
     private let barrier: ReadBarrier
 
@@ -17,6 +19,7 @@ struct CallAccess: Sendable {
         _ identity: FlightIdentity?, database: Database, router: LeaderRouter, barrier: ReadBarrier
     ) {
         tables = TableAccess(identity, database)
+        self.database = database
         self.router = router
         self.barrier = barrier
     }
@@ -99,6 +102,27 @@ struct CallAccess: Sendable {
             .retainLog:
             try tables.requireClusterWide(role, for: what)
         }
+    }
+
+    /// The action without the dependencies on named types that its caller may not create.
+    func filteringTypeDependencies(of action: FlightAction, _ kind: ServerAction) async throws
+        -> FlightAction
+    {
+        guard !tables.isUnrestricted, kind == .createTable || kind == .alterTable else {
+            return action
+        }
+        let body = try JSONValue(parsing: action.body, subject: "the body of \(kind.rawValue)")
+        guard let name = body["table"]?.stringValue, let text = body["schema"]?.stringValue,
+            let schema = Data(base64Encoded: text).map({ ByteBuffer(bytes: $0) }),
+            TypeDependencyFilter(tables).filtered(schema) != nil
+        else { return action }
+        try await barrier.linearize()
+        let table: TableDescription? = kind == .alterTable ? try? database.table(named: name) : nil
+        guard let filtered = TypeDependencyFilter(tables, redefining: table).filtered(schema) else {
+            return action
+        }
+        let encoded: String = Data(filtered.readableBytesView).base64EncodedString()
+        return FlightAction(type: action.type, body: body.object(setting: "schema", to: encoded))
     }
 
     private func checkWrites(_ body: JSONObjectReader, for what: String) async throws {

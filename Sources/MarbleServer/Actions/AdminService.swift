@@ -43,7 +43,9 @@ final class AdminService: Sendable {
         _ action: FlightAction, _ context: FlightCallContext
     ) async throws -> [FlightResult] {
         let kind = try ServerAction(type: action.type)
-        try await writes.access(of: context.identity).check(kind, action.body)
+        let access: CallAccess = writes.access(of: context.identity)
+        try await access.check(kind, action.body)
+        let action: FlightAction = try await access.filteringTypeDependencies(of: action, kind)
         guard kind.needsLeader || router.isWitness && kind.needsTables else {
             return try await callLog.auditing(kind, action.body, context) {
                 [try await perform(kind, action.body, context)]

@@ -210,7 +210,7 @@ extension PutStream {
                     .invalidArgument,
                     "a do_put's descriptor must be PATH [table]: a path of one name"))
         }
-        guard let schema = held.first(where: { $0.dataHeader.readableBytes > 0 }) else {
+        guard let position = held.firstIndex(where: { $0.dataHeader.readableBytes > 0 }) else {
             // A descriptor alone: the schema is in a message to come.
             guard held.count < 16 else {
                 return end(
@@ -227,8 +227,12 @@ extension PutStream {
                         .invalidArgument, "the header \(Forwarding.resumptionHeader) is malformed"))
             }
         }
+        let filter = TypeDependencyFilter(TableAccess(call.identity, writes.database))
+        if let schema = filter.filtered(held[position].dataHeader) {
+            held[position].dataHeader = schema
+        }
         stream.pauseReading()
-        find(table: table, schema: schema.dataHeader)
+        find(table: table, schema: held[position].dataHeader)
     }
 
     private func beginSQL(_ command: ByteBuffer) {

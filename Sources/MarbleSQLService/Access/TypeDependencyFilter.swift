@@ -1,0 +1,44 @@
+internal import MarbleArrow
+internal import MarbleArrowNIO
+package import MarbleDB
+internal import MarbleFlight
+package import NIOCore
+
+/// Removes from a client's Arrow schema the dependencies on named types that the client may not use.
+///
+/// A dependency keeps the type from being dropped. The write isn't refused, because rows that were read from a table carry its
+/// metadata, and a column has its own copy of the type's definition.
+package struct TypeDependencyFilter: Sendable {
+    private let access: TableAccess
+    private let existing: Set<ExactText>
+
+    /// - Parameter table: the table that the schema redefines, which may keep the dependencies that it has.
+    package init(_ access: TableAccess, redefining table: TableDescription? = nil) {
+        self.access = access
+        existing = Set((table?.schema.fields ?? []).flatMap(NamedTypes.names(of:)).map(\.exact))
+    }
+
+    /// The IPC message without those dependencies; nil if it has none. A malformed message is left for its reader to refuse.
+    package func filtered(_ message: ByteBuffer) -> ByteBuffer? {
+        guard !access.isUnrestricted, let schema = Self.schema(in: message) else { return nil }
+        // Only the metadata of a column creates a dependency, and that of its nested fields doesn't.
+        let filtered: ArrowSchema = schema.replacingColumnMetadata { field in
+            let names: [String] = NamedTypes.names(of: field)
+            let kept: [String] = names.filter {
+                existing.contains($0.exact) || access.allows(.reader, table: $0)
+            }
+            return kept.count == names.count
+                ? field.metadata : NamedTypes.noting(kept, in: field).metadata
+        }
+        return filtered == schema ? nil : ByteBuffer(bytes: ArrowIPC.encodeSchema(filtered))
+    }
+
+    private static func schema(in message: ByteBuffer) -> ArrowSchema? {
+        if message.getInteger(at: message.readerIndex, as: UInt32.self) == .max {
+            return try? ArrowIPC.decodeEncapsulatedSchema(ArrowBuffer(message))
+        }
+        guard case .schema(let schema)? = try? ArrowIPC.decodeMessage(header: ArrowBuffer(message))
+        else { return nil }
+        return schema
+    }
+}
