@@ -128,6 +128,8 @@ package struct SQLDescription: Codable, Sendable {
     /// Encapsulated Arrow schemas; no columns where the statement has no result.
     package var schema: Data
     package var parameterSchema: Data
+    /// Whether other values of the parameters may give the result other types.
+    package var dependsOnValues: Bool
 }
 
 /// The only scan of a query that can run on each shard separately.

@@ -55,12 +55,13 @@ struct EngineClient: Sendable {
             try await client.doAction(FlightAction(type: SQLRequest.describeAction, body: body))
         }
         let description = try (results.first?.body ?? ByteBuffer()).decoded(SQLDescription.self)
-        return (
+        return StatementDescription(
             schema: names.respelled(
                 try ArrowIPC.decodeEncapsulatedSchema(
                     ArrowBuffer(ByteBuffer(bytes: description.schema)))),
             parameterSchema: try ArrowIPC.decodeEncapsulatedSchema(
-                ArrowBuffer(ByteBuffer(bytes: description.parameterSchema)))
+                ArrowBuffer(ByteBuffer(bytes: description.parameterSchema))),
+            dependsOnValues: description.dependsOnValues
         )
     }
 

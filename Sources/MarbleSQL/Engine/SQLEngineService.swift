@@ -54,13 +54,7 @@ package final class SQLEngineService: FlightService {
     private func describe(_ request: SQLRequest) async throws -> SQLDescription {
         let parameters = try request.parameterRows()
         return try await withQuery(request, parameters) { query, _ in
-            try await self.step(query) {
-                SQLDescription(
-                    schema: Data(
-                        ArrowIPC.encodeEncapsulatedSchema(try query.schema(parameters))),
-                    parameterSchema: Data(
-                        ArrowIPC.encodeEncapsulatedSchema(try query.parameterSchema())))
-            }
+            try await self.step(query) { try query.description(parameters) }
         }
     }
 

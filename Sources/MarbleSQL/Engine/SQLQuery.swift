@@ -1,3 +1,4 @@
+internal import Foundation
 internal import MarbleArrow
 internal import MarbleFlight
 internal import MarbleQuery
@@ -135,10 +136,33 @@ final class SQLQuery: @unchecked Sendable {
 
     var parameterCount: Int { statement.parameterCount }
 
-    /// Of parameters whose types aren't known, DuckDB says none at all: then each is looked at with nulls for the others. What
-    /// is still not known is guessed, as drivers need a type.
-    func parameterSchema() throws(FlightError) -> ArrowSchema {
-        let schema = try ownParameterSchema()
+    /// The result's columns and the parameters to announce; with `values`, only the columns for those.
+    func description(_ values: ArrowRecordBatch?) throws(FlightError) -> SQLDescription {
+        var columns: ArrowSchema? = change == nil ? try statement.expectedSchema() : ArrowSchema([])
+        let dependsOnValues: Bool =
+            columns == nil
+            || parameterCount > 0 && ParameterSites(sql).all.contains(where: \.mayShapeResult)
+        var parameters = ArrowSchema([])
+        if let values, values.rowCount > 0 {
+            if dependsOnValues {
+                try start(row: 0, of: values)
+                columns = statement.resultSchema
+            }
+        } else {
+            let inference = try ParameterInference(
+                sql, statement, isChange: change != nil, on: connection)
+            columns =
+                columns ?? inference.resultSchema(form: SQLResultForm(hasEnumStrings: readsEnums))
+            parameters = try addingResultParameters(to: inference.parameterSchema)
+        }
+        return SQLDescription(
+            schema: Data(ArrowIPC.encodeEncapsulatedSchema(columns ?? ArrowSchema([]))),
+            parameterSchema: Data(ArrowIPC.encodeEncapsulatedSchema(parameters)),
+            dependsOnValues: dependsOnValues)
+    }
+
+    /// A change has the parameters of `ON CONFLICT` and `RETURNING` in its second statement.
+    private func addingResultParameters(to schema: ArrowSchema) throws(FlightError) -> ArrowSchema {
         guard let change, change.result.contains(where: { "?$".contains($0) }) else {
             return schema
         }
@@ -146,48 +170,17 @@ final class SQLQuery: @unchecked Sendable {
         for step in change.steps where step.hasPrefix("CREATE") || step.hasPrefix("ALTER") {
             try connection.run(step)
         }
-        let result = try SQLStatement(change.result, on: connection).parameterSchema()
-        let others = result.fields.map { ArrowField($0.name, $0.type == .null ? .utf8 : $0.type) }
+        let others: [ArrowField] = try ParameterInference(
+            change.result, SQLStatement(change.result, on: connection), isChange: true,
+            on: connection
+        ).parameterSchema.fields
         guard let numbers else { return ArrowSchema(schema.fields + others) }
         let fields = Dictionary(
             zip(numbers.joined(), schema.fields + others), uniquingKeysWith: { first, _ in first })
-        return ArrowSchema(fields.sorted { $0.key < $1.key }.map { ArrowField("\($0)", $1.type) })
-    }
-
-    private func ownParameterSchema() throws(FlightError) -> ArrowSchema {
-        let schema = try statement.parameterSchema()
-        guard schema.fields.contains(where: { $0.type == .null }) else { return schema }
-        let tokens = SQLTokens(sql)
-        let places = tokens.tokens.indices.filter { tokens.tokens[$0].kind == .symbol("?") }
-        guard places.count == schema.fields.count else { return schema }
-        let types = tokens.alone("?", others: "NULL").map { text in
-            (try? SQLStatement(text, on: connection).parameterSchema())?.fields.first?.type ?? .null
-        }
         return ArrowSchema(
-            schema.fields.enumerated().map { position, field in
-                guard types[position] == .null else {
-                    return ArrowField(field.name, types[position])
-                }
-                let near = types.indices.filter { types[$0] != .null }.min {
-                    abs($0 - position) < abs($1 - position)
-                }
-                // `? IS NULL OR id = ?`
-                let isLikeNear = tokens.isWord(places[position] + 1, "IS")
-                let isNumber = [places[position] - 1, places[position] + 1].contains { place in
-                    "+-*/%".contains { tokens.isSymbol(place, $0) }
-                }
-                let guess = near.map { types[$0] }.flatMap { isLikeNear || isNumber ? $0 : nil }
-                return ArrowField(field.name, guess ?? (isNumber ? .int64 : .utf8))
+            fields.sorted { $0.key < $1.key }.map {
+                ArrowField("\($0)", $1.type, metadata: $1.metadata)
             })
-    }
-
-    /// What the result looks like; with `parameters`, for their values.
-    func schema(_ parameters: ArrowRecordBatch?) throws(FlightError) -> ArrowSchema {
-        if let schema = try statement.expectedSchema() { return schema }
-        guard let parameters, parameters.rowCount > 0 else { return ArrowSchema([]) }
-        // Some results' types depend on the parameters' values, and are known once the statement runs.
-        try start(row: 0, of: parameters)
-        return statement.resultSchema ?? ArrowSchema([])
     }
 
     /// Runs the statement, with the parameters of a row.

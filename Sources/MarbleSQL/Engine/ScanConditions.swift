@@ -5,6 +5,8 @@ internal import MarbleQuery
 /// A value that a statement compares a column with.
 enum SQLConstant: Sendable, Equatable {
     case number(String)
+    /// A double without a fraction, as drivers send it for a narrow integer column.
+    case wholeDouble(Int64)
     case text(String)
     case date(String)
     case timestamp(String)
@@ -14,6 +16,7 @@ enum SQLConstant: Sendable, Equatable {
     var text: String {
         switch self {
         case .number(let digits): digits
+        case .wholeDouble(let value): String(value)
         case .text(let text): text.sqlText
         case .date(let text): "date \(text.sqlText)"
         case .timestamp(let text): "timestamp \(text.sqlText)"
@@ -32,6 +35,8 @@ extension SQLConstant {
         case (.int(let value), .int8), (.int(let value), .int16), (.int(let value), .int32),
             (.int(let value), .int64):
             self = .number(String(value))
+        case (.double(let value), .float64) where abs(value) < 0x1p53 && value == value.rounded():
+            self = .wholeDouble(Int64(value))
         case (.uint(let value), _): self = .number(String(value))
         default: return nil
         }
@@ -131,6 +136,8 @@ extension SQLConstant {
     /// Whether a cast to the type loses nothing.
     func isKept(by type: ArrowType) -> Bool {
         switch (self, type) {
+        case (.wholeDouble, _):
+            [ArrowType.int8, .int16, .int32, .uint8, .uint16, .uint32].contains(type)
         case (.number, .int8), (.number, .int16), (.number, .int32), (.number, .int64),
             (.number, .uint8), (.number, .uint16), (.number, .uint32), (.number, .uint64),
             (.number, .float64), (.number, .decimal128), (.bool, .bool), (.text, .utf8),

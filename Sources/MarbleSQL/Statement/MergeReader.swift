@@ -24,7 +24,7 @@ struct MergeReader {
     }
 
     /// What follows the dollar sign of a parameter.
-    private static func parameter(at position: Int, in tokens: SQLTokens) -> String? {
+    static func parameter(at position: Int, in tokens: SQLTokens) -> String? {
         guard tokens.tokens[position].kind == .text else { return nil }
         let bytes = [UInt8](tokens.text(position..<position + 1).utf8)
         guard bytes.count > 1, bytes.lastIndex(of: UInt8(ascii: "$")) == 0 else { return nil }

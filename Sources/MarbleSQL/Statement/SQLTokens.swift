@@ -63,20 +63,6 @@ struct SQLTokens {
         return String(decoding: text + bytes[start..<last.range.upperBound], as: UTF8.self)
     }
 
-    /// The text once for each time that a symbol stands in it, with something else for the others.
-    func alone(_ symbol: Character, others: String) -> [String] {
-        let places = tokens.filter { $0.kind == .symbol(symbol) }.map(\.range)
-        return places.indices.map { kept in
-            var text: [UInt8] = []
-            var start = 0
-            for (index, place) in places.enumerated() where index != kept {
-                text += bytes[start..<place.lowerBound] + Array(others.utf8)
-                start = place.upperBound
-            }
-            return String(decoding: text + bytes[start...], as: UTF8.self)
-        }
-    }
-
     /// The text with its parameters `$3`, `$5`… as `$1`, `$2`…, as DuckDB's library can't have gaps among them, and the
     /// numbers that they had.
     func numberingParameters() -> (text: String, numbers: [Int]) {

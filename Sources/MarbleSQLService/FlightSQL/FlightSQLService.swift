@@ -211,13 +211,15 @@ package struct FlightSQLService: Sendable {
             // ROLLBACK must work when the transaction is no longer open.
             let description =
                 change.controlsTransaction
-                ? (schema: ArrowSchema([]), parameterSchema: ArrowSchema([]))
+                ? StatementDescription()
                 : try await sql.describer.describe(statement, ticket(text, transaction, caller))
             return [
                 FlightSQLResult.preparedStatement(
                     handle: prepared.add(SQLTicket(sql: text, transaction: transaction)),
                     schema: ByteBuffer(encapsulating: description.schema),
-                    parameterSchema: ByteBuffer(encapsulating: description.parameterSchema),
+                    parameterSchema: ByteBuffer(
+                        encapsulating: ParameterTimeUnits(context).applied(
+                            to: description.parameterSchema)),
                     isUpdate: change != .query && change.returning == nil)
             ]
         case .closePreparedStatement(let handle):
@@ -349,6 +351,7 @@ package struct FlightSQLService: Sendable {
             )
         }
         guard let schema = stream.schema, !schema.fields.isEmpty else { return nil }
-        return stream.batches.isEmpty ? .empty(schema) : try .concatenate(stream.batches)
+        return stream.batches.isEmpty
+            ? .empty(schema) : try NumberParameter.restore(in: .concatenate(stream.batches))
     }
 }

@@ -4,7 +4,12 @@ internal import MarbleFlight
 internal import MarbleSQL
 
 /// The columns of a statement's result, and its parameters.
-typealias StatementDescription = (schema: ArrowSchema, parameterSchema: ArrowSchema)
+struct StatementDescription: Sendable {
+    var schema: ArrowSchema = ArrowSchema([])
+    var parameterSchema: ArrowSchema = ArrowSchema([])
+    /// Whether other values of the parameters may give the result other types.
+    var dependsOnValues: Bool = false
+}
 
 /// Describes statements without running them.
 struct StatementDescriber: Sendable {
@@ -20,6 +25,7 @@ struct StatementDescriber: Sendable {
         let transaction = try ticket.transaction.map { try sql.resources.transactions.find($0) }
         func known(_ version: Int) -> StatementDescription? {
             sql.resources.descriptions.find(ticket.sql, for: host.access, catalogVersion: version)
+                .flatMap { $0.dependsOnValues && ticket.parameters != nil ? nil : $0 }
         }
         // Only the columns of a result must be current; the types of parameters are hints.
         let hasResult = statement.change == .query || statement.change.returning != nil
@@ -34,8 +40,7 @@ struct StatementDescriber: Sendable {
         let version = database.catalogVersion
         if let known = known(version) { return known }
         let found = try await describe(ticket, in: nil)
-        // Without columns, a result depends on the parameters' values.
-        if !hasResult || ticket.parameters == nil && !found.schema.fields.isEmpty {
+        if !hasResult || ticket.parameters == nil {
             sql.resources.descriptions.remember(
                 found, of: ticket.sql, for: host.access, catalogVersion: version)
         }
@@ -60,7 +65,9 @@ struct StatementDescriber: Sendable {
                 SQLRequest(sql: statement.text, parameters: values), in: scope)
         }
         let parameterSchema = try await parameters(of: change, in: scope) ?? ArrowSchema([])
-        guard let returning = change.returning else { return (ArrowSchema([]), parameterSchema) }
+        guard let returning = change.returning else {
+            return StatementDescription(parameterSchema: parameterSchema)
+        }
         // The table's own columns, as they would be written.
         let table = try sql.table(returning.table)
         let name = returning.alias ?? table.name.sqlName
@@ -69,7 +76,8 @@ struct StatementDescriber: Sendable {
             source += ", (SELECT '' AS merge_action)"
         }
         let request = try SQLRequest(sql: "SELECT \(returning.list) FROM \(source)")
-        return (try await describe(request, in: scope).schema, parameterSchema)
+        return StatementDescription(
+            schema: try await describe(request, in: scope).schema, parameterSchema: parameterSchema)
     }
 
     private func describe(_ request: SQLRequest, in scope: StatementScope?) async throws

@@ -1,0 +1,295 @@
+internal import Foundation
+internal import MarbleArrow
+internal import MarbleFlight
+
+/// Chooses the types to announce for a statement's parameters, to which drivers convert their values.
+///
+/// DuckDB reports no types at all if one is ambiguous, and otherwise that of the other operand, which may be too narrow. It is
+/// therefore asked to bind variants of the statement. None of them runs.
+struct ParameterInference {
+    private enum Choice: Equatable {
+        case type(ArrowType)
+        case number(exactScale: Int?)
+    }
+
+    /// The types that are tried where DuckDB infers none.
+    private enum Candidate: String, CaseIterable {
+        case text = "VARCHAR"
+        case number = "DOUBLE"
+        case integer = "INTEGER"
+        case timestamp = "TIMESTAMP"
+        case date = "DATE"
+        case interval = "INTERVAL"
+        case bool = "BOOLEAN"
+        case bytes = "BLOB"
+        case list = "VARCHAR[]"
+
+        var choice: Choice {
+            switch self {
+            case .text: .type(.utf8)
+            case .number: .number(exactScale: 0)
+            case .integer: .type(.int64)
+            case .timestamp: .type(.timestamp(.microsecond, timezone: nil))
+            case .date: .type(.date32)
+            case .interval: .type(.interval(.monthDayNano))
+            case .bool: .type(.bool)
+            case .bytes: .type(.binary)
+            case .list: .type(.list(ArrowField("item", .utf8)))
+            }
+        }
+
+        /// Some functions refuse a null for a number, and no string suits all functions.
+        var sample: String {
+            "CAST(\(self == .number || self == .integer ? "1" : "NULL") AS \(rawValue))"
+        }
+    }
+
+    private let sites: ParameterSites
+    private let connection: SQLConnection
+    private let reported: ArrowSchema
+    private let isChange: Bool
+    /// By the sites' indices.
+    private var choices: [Int: Choice] = [:]
+    /// For the parameters with a site whose type DuckDB doesn't infer, by their identifiers.
+    private var guesses: [String: Candidate] = [:]
+    /// Keeps the work linear for a statement with thousands of parameters.
+    private var remainingVariantCount: Int
+
+    private static let boundTokenCountMax: Int = 500_000
+    /// With more decimal places, a double is exact only below a billion.
+    private static let numberScaleMax: Int = 6
+
+    /// - Parameter statement: `sql`, prepared on the connection.
+    init(_ sql: String, _ statement: SQLStatement, isChange: Bool, on connection: SQLConnection)
+        throws(FlightError)
+    {
+        sites = ParameterSites(statement.parameterCount > 0 ? sql : "")
+        reported = try statement.parameterSchema()
+        self.connection = connection
+        self.isChange = isChange
+        remainingVariantCount = 8 + Self.boundTokenCountMax / (sites.text.tokens.count + 1)
+        choose()
+    }
+
+    var parameterSchema: ArrowSchema {
+        let indices = Dictionary(grouping: sites.all.indices) { sites.all[$0].identifier }
+        return ArrowSchema(
+            reported.fields.map { field -> ArrowField in
+                let own: [Int] = indices[field.name.lowercased()] ?? []
+                let choice: Choice? =
+                    Self.common(own.compactMap { choices[$0] })
+                    ?? own.first.flatMap(choice(beside:))
+                switch choice {
+                case .type(let type): return ArrowField(field.name, type)
+                case .number(let scale):
+                    return NumberParameter(exactScale: scale).field(named: field.name)
+                case nil: return ArrowField(field.name, field.type == .null ? .utf8 : field.type)
+                }
+            })
+    }
+
+    /// The columns of the result for values of the announced types. Never empty, because drivers take a statement without columns
+    /// for an update.
+    func resultSchema(form: SQLResultForm) -> ArrowSchema {
+        func schema(_ expression: (_ identifier: String) -> String) -> ArrowSchema? {
+            let text: String = sites.statement { expression(sites.all[$0].identifier) }
+            return try? SQLStatement(text, on: connection, form: form).expectedSchema()
+        }
+        func cast(_ identifier: String) -> String {
+            guesses[identifier].map { "CAST($\(identifier) AS \($0.rawValue))" } ?? "$\(identifier)"
+        }
+        guard let typed = schema(cast) else {
+            // Some functions need a constant.
+            return schema { guesses[$0]?.sample ?? "NULL" } ?? schema { _ in "NULL" }
+                ?? ArrowSchema([ArrowField("unknown", .null)])
+        }
+        // A column without an alias is named after its expression.
+        return ArrowSchema(
+            typed.fields.map { field in
+                var field: ArrowField = field
+                for match in field.name.matches(of: #/CAST\(\$(\w+) AS/#) {
+                    field.name = field.name.replacingOccurrences(
+                        of: cast(String(match.1)), with: "$\(match.1)")
+                }
+                return field
+            })
+    }
+
+    // MARK: Choosing
+
+    private mutating func choose() {
+        let all: [ParameterSite] = sites.all
+        let plain: [Int] = all.indices.filter { !all[$0].isArithmetic && all[$0].role != .nullTest }
+        let known = Dictionary(reported.fields.map { ($0.name.lowercased(), $0.type) }) {
+            first, _ in first
+        }
+        var types: [Int: ArrowType] = [:]
+        for index in plain where known[all[index].identifier] != .null {
+            types[index] = known[all[index].identifier]
+        }
+        types.merge(infer(plain.filter { types[$0] == nil })) { first, _ in first }
+        for index in all.indices where all[index].isArithmetic {
+            choices[index] = choice(ofArithmetic: index)
+        }
+        // In `id * ? > ?`, the first value decides whether the second can have a fraction.
+        let exact: [Int] = plain.filter {
+            all[$0].role != .converted && types[$0]?.exactDigits != nil
+        }
+        let promoted: [Int: ArrowType] = guesses.values.contains(.number) ? infer(exact) : [:]
+        for index in plain {
+            if promoted[index] == .float64 {
+                choices[index] = .number(exactScale: 0)
+            } else if let type = types[index] {
+                choices[index] = choice(at: index, inferred: type)
+            }
+        }
+        let typed = Set<String>(choices.keys.map { all[$0].identifier })
+        for index in plain where types[index] == nil {
+            let guess: Candidate = guess(index, among: Candidate.allCases)
+            if guess != .text || !typed.contains(all[index].identifier) {
+                choices[index] = guess.choice
+            }
+        }
+        for site in all where site.role == .nullTest && !typed.contains(site.identifier) {
+            guesses[site.identifier] = guesses[site.identifier] ?? .text
+        }
+    }
+
+    private mutating func choice(at index: Int, inferred type: ArrowType) -> Choice {
+        guard let (precision, scale) = type.exactDigits else { return .type(type) }
+        let site: ParameterSite = sites.all[index]
+        guard precision <= NumberParameter.digitCountMax else {
+            // A sum has the widest type, however small its terms are.
+            let isComputed: Bool =
+                site.role == .compared && sites.text.followsCall(of: "SUM", site.tokens.lowerBound)
+            return isComputed && scale <= Self.numberScaleMax
+                ? .number(exactScale: scale) : .type(type)
+        }
+        if site.role == .compared { return .number(exactScale: nil) }
+        if site.role == .other, binds(index, as: .number) { return .number(exactScale: 0) }
+        // JDBC's driver wraps a value around that exceeds a narrower integer type.
+        if case .decimal128 = type { return .type(type) }
+        return .type(.int64)
+    }
+
+    private mutating func choice(ofArithmetic index: Int) -> Choice {
+        let site: ParameterSite = sites.all[index]
+        let operand: ArrowType? =
+            site.operand == nil ? nil : bind([index], usesGuesses: false)[index]
+        let times: [Candidate] = operand == .date32 ? [.date] : [.timestamp, .date]
+        let guess: Candidate = guess(index, among: [.number, .integer] + times + [.interval])
+        guard guess == .number, let operand else { return guess.choice }
+        if operand == .float64 || operand == .float32 { return .type(.float64) }
+        guard site.role == .term, let (precision, scale) = operand.exactDigits,
+            precision > NumberParameter.digitCountMax
+        else { return guess.choice }
+        // `SET n = n + ?` can store all 64 bits, and no fraction.
+        let isCounter: Bool =
+            isChange && !site.isInCondition && (operand == .int64 || operand == .uint64)
+        if isCounter, sites.mayIncrementColumn(site) { return .type(.int64) }
+        return scale > Self.numberScaleMax ? .type(operand) : .number(exactScale: scale)
+    }
+
+    /// In `? IS NULL OR id = ?` and `id = ? OR ? IS NULL`, both parameters get the same value.
+    private func choice(beside index: Int) -> Choice? {
+        let range: Range<Int> = sites.all[index].tokens
+        let isLast: Bool =
+            sites.text.isWord(range.lowerBound - 1, "OR")
+            && !sites.text.isWord(range.upperBound + 2, "OR")
+        let step: Int = isLast ? -1 : 1
+        return choices[index + step] ?? choices[index - step]
+    }
+
+    /// What suits all sites of one parameter.
+    private static func common(_ choices: [Choice]) -> Choice? {
+        guard choices.contains(where: { $0 != choices.first }) else { return choices.first }
+        let scales: [Int] = choices.compactMap { choice -> Int? in
+            switch choice {
+            case .number(let scale): scale ?? 0
+            case .type(.float32), .type(.float64): 0
+            case .type(let type): type.exactDigits?.scale
+            }
+        }
+        guard scales.count == choices.count else {
+            return choices.first { $0 != .type(.date32) }
+        }
+        return .number(exactScale: scales.max())
+    }
+
+    // MARK: Asking DuckDB
+
+    /// The first candidate with which the statement binds, or else the first.
+    private mutating func guess(_ index: Int, among candidates: [Candidate]) -> Candidate {
+        let found: Candidate = candidates.first { binds(index, as: $0) } ?? candidates[0]
+        guesses[sites.all[index].identifier] = found
+        return found
+    }
+
+    private mutating func binds(_ index: Int, as candidate: Candidate) -> Bool {
+        let (all, guesses): ([ParameterSite], [String: Candidate]) = (sites.all, guesses)
+        return variant { other in
+            all[other].identifier == all[index].identifier
+                ? candidate.sample : guesses[all[other].identifier]?.sample ?? "NULL"
+        } != nil
+    }
+
+    /// The types that DuckDB infers for sites. One ambiguous site hides those of the others, so they are bisected.
+    private mutating func infer(_ indices: [Int]) -> [Int: ArrowType] {
+        guard !indices.isEmpty else { return [:] }
+        var types: [Int: ArrowType] = bind(indices, usesGuesses: true)
+        guard indices.count > 1 else { return types }
+        let rest: [Int] = indices.filter { types[$0] == nil }
+        for half in [rest[..<(rest.count / 2)], rest[(rest.count / 2)...]] {
+            types.merge(infer(Array(half))) { first, _ in first }
+        }
+        return types
+    }
+
+    /// Binds the statement with parameters at only these sites. A site with an operand gets the operand's type.
+    private mutating func bind(_ indices: [Int], usesGuesses: Bool) -> [Int: ArrowType] {
+        let numbers = [Int: Int](uniqueKeysWithValues: zip(indices, 1...))
+        let (sites, guesses): (ParameterSites, [String: Candidate]) = (
+            sites, usesGuesses ? guesses : [:]
+        )
+        let statement: SQLStatement? = variant { index in
+            let site: ParameterSite = sites.all[index]
+            guard let number = numbers[index] else {
+                return guesses[site.identifier]?.sample ?? "NULL"
+            }
+            guard let operand = site.operand else { return "$\(number)" }
+            let other: String = ParameterSites(sites.text.text(operand)).statement { _ in "NULL" }
+            return "CASE WHEN true THEN $\(number) ELSE \(other) END"
+        }
+        let fields: [ArrowField] = (try? statement?.parameterSchema())?.fields ?? []
+        return Dictionary(
+            uniqueKeysWithValues: zip(indices, fields.map(\.type)).filter { $1 != .null })
+    }
+
+    private mutating func variant(_ expression: (Int) -> String) -> SQLStatement? {
+        guard remainingVariantCount > 0 else { return nil }
+        remainingVariantCount -= 1
+        return try? SQLStatement(sites.statement(replacing: expression), on: connection)
+    }
+}
+
+extension SQLTokens {
+    /// Whether a call of a function and one operator precede a position.
+    fileprivate func followsCall(of function: String, _ position: Int) -> Bool {
+        guard let end = [position - 2, position - 3].first(where: { isSymbol($0, ")") }),
+            let opening = tokens[..<end].lastIndex(where: { $0.closing == end })
+        else { return false }
+        return isWord(opening - 1, function)
+    }
+}
+
+extension ArrowType {
+    /// The decimal digits that suffice for the values of an integer or decimal type.
+    fileprivate var exactDigits: (precision: Int, scale: Int)? {
+        switch self {
+        case .int8, .int16, .int32, .uint8, .uint16, .uint32: (10, 0)
+        case .int64, .uint64: (20, 0)
+        case .decimal128(let precision, let scale): (precision, scale)
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,197 @@
+/// One occurrence of a parameter in a statement.
+struct ParameterSite {
+    enum Role: Equatable {
+        /// The value is cast, or stored in a column.
+        case converted
+        case compared
+        /// An operand of `+` or `-`.
+        case term
+        /// An operand of `*`, `/`, `//` or `%`.
+        case factor
+        /// `? IS [NOT] NULL`
+        case nullTest
+        /// Such as an argument, or a branch of `CASE`.
+        case other
+    }
+
+    /// The parameter's number, or its name in lowercase.
+    let identifier: String
+    let tokens: Range<Int>
+    /// Whether it is in a clause that only selects or orders rows.
+    let isInCondition: Bool
+    var role: Role = .other
+    /// The tokens of the other operand, or of the expression whose type the value is cast to.
+    var operand: Range<Int>?
+
+    var isArithmetic: Bool { role == .term || role == .factor }
+
+    /// Whether the type of the value can change the type of a result column.
+    var mayShapeResult: Bool { !isInCondition && (isArithmetic || role == .other) }
+}
+
+/// Finds the parameters of a statement, and their roles. It reads tokens, because DuckDB returns syntax trees only for queries.
+struct ParameterSites {
+    let text: SQLTokens
+    private(set) var all: [ParameterSite] = []
+    /// By the positions of the closing parentheses.
+    private var openings: [Int: Int] = [:]
+
+    /// The text between a pair of parentheses, or the whole statement.
+    private struct Group {
+        var opening: Int?
+        var isInCondition: Bool = false
+        var hasValues: Bool = false
+    }
+
+    init(_ sql: String) {
+        text = SQLTokens(sql)
+        var groups: [Group] = [Group()]
+        var highestNumber: Int = 0
+        for (position, token) in text.tokens.enumerated() {
+            if openings[position] != nil { groups.removeLast() }
+            let last: Int = groups.count - 1
+            if let closing = token.closing {
+                openings[closing] = position
+                groups.append(Group(opening: position, isInCondition: groups[last].isInCondition))
+            } else if beginsCondition(position) {
+                groups[last].isInCondition = true
+            } else if endsCondition(position) {
+                groups[last].isInCondition = last > 0 && groups[last - 1].isInCondition
+                if text.isWord(position, "VALUES") { groups[last].hasValues = true }
+            } else if let (name, range) = parameter(at: position) {
+                let identifier: String = name ?? "\(highestNumber + 1)"
+                highestNumber = max(highestNumber, Int(UInt32(identifier) ?? 0))
+                var site = ParameterSite(
+                    identifier: identifier, tokens: range, isInCondition: groups[last].isInCondition
+                )
+                (site.role, site.operand) = role(
+                    of: range, after: groups[last].opening,
+                    isInRow: last == 1 && groups[0].hasValues && !text.isWord(0, "VALUES"))
+                all.append(site)
+            }
+        }
+    }
+
+    /// The statement with an expression in place of each site, given by its index.
+    func statement(replacing expression: (Int) -> String) -> String {
+        text.text(replacing: all.indices.map { (all[$0].tokens, " \(expression($0)) ") })
+    }
+
+    /// Whether a site and its operand are a whole value that isn't evidently for another column than the operand.
+    func mayIncrementColumn(_ site: ParameterSite) -> Bool {
+        guard let operand = site.operand else { return false }
+        let start: Int = min(operand.lowerBound, site.tokens.lowerBound)
+        let end: Int = max(operand.upperBound, site.tokens.upperBound)
+        guard !isSymbol(start - 1, in: "+-*/"), !isSymbol(end, in: "+-*/") else { return false }
+        guard text.isSymbol(end, ")"), text.isWord(end + 1, "AS") else { return true }
+        return operand.contains { text.name($0)?.sqlKey == text.name(end + 2)?.sqlKey }
+    }
+
+    private func beginsCondition(_ position: Int) -> Bool {
+        text.isWord(position, "WHERE", "HAVING", "QUALIFY", "ON", "ORDER", "LIMIT", "OFFSET")
+            && !text.isLabel(position) && !text.isWord(position - 1, "DISTINCT")
+    }
+
+    private func endsCondition(_ position: Int) -> Bool {
+        text.isSymbol(position, ",")
+            || text.isWord(
+                position, "SELECT", "JOIN", "UNION", "EXCEPT", "INTERSECT", "USING", "VALUES",
+                "SET",
+                "RETURNING")
+    }
+
+    /// Reads `?`, `?1`, `$1` or `$name`.
+    private func parameter(at position: Int) -> (name: String?, tokens: Range<Int>)? {
+        if text.isSymbol(position, "?") {
+            guard let number = text.name(position + 1).flatMap({ UInt32($0) }),
+                text.tokens[position + 1].kind == .word("\(number)")
+            else { return (nil, position..<position + 1) }
+            return ("\(number)", position..<position + 2)
+        }
+        return MergeReader.parameter(at: position, in: text).map {
+            ($0.lowercased(), position..<position + 1)
+        }
+    }
+
+    // MARK: Roles
+
+    private func role(of range: Range<Int>, after opening: Int?, isInRow: Bool)
+        -> (ParameterSite.Role, operand: Range<Int>?)
+    {
+        var (before, after): (Int, Int) = (range.lowerBound - 1, range.upperBound)
+        if isSymbol(before, in: "(,"), isSymbol(after, in: ",)"), let opening {
+            if isInRow { return (.converted, nil) }
+            if text.isWord(opening - 1, "IN") { return (.compared, nil) }
+        }
+        while text.isSymbol(before, "("), text.isSymbol(after, ")"), !isName(before - 1) {
+            (before, after) = (before - 1, after + 1)
+        }
+        if text.isWord(before - 1, "CAST_TO_TYPE"), text.isSymbol(after, ","),
+            let closing = text.closing(before), closing > after
+        {
+            return (.converted, after + 1..<closing)
+        }
+        if text.isSymbol(after, ":") && text.isSymbol(after + 1, ":")
+            || text.isWord(before - 1, "CAST", "TRY_CAST") && text.isWord(after, "AS")
+            || isAssignment(before, after)
+        {
+            return (.converted, nil)
+        }
+        for (signs, role): (String, ParameterSite.Role) in [("*/%", .factor), ("+-", .term)] {
+            if isSymbol(before, in: signs) { return (role, operand(endingAt: before - 1)) }
+            // `->` extracts from JSON.
+            if isSymbol(after, in: signs), !text.isSymbol(after + 1, ">") {
+                return (role, operand(startingAt: after + 1))
+            }
+        }
+        if text.areWords(after, ["IS", "NULL"]) || text.areWords(after, ["IS", "NOT", "NULL"]) {
+            return (.nullTest, nil)
+        }
+        return (isCompared(before, after) ? .compared : .other, nil)
+    }
+
+    /// Whether it has the form in which `SET column = ?` is described.
+    private func isAssignment(_ before: Int, _ after: Int) -> Bool {
+        text.isWord(0, "INSERT") && text.areWords(before - 3, ["CASE", "WHEN", "TRUE", "THEN"])
+            && text.isWord(after, "ELSE")
+    }
+
+    private func isCompared(_ before: Int, _ after: Int) -> Bool {
+        guard !isSymbol(before, in: "|&^"), !isSymbol(after, in: "|&^") else { return false }
+        let signs: Set<String> = ["=", "==", "!=", "<>", "<", "<=", ">", ">="]
+        var (start, end): (Int, Int) = (before + 1, after)
+        while isSymbol(start - 1, in: "<>=!:-") { start -= 1 }
+        while isSymbol(end, in: "<>=!") { end += 1 }
+        return signs.contains(text.text(start..<before + 1))
+            || signs.contains(text.text(after..<end)) || text.isWord(before, "BETWEEN")
+            || text.isWord(before, "AND") && text.isWord(before - 2, "BETWEEN")
+    }
+
+    // MARK: Operands
+
+    /// A name, a number, a call or an expression in parentheses.
+    private func operand(endingAt end: Int) -> Range<Int>? {
+        guard var start = openings[end] ?? (isName(end) ? end : nil) else { return nil }
+        if start < end, isName(start - 1) { start -= 1 }
+        while text.isSymbol(start - 1, "."), isName(start - 2) { start -= 2 }
+        return start..<end + 1
+    }
+
+    private func operand(startingAt start: Int) -> Range<Int>? {
+        var end: Int = isName(start) ? start + 1 : start
+        while text.isSymbol(end, "."), isName(end + 1) { end += 2 }
+        if text.isSymbol(end, "("), let closing = text.closing(end) { end = closing + 1 }
+        return end > start ? start..<end : nil
+    }
+
+    private func isName(_ position: Int) -> Bool {
+        text.name(position) != nil
+            && !text.isWord(
+                position, "SELECT", "WHERE", "HAVING", "ON", "AND", "OR", "NOT", "WHEN", "THEN",
+                "ELSE", "BY", "BETWEEN")
+    }
+
+    private func isSymbol(_ position: Int, in symbols: String) -> Bool {
+        symbols.contains { text.isSymbol(position, $0) }
+    }
+}
