@@ -65,9 +65,12 @@ import Testing
                 ).encode(
                     dataHeader: header, dataBody: body, appMetadata: ByteBuffer(string: options),
                     streamID: UInt64(log.entries.count / 12) * 2 + random.next() % 2))
-            if random.next() % 70 == 0 { payload.moveWriterIndex(to: payload.writerIndex - 9) }
+            if random.next() % 70 == 0, !rows.isEmpty {
+                payload.moveWriterIndex(to: payload.writerIndex - 9)
+            }
             try log.apply(payload, term: term)
         }
+        #expect(log.database.failure == nil)
         return log
     }
 
