@@ -1,5 +1,7 @@
 """Converts data frames to Arrow record batches of a bounded size."""
 
+import datetime
+import math
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
@@ -7,7 +9,7 @@ from typing import Any
 import pyarrow as pa
 
 from ._pandas_index import TableColumns, check_series, with_index_columns
-from ._values import column_of
+from ._values import column_of, has_times
 from .errors import DataError, InterfaceError
 
 BATCH_BYTES = 4 << 20
@@ -16,6 +18,8 @@ _BATCH_ROWS = 1 << 18
 # Arrow copies the bitmaps of a slice that begins within a byte, and pads buffers that end within a word.
 _ALIGNED_ROWS = 64
 _SPLIT_DEPTH = 3
+# Long columns of these need no call for each value.
+_PLAIN_CLASSES = {datetime.date, datetime.datetime, datetime.time, datetime.timedelta, type(None)}
 _CONVERSION_FAILURES = (pa.ArrowException, OverflowError)
 
 
@@ -37,7 +41,7 @@ def _reader_of(data: Any, table_columns: TableColumns) -> pa.RecordBatchReader |
     pandas = sys.modules.get("pandas")
     try:
         if pandas is not None and isinstance(data, pandas.DataFrame):
-            data = pa.Table.from_pandas(with_index_columns(data, table_columns), preserve_index=False)
+            data = _pandas_table(with_index_columns(data, table_columns))
         elif pandas is not None and isinstance(data, pandas.Series):
             if not pa.types.is_struct(pa.array(data).type):
                 raise DataError("can't write a series; convert it with to_frame(), which keeps its index")
@@ -63,8 +67,36 @@ def _reader_of(data: Any, table_columns: TableColumns) -> pa.RecordBatchReader |
     return None
 
 
+def _pandas_table(frame: Any) -> pa.Table:
+    table = pa.Table.from_pandas(frame, preserve_index=False)
+    for position, field in enumerate(table.schema):
+        if has_times(field.type) and _has_objects(series := frame.iloc[:, position]):
+            column = _column(field.name, _with_nulls(series.tolist()))
+            table = table.set_column(position, field.with_type(column.type), column)
+    return table
+
+
+def _has_objects(values: Any) -> bool:
+    """Whether this is a pandas or NumPy column of Python objects, whose type pyarrow has to infer."""
+    return str(getattr(values, "dtype", None)) == "object"
+
+
+def _with_nulls(value: Any) -> Any:
+    """The value with None for what pandas counts as missing, at every level of nesting."""
+    if isinstance(value, list | tuple):
+        return list(value) if set(map(type, value)) <= _PLAIN_CLASSES else list(map(_with_nulls, value))
+    if isinstance(value, dict):
+        return {key: _with_nulls(each) for key, each in value.items()}
+    if (pandas := sys.modules.get("pandas")) is not None and (value is pandas.NA or value is pandas.NaT):
+        return None
+    return None if isinstance(value, float) and math.isnan(value) else value
+
+
 def _column(name: str, values: Any) -> Any:
     try:
+        if _has_objects(values):
+            inferred = pa.array(values)
+            return column_of(_with_nulls(values.tolist())) if has_times(inferred.type) else inferred
         return column_of(values) if isinstance(values, list | tuple) else values
     except (*_CONVERSION_FAILURES, TypeError, ValueError) as error:
         raise DataError(f"can't convert column {name!r} to Arrow: {error}") from error

@@ -89,10 +89,15 @@ def typed_items(values: Collection[Any]) -> tuple[pa.DataType, list[Any]]:
     return common, [each if type_ == common else _widened(each, common) for type_, each in items]
 
 
+def has_times(type_: pa.DataType) -> bool:
+    """Whether a type is temporal, or contains one that is."""
+    return bool(_time_types(type_))
+
+
 def column_of(values: Collection[Any]) -> pa.Array:
     """A column to write. It has the type that pyarrow infers, unless that would change a date or a time."""
     inferred = pa.array(values)
-    if not _time_types(inferred.type) or uniform_type(values) is not None:
+    if not has_times(inferred.type) or uniform_type(values) is not None:
         return inferred
     type_, items = typed_items(values)
     if _time_types(type_) == _time_types(inferred.type):
