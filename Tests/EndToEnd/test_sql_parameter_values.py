@@ -29,6 +29,19 @@ COLUMN_TYPES = [
     "geometry",
 ]  # fmt: skip
 NANOS = "2026-01-01 00:00:00.123456789"
+#: The column types that hold fewer digits of a second.
+COARSE_TYPES = ["date", "time", "timetz", "timestamp_s", "timestamp_ms", "timestamp", "timestamptz"]
+#: For some column types, values of different classes that one write must accept, each with its literal.
+MIXED_COLUMNS = {
+    "bigint": [(1, "1"), (np.int8(2), "2"), (2**53 + 1, str(2**53 + 1))],
+    "double": [(1, "1"), (2.5, "2.5"), (np.float32(0.25), "0.25")],
+    "decimal(9, 2)": [(Decimal("0.1"), "0.1"), (Decimal("7.25"), "7.25"), (3, "3")],
+    "varchar": [("a", "'a'"), (np.str_("b"), "'b'")],
+    "timestamp": [(dt.date(2026, 1, 1), "'2026-01-01'"), (dt.datetime(2026, 1, 1, 12), "'2026-01-01 12:00:00'")],
+    "timestamp_ns": [(dt.datetime(2026, 1, 1), "'2026-01-01'"), (pd.Timestamp(NANOS), f"'{NANOS}'")],
+    "timestamp_ns[]": [([dt.date(2026, 1, 1)], "['2026-01-01']"), ((pd.Timestamp(NANOS),), f"['{NANOS}']")],
+    "timetz": [(dt.time(1, tzinfo=dt.timezone(dt.timedelta(hours=2))), "'01:00:00+02'"), (None, "null")],
+}
 
 
 @pytest.fixture(scope="module")
@@ -155,6 +168,17 @@ def examples(rng):
     return rng.sample(found, len(found))
 
 
+def literals_for(column_type, value, literals):
+    """The literals that a value stands for in a column, in order of preference."""
+    if column_type in ("time", "time_ns") and isinstance(value, dt.time) and value.tzinfo:
+        return []
+    if column_type.startswith("struct") and literals == ["map {}"]:
+        return ["'{}'"]
+    if column_type in COARSE_TYPES and literals[0].endswith("_ns"):
+        return [literals[0].removesuffix("_ns"), *literals[1:]]
+    return literals
+
+
 def succeeds(function, *arguments):
     try:
         function(*arguments)
@@ -175,9 +199,11 @@ def test_every_path_stores_what_duckdb_stores_for_the_literal(db, reference, tab
     cursor, insert = db.cursor(), f"insert into {table} values (?, ?)"
     for each in cursor, reference:
         each.execute(f"create table {table} (id integer primary key, v {column_type})")
-    rows, statements, refused = [], [], []
+    rows, statements, refused, fitted = [], [], [], set()
     for key, (value, *literals) in enumerate(examples(random.Random(SEED + column_type))):
-        candidates = (f"insert into {table} values ({key}, {each})" for each in literals)
+        if (own := literals_for(column_type, value, literals)) != literals:
+            fitted.add(key)
+        candidates = (f"insert into {table} values ({key}, {each})" for each in own)
         if statement := next((each for each in candidates if succeeds(reference.execute, each)), None):
             rows.append((key, value))
             statements.append(statement)
@@ -202,11 +228,17 @@ def test_every_path_stores_what_duckdb_stores_for_the_literal(db, reference, tab
     assert [row for row in refused[: VALUE_COUNT // 4] if succeeds(cursor.execute, insert, row)] == []
     assert not (refused and succeeds(cursor.executemany, insert, rows + refused[:1]))
     cursor.executemany(insert, rows)
+    native = db.read(table)
     check("executemany")
+    db.write(table, native)
+    check("write of the column's own type")
     cursor.executemany(insert, [(key, None) for key, _ in rows])
     # Without the cast, an integer becomes the 64 bits of a BIGINT.
     assigned = "$2::bit" if column_type == "bit" else "$2"
-    cursor.executemany(f"update {table} set v = {assigned} where id = $1", rows)
+    update = f"update {table} set v = {{}} where id = $1"
+    cursor.executemany(update.format(assigned), [row for row in rows if row[0] not in fitted])
+    # DuckDB infers no type for an assigned parameter, so only a cast fits the value to its column.
+    cursor.executemany(update.format(f"$2::{column_type}"), [row for row in rows if row[0] in fitted])
     check("executemany of an update")
     # A write takes bytes as the stored form of a BIT, and stores a UUID in a BLOB as its 16 bytes.
     if column_type in ("bit", "blob"):
@@ -214,6 +246,64 @@ def test_every_path_stores_what_duckdb_stores_for_the_literal(db, reference, tab
     # A write refuses conversions that can lose something.
     written = [row for row in rows if succeeds(db.write, table, {"id": [row[0]], "v": [row[1]]})]
     check("write", written)
+
+
+@pytest.mark.parametrize("column_type", MIXED_COLUMNS)
+def test_a_write_keeps_all_values_of_a_mixed_column(db, reference, table, column_type):
+    values, literals = zip(*MIXED_COLUMNS[column_type], strict=True)
+    expected = [reference.execute(f"select {each}::{column_type}::varchar").fetchone()[0] for each in literals]
+    cursor = db.cursor().execute(f"create table {table} (id integer, v {column_type})")
+    keys, series = list(range(len(values) + 1)), pd.Series([*values, np.nan], dtype=object)
+    for data in {"id": keys, "v": [*values, None]}, {"id": keys, "v": series}, pd.DataFrame({"id": keys, "v": series}):
+        db.write(table, data)
+        assert texts(cursor, table) == dict(enumerate([*expected, None]))
+        cursor.execute(f"truncate {table}")
+
+
+@pytest.mark.parametrize("value", [pd.Timestamp("2026-12-31"), pd.Timestamp("1960-12-31", tz="UTC")], ids=str)
+@pytest.mark.parametrize("column_type", ["timestamp", "timestamptz", "date"])
+def test_nanoseconds_are_truncated_like_those_of_a_string(db, table, column_type, value):
+    value += pd.Timedelta("23:59:59.999999999")
+    cursor = db.cursor().execute(f"create table {table} (id integer primary key, v {column_type})")
+    cursor.execute(f"insert into {table} values (0, '{value}'), (1, null), (2, ?)", [value])
+    cursor.execute(f"update {table} set v = ?::{column_type} where id = 1", [value])
+    cursor.executemany(f"insert into {table} values (?, ?)", [(3, value), (4, str(value))])
+    stored = texts(cursor, table)
+    assert stored == dict.fromkeys(range(5), stored[0])
+    assert db.sql(f"from {table} where v = ?", [value]).num_rows == (0 if column_type == "date" else 5)
+
+
+def test_nested_nanoseconds_are_truncated_only_where_they_do_not_fit(db, table):
+    value = pd.Timestamp("2026-12-31 23:59:59.999999999")
+    db.sql(f"create table {table} (v struct(a timestamp[], b timestamp_ns, c map(integer, date)))")
+    db.sql(f"insert into {table} values (?)", [{"b": value, "A": [value], "c": {1: value}}])
+    assert db.read(table)["v"].to_pylist() == [{"a": [value.floor("us")], "b": value, "c": [(1, value.date())]}]
+
+
+def test_an_empty_dictionary_is_a_struct_of_nulls(db, table):
+    cursor = db.cursor().execute(f"create table {table} (id integer, v struct(a integer))")
+    cursor.executemany(f"insert into {table} values (?, ?)", [(0, {"a": 1}), (1, {})])
+    cursor.execute(f"insert into {table} values (?, ?)", (2, {}))
+    assert texts(cursor, table) == {0: "{'a': 1}", 1: "{'a': NULL}", 2: "{'a': NULL}"}
+
+
+@pytest.mark.parametrize("column_type", ["time", "time_ns"])
+def test_a_time_that_would_lose_its_offset_is_refused(db, table, column_type):
+    value = dt.time(1, tzinfo=dt.timezone(dt.timedelta(hours=2)))
+    cursor = db.cursor().execute(f"create table {table} (v {column_type})")
+    for rows in [[value]], [["02:00:00"], [value]]:
+        with pytest.raises(marbledb.Error, match="has an offset"):
+            cursor.executemany(f"insert into {table} values (?)", rows)
+    with pytest.raises(marbledb.DataError):
+        db.write(table, pd.DataFrame({"v": [value]}))
+    assert db.read(table).num_rows == 0
+    assert cursor.execute("select ?::timetz::varchar", [value]).fetchall() == [("01:00:00+02",)]
+
+
+def test_lists_in_a_json_parameter_have_the_common_type_of_a_literal(db, reference):
+    expected = reference.execute("select {l: [{a: 1}, {b: 2}], n: [1, 2.5e0]}::json::varchar").fetchall()
+    value = {"l": [{"a": 1}, {"b": 2}], "n": [1, 2.5]}
+    assert db.cursor().execute("select ?::json::varchar", [value]).fetchall() == expected
 
 
 def test_executemany_keeps_all_values_of_a_mixed_column(db, reference, table):

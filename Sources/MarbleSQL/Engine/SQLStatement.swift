@@ -22,10 +22,14 @@ final class SQLStatement {
     private var resultColumns: SQLResultColumns?
     private var parameters: [SQLParameter] = []
     /// Read before the first values are bound, after which DuckDB reports the types of those.
-    private lazy var inferredTypes: [duckdb_type?] = (0..<parameterCount).map { position in
+    private lazy var targets: [SQLParameterTarget] = (0..<parameterCount).map { position in
         var type: duckdb_logical_type? = duckdb.param_logical_type(handle, idx_t(position + 1))
         defer { duckdb.destroy_logical_type(&type) }
-        return type.map { duckdb.get_type_id($0) }
+        return SQLParameterTarget(type) {
+            "value".withCString { name -> ArrowType? in
+                try? self.columns([type], [name]).schema.fields.first?.type
+            }
+        }
     }
 
     /// The schema of the result, once the statement runs.
@@ -127,7 +131,7 @@ final class SQLStatement {
             let value: SQLValue
             do throws(FlightError) {
                 value = try .make(
-                    parameter, form: form, expected: inferredTypes[position], on: connection)
+                    parameter, form: form, target: targets[position], on: connection)
             } catch {
                 throw FlightError(error.code, "parameter \(position + 1) \(error.message)")
             }

@@ -5,15 +5,6 @@ internal import MarbleQuery
 
 /// The value of a parameter as DuckDB takes it.
 final class SQLValue {
-    /// Values of DuckDB's `duckdb_type`.
-    private enum TypeID: duckdb_type {
-        case varchar = 17
-        case uuid = 27
-        case union = 28
-        case bit = 29
-        case unsignedHugeint = 32
-    }
-
     private static let decimalDigitCountMax: Int = 38
 
     private(set) var handle: duckdb_value?
@@ -25,20 +16,20 @@ final class SQLValue {
 
     deinit { duckdb.destroy_value(&handle) }
 
-    /// - Parameter expected: the type that DuckDB has inferred for the parameter, if any.
     /// - Throws: an error whose message continues "parameter 1 …", for a value that SQL can't represent.
     static func make(
-        _ parameter: SQLParameter, form: SQLParameterForm, expected: duckdb_type?,
+        _ parameter: SQLParameter, form: SQLParameterForm, target: SQLParameterTarget,
         on connection: SQLConnection
     ) throws(FlightError) -> SQLValue {
-        guard let literal = literal(parameter, form, expected.flatMap { TypeID(rawValue: $0) })
+        let parameter: SQLParameter = try target.fitted(parameter)
+        guard let literal = literal(parameter, form, target.kind)
         else { return try make(parameter, on: connection) }
         return try SQLValue(literal, of: parameter.field.type)
     }
 
     /// The value as its literal would be typed; nil if it keeps its own type.
     private static func literal(
-        _ parameter: SQLParameter, _ form: SQLParameterForm, _ expected: TypeID?
+        _ parameter: SQLParameter, _ form: SQLParameterForm, _ expected: SQLParameterTarget.Kind?
     ) -> duckdb_value? {
         // Beside a signed integer, DuckDB casts a UHUGEINT to a type that lacks its largest values.
         if expected == .unsignedHugeint, let number = parameter.integer, number >= 0 {
@@ -54,6 +45,8 @@ final class SQLValue {
         if expected == .varchar || expected == .uuid, let text = parameter.uuid {
             return string(text)
         }
+        // An empty dictionary arrives as a map, which has no cast to a struct.
+        if expected == .structure, parameter.value == .map([]) { return string("{}") }
         return form.contains(.strings) ? parameter.string.flatMap(string) : nil
     }
 
@@ -109,7 +102,8 @@ final class SQLValue {
         // DuckDB casts the items to the types that this has.
         let type = try SQLColumnType(described(parameter.field).type, on: connection)
         defer { withExtendedLifetime(type) {} }
-        guard duckdb.get_type_id(type.logicalType) != TypeID.varchar.rawValue else { return nil }
+        guard duckdb.get_type_id(type.logicalType) != SQLParameterTarget.Kind.varchar.rawValue
+        else { return nil }
         switch parameter.value {
         case .list(let values):
             var items = try handles(values.map { SQLParameter($0, fields[0]) })
@@ -237,7 +231,7 @@ final class SQLValue {
         return count
     }
 
-    private static func floorDivide(_ value: Int64, _ divisor: Int64) -> Int64 {
+    static func floorDivide(_ value: Int64, _ divisor: Int64) -> Int64 {
         value / divisor - (value % divisor < 0 ? 1 : 0)
     }
 }

@@ -4,6 +4,7 @@ A value's type never depends on the other rows. Values of several types form a u
 with the type of its member.
 """
 
+import datetime
 import math
 import sys
 from collections.abc import Hashable, Iterable, Mapping, Sequence
@@ -23,6 +24,8 @@ _Member: TypeAlias = tuple[pa.Field, pa.Array | pa.ChunkedArray, Sequence[int]]
 
 _UNION_MEMBERS = 127
 _HUGEINT = pa.field("", HUGE_INTEGER, metadata={"marble.sql_type": "HUGEINT"})
+# The server refuses this where it expects a TIME, whose cast from a string drops the offset.
+_ZONED_TIME = pa.field("", pa.string(), metadata={"marble.sql_type": "TIME WITH TIME ZONE"})
 _CONVERSION_FAILURES = (pa.ArrowException, OverflowError, TypeError, ValueError)
 
 
@@ -104,7 +107,9 @@ def _column(values: Sequence[Any], number: int) -> _Column:
 
 def _members(values: Sequence[Any]) -> list[_Member]:
     items = [typed(each) for each in values]
-    keys = [None if each is None else _member_key(type_, each) for type_, each in items]
+    keys = [
+        None if each is None else _member_key(type_, value) for (type_, each), value in zip(items, values, strict=True)
+    ]
     first = next((each for each in keys if each is not None), None)
     groups: dict[Hashable, list[int]] = {}
     for row, key in enumerate(keys):
@@ -113,7 +118,7 @@ def _members(values: Sequence[Any]) -> list[_Member]:
     for key, rows in groups.items():
         types = (items[row][0] for row in rows if keys[row] is not None)
         type_ = max(types, key=lambda each: each.precision) if isinstance(key, tuple) else next(types, pa.null())
-        field = _HUGEINT if key is _HUGEINT else pa.field("", type_)
+        field = key if isinstance(key, pa.Field) else pa.field("", type_)
         members.append((field, pa.array([items[row][1] for row in rows], type_), rows))
     return members
 
@@ -122,6 +127,8 @@ def _member_key(type_: pa.DataType, value: Any) -> Any:
     """Is equal for values that can share an array."""
     if type_ is HUGE_INTEGER:
         return _HUGEINT
+    if isinstance(value, datetime.time) and value.tzinfo is not None:
+        return _ZONED_TIME
     if pa.types.is_decimal(type_) and not isinstance(value, pa.Scalar):
         # The precision only selects the width of DuckDB's arithmetic.
         return type_.scale, type_.precision > 18, type_.precision > DECIMAL_DIGITS
