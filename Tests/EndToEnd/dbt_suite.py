@@ -189,6 +189,42 @@ class TestFailedRuns:
                 assert rows(project, f"from {{schema}}.{name}") == [(1,)], name
 
 
+class TestKilledRuns:
+    @pytest.fixture(scope="class")
+    def project_config_update(self):
+        return {"seeds": {"+column_types": {"id": "int"}}}
+
+    def test_the_backup_replaces_an_unvalidated_view_or_an_unloaded_seed(self, project):
+        write_file(model("view", "from {{ this }}"), "models", "cyclic.sql")
+        write_file("id\nnone\n", "seeds", "seeded.csv")
+        project.run_sql("""
+            create table {schema}.cyclic as select 1 as id;
+            create view {schema}.cyclic__dbt_new as from {schema}.cyclic;
+            alter table {schema}.cyclic rename to cyclic__dbt_backup;
+            alter view {schema}.cyclic__dbt_new rename to cyclic;
+            create table {schema}.seeded__dbt_backup as select 1 as id;
+            create table {schema}.seeded (id int)""")
+        run_dbt(["build", "--full-refresh"], expect_pass=False)
+        assert project.get_tables_in_schema() == {"cyclic": "table", "seeded": "table"}
+        assert rows(project, "from {schema}.cyclic, {schema}.seeded") == [(1, 1)]
+
+
+class TestOverriddenSeedMacros:
+    def test_they_create_and_load_the_table(self, project):
+        macros = """
+            {% macro create_csv_table(model, rows) %}
+              {% call statement('_') %}create table {{ this }} (id int, added int default 7){% endcall %}
+            {% endmacro %}
+            {% macro marbledb__load_csv_rows(model, rows) %}
+              {% do run_query('insert into ' ~ this ~ ' (id) values (' ~ 2 * rows[0][0] ~ ')') %}
+            {% endmacro %}"""
+        write_file(macros, "macros", "seeds.sql")
+        write_file("id\n1\n", "seeds", "seeded.csv")
+        for options in [], ["--full-refresh"]:
+            run_dbt(["seed", *options])
+            assert rows(project, "from {schema}.seeded") == [(2, 7)]
+
+
 class TestFailedSchemaChange:
     def test_a_removed_column_keeps_its_values(self, project):
         project.run_sql("create table {schema}.synced as select 'a' as id, 5 as removed")

@@ -18,17 +18,20 @@ class Swap:
         self.staging = target.incorporate(path={"identifier": f"{target.identifier}__dbt_new"})
         self._backup = target.incorporate(path={"identifier": f"{target.identifier}__dbt_backup"})
 
-    def recover(self) -> None:
-        """Cleans up after a run that was killed."""
+    def recover(self, is_rebuilt: bool) -> None:
+        """Cleans up after a run that was killed. `is_rebuilt` says that the target is one that `rebuild` creates."""
         existing, staging, backup = (
             self._adapter.get_relation(each.database, each.schema, each.identifier)
             for each in (self._target, self.staging, self._backup)
         )
         if staging is not None:
             self._adapter.drop_relation(staging)
-        if backup is not None and existing is None:
-            self._rename(backup, self._target)
-        elif backup is not None:
+        if backup is None:
+            return
+        # A staged table is complete before it gets the target's name, but a view is validated afterwards.
+        if existing is None or existing.is_view or is_rebuilt:
+            self._restore()
+        else:
             self._adapter.drop_relation(backup)
 
     def stage(self, caller: Callable[[], Any]) -> str:
@@ -38,15 +41,24 @@ class Swap:
 
     def publish(self, caller: Callable[[], Any]) -> str:
         """Gives the staged relation the target's name, and keeps the previous one until `caller` has succeeded."""
+        with self._backed_up():
+            self._rename(self.staging, self._target)
+            return str(caller())
+
+    def rebuild(self, caller: Callable[[], Any]) -> str:
+        """Sets the previous relation aside while `caller` builds the new one under the target's own name."""
+        with self._backed_up(), self._on_failure(lambda: self._drop(self._target)):
+            return str(caller())
+
+    @contextlib.contextmanager
+    def _backed_up(self) -> Iterator[None]:
         with self._on_failure(self._restore):
             # Unlike dbt's cache, the catalog shows what a pre-hook has dropped.
             existing = self._find(self._target)
             backup = None if existing is None else self._rename(existing, self._backup)
-            self._rename(self.staging, self._target)
-            output = str(caller())
+            yield
         if backup is not None:
             self._adapter.drop_relation(backup)
-        return output
 
     @contextlib.contextmanager
     def _on_failure(self, undo: Callable[[], None]) -> Iterator[None]:

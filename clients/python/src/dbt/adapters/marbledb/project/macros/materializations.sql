@@ -53,7 +53,7 @@
 
 {# Runs the pre-hooks. Returns the relation that exists then, or none. #}
 {% macro marbledb_begin(target) %}
-  {% do adapter.swap(target).recover() %}
+  {% do adapter.swap(target).recover(is_rebuilt=model.resource_type == 'seed') %}
   {{ run_hooks(pre_hooks, inside_transaction=false) }}
   {{ run_hooks(pre_hooks, inside_transaction=true) }}
   {{ return(load_cached_relation(target)) }}

@@ -77,9 +77,10 @@
   {% if not index.get('columns') or index['columns'] is string or index.keys() | reject('in', ['columns', 'unique']) | list %}
     {% do exceptions.raise_compiler_error("An index has a list of columns, and optionally unique; found " ~ index) %}
   {% endif %}
-  {# The index of a staged table keeps its name, which must differ from that of the previous table's index. #}
+  {# A staged table or a seed is indexed while the previous table exists, so the names of their indexes must differ. #}
   {% set table = relation.identifier.removesuffix('__dbt_new') %}
-  {% set name = table ~ '_' ~ local_md5(index ~ ('' if table == relation.identifier else invocation_id))[:8] %}
+  {% set is_swapped = table != relation.identifier or (model and model.resource_type == 'seed') %}
+  {% set name = table ~ '_' ~ local_md5(index ~ (invocation_id if is_swapped else ''))[:8] %}
   {{ adapter.idempotent() }}
   create {{ 'unique' if index.get('unique') }} index if not exists {{ adapter.quote(name) }}
   on {{ relation }} ({{ index['columns'] | join(', ') }})

@@ -8,28 +8,36 @@
   {% if existing is not none and existing.is_view %}
     {% do exceptions.raise_compiler_error("Cannot seed to '" ~ existing ~ "', it is a view") %}
   {% endif %}
-  {% set declared = config.get('column_types') or {} %}
+  {% set ran = namespace(create='', load='') %}
   {% if existing is none or should_full_refresh() %}
-    {% call(relation) marbledb_replace(target, existing, is_one_statement=false) %}
-      {% set columns = [] %}
-      {% for name, type in adapter.seed_types(rows, declared).items() %}
-        {% do columns.append(adapter.quote_seed_column(name, config.get('quote_columns')) ~ ' ' ~ type) %}
-      {% endfor %}
-      {% do run_query(adapter.idempotent() ~ ' create or replace table ' ~ relation ~ ' (' ~ columns | join(', ') ~ ')') %}
-      {% do adapter.insert_rows(marbledb_seed_insert(relation, model, rows), rows) %}
+    {# A project's overrides of these macros write to `this`, so the table can't be staged under another name. #}
+    {% call adapter.swap(target).rebuild() %}
+      {% set ran.create = create_csv_table(model, rows) if existing is none else reset_csv_table(model, true, existing, rows) %}
+      {% set ran.load = load_csv_rows(model, rows) if rows.rows | length else '' %}
+      {% do create_indexes(target) %}
     {% endcall %}
   {% else %}
-    {% do adapter.check_seed(existing, rows, declared) %}
-    {% do reset_csv_table(model, false, existing, rows) %}
-    {% do load_csv_rows(model, rows) %}
-    {% do marbledb_finish(target, existing) %}
+    {% do adapter.check_seed(existing, rows, config.get('column_types') or {}) %}
+    {% set ran.create = reset_csv_table(model, false, existing, rows) %}
+    {% set ran.load = load_csv_rows(model, rows) if rows.rows | length else '' %}
   {% endif %}
+  {% do marbledb_finish(target, existing) %}
   {% set code = 'CREATE' if should_full_refresh() else 'INSERT' %}
   {% call noop_statement('main', code ~ ' ' ~ rows.rows | length, code, rows.rows | length) %}
-    {{ marbledb_seed_insert(target, model, rows) }}
+    {{ get_csv_sql(ran.create, ran.load) }}
   {% endcall %}
   {{ return(marbledb_end(target)) }}
 {% endmaterialization %}
+
+{% macro marbledb__create_csv_table(model, agate_table) %}
+  {% set columns = [] %}
+  {% for name, type in adapter.seed_types(agate_table, model['config'].get('column_types') or {}).items() %}
+    {% do columns.append(adapter.quote_seed_column(name, model['config'].get('quote_columns')) ~ ' ' ~ type) %}
+  {% endfor %}
+  {% set sql = adapter.idempotent() ~ ' create or replace table ' ~ this.render() ~ ' (' ~ columns | join(', ') ~ ')' %}
+  {% call statement('_') %}{{ sql }}{% endcall %}
+  {{ return(sql) }}
+{% endmacro %}
 
 {% macro marbledb__reset_csv_table(model, full_refresh, old_relation, agate_table) %}
   {% if not full_refresh %}
@@ -39,14 +47,12 @@
 {% endmacro %}
 
 {% macro marbledb__load_csv_rows(model, agate_table) %}
-  {% set sql = marbledb_seed_insert(this, model, agate_table) %}
+  {% set sql %}
+    insert into {{ this.render() }} ({{ get_seed_column_quoted_csv(model, agate_table.column_names) }})
+    values ({{ (['?'] * agate_table.column_names | length) | join(', ') }})
+  {% endset %}
   {% do adapter.insert_rows(sql, agate_table) %}
   {{ return(sql) }}
-{% endmacro %}
-
-{% macro marbledb_seed_insert(relation, model, agate_table) %}
-  insert into {{ relation.render() }} ({{ get_seed_column_quoted_csv(model, agate_table.column_names) }})
-  values ({{ (['?'] * agate_table.column_names | length) | join(', ') }})
 {% endmacro %}
 
 {% macro marbledb__get_binding_char() %}
