@@ -132,8 +132,6 @@ def run_dbt_suite(cluster, db):
 
 def run_dlt(cluster, db):
     import dlt
-    import pytest
-    from dlt.pipeline.exceptions import PipelineStepFailed
 
     variables = recipes.run_recipe("dlt")
     pipeline = variables["pipeline"]
@@ -164,8 +162,8 @@ def run_dlt(cluster, db):
     rates = [{"rate": decimal.Decimal("0.000000000123")}]
     pipeline.run(rates, table_name="hinted", columns={"rate": {"data_type": "decimal", "precision": 38, "scale": 12}})
     assert db.sql("select rate from shop.hinted").to_pylist() == rates
-    with pytest.raises(PipelineStepFailed, match="has the scale 9"):
-        pipeline.run(rates, table_name="rounded")
+    pipeline.run([{"rate": decimal.Decimal(1) / 3}], table_name="rounded")
+    assert rows(db, "select rate from shop.rounded") == [(decimal.Decimal("0.333333333"),)]
 
 
 def run_ibis(cluster, db):

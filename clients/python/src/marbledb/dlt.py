@@ -2,17 +2,9 @@
 
 from typing import Any
 
-import sqlalchemy
 from dlt.destinations.impl.sqlalchemy.dialect import DialectCapabilities, register_dialect_capabilities
-from dlt.destinations.impl.sqlalchemy.type_mapper import SqlalchemyTypeMapper
 
 from .errors import Error, TableNotFoundError
-
-
-class _TypeMapper(SqlalchemyTypeMapper):
-    def db_type_from_decimal_type(self, column: Any, table: Any) -> Any:
-        """Without hints, the column has dlt's default type, but the dialect refuses to round a value to it."""
-        return sqlalchemy.Numeric(column.get("precision"), column.get("scale"))
 
 
 class MarbleCapabilities(DialectCapabilities):
@@ -21,9 +13,6 @@ class MarbleCapabilities(DialectCapabilities):
     @property
     def sqlglot_dialect(self) -> str:
         return "duckdb"
-
-    def type_mapper_class(self) -> Any:
-        return _TypeMapper
 
     def adjust_capabilities(self, caps: Any, dialect: Any) -> None:
         caps.supports_ddl_transactions = False
