@@ -133,6 +133,29 @@ def test_floor_division_is_exact_and_a_remainder_has_the_sign_of_the_dividend(li
     assert link.execute(sa.select(bucket, sa.func.count()).group_by(bucket)).all() == [(0, len(pairs))]
 
 
+def test_a_product_with_a_long_decimal_does_not_overflow(link, table):
+    t = created(link, table, v=sa.Numeric, fine=sa.Numeric)
+    fine, third = Decimal("5000.123456789"), Decimal(1) / 3
+    link.execute(t.insert(), {"id": 1, "v": 5000, "fine": fine})
+    for factor in third, -third / 100, Decimal("1.19"), FINE:
+        for product in t.c.v * factor, factor * t.c.v * t.c.id, sa.func.sum(t.c.v) * factor:
+            query = sa.select(product)
+            assert link.scalar(query) == with_literals(link, query).scalar() == 5000 * Fraction(factor)
+    product = t.c.fine * FINE
+    assert link.scalar(sa.select(product).group_by(product)) == fine * FINE
+    assert abs(link.scalar(sa.select(t.c.fine * third)) - fine * third) < Decimal("1e-23")
+    link.execute(t.update().values(v=t.c.v * third))
+    assert link.scalar(sa.select(t.c.v)) == Decimal("1666.666666667")
+
+
+def test_a_declared_scale_rounds_a_float_but_not_a_quotient_of_decimals(link, table):
+    t = created(link, table, v=sa.Numeric(10, 2))
+    link.execute(t.insert(), {"id": 1, "v": Decimal("199.99")})
+    query = sa.select((t.c.v * (1 + 0.07 / 12)).label("product"), (t.c.v / 8).label("quotient"))
+    for each in query, query.subquery().select():
+        assert link.execute(each).one() == (Decimal("201.16"), Decimal("24.99875"))
+
+
 @pytest.mark.parametrize("is_literal", [False, True])
 def test_expressions_keep_their_digits(link, is_literal):
     def value(given, type_=None):

@@ -5,11 +5,15 @@ from typing import Any
 
 from sqlalchemy import types
 from sqlalchemy.dialects.postgresql.base import RESERVED_WORDS, PGCompiler
-from sqlalchemy.sql import compiler, functions, operators, visitors
+from sqlalchemy.sql import compiler, expression, functions, operators, visitors
 
 from ._arithmetic import PRECISION, SCALE, floor_division
 from ._sql_text import quoted_text
-from ._sqlalchemy_decimals import is_decimal, undecorated, unscaled_assignments
+from ._sqlalchemy_decimals import DUCKDB_SCALE, is_decimal, undecorated, unscaled_assignments
+
+#: With this scale, a factor of a plain `Numeric` leaves as much room as Python's 28 digits do with a plain DECIMAL.
+_FACTOR_SCALE = 28 + DUCKDB_SCALE - SCALE
+_EXACT_FUNCTIONS = "abs", "coalesce", "max", "min", "round", "sum"
 
 _DUCKDB_WORDS = """
     anti asof at by collation columns concurrently describe generated glob lambda lateral map pivot pivot_longer
@@ -39,15 +43,49 @@ class StatementCompiler(PGCompiler):
         return f"-({self.process(unary.element, **kw)})"
 
     def visit_binary(self, binary: Any, *arguments: Any, **kw: Any) -> str:
-        return str(super().visit_binary(binary, *arguments, **_within(binary, kw)))
+        kw = _within(binary, kw)
+        return self._split_product(binary, kw) or str(super().visit_binary(binary, *arguments, **kw))
 
     def visit_expression_clauselist(self, clauselist: Any, **kw: Any) -> str:
-        return str(super().visit_expression_clauselist(clauselist, **_within(clauselist, kw)))
+        kw = _within(clauselist, kw)
+        return self._split_product(clauselist, kw) or str(super().visit_expression_clauselist(clauselist, **kw))
+
+    def _split_product(self, operation: Any, kw: dict[str, Any]) -> str | None:
+        """A plain `Numeric` times decimal parameters, or None for another operation.
+
+        The scales of factors add up, so `Decimal(1) / 3` would leave one digit before the point. Only the first
+        decimals of the `Numeric` are therefore multiplied by all digits. The SQL is cached, so it can't depend on values.
+        """
+        if operation.operator is not operators.mul or any(map(_may_be_inexact, visitors.iterate(operation))):
+            return None
+        parameters: list[Any] = []
+        others: list[Any] = []
+        for each in operation.get_children():
+            is_parameter = isinstance(each, expression.BindParameter) and is_decimal(undecorated(each.type))
+            (parameters if is_parameter else others).append(each)
+        if not parameters or not any(_is_plain_numeric(each.type) for each in others):
+            return None
+
+        def product(factors: list[Any]) -> str:
+            # SQLAlchemy 1.4 records the position of a parameter each time that it compiles it.
+            return " * ".join(self.process(each, **kw) for each in factors)
+
+        return (
+            f"(round({product(others)}, {DUCKDB_SCALE}) * {product(parameters)}"
+            f" + ({product(others)} - round({product(others)}, {DUCKDB_SCALE}))"
+            f" * round(CAST(1 AS DECIMAL(19, 0)) * {product(parameters)}, {_FACTOR_SCALE}))"
+        )
+
+    def _add_to_result_map(self, keyname: Any, name: Any, objects: Any, type_: Any) -> None:
+        """A double is rounded to its type's scale, but not a quotient that PostgreSQL would return as a decimal."""
+        if is_decimal(type_) and type_.scale is not None and any(map(_is_decimal_quotient, objects)):
+            type_ = type_.adapt(type(type_), scale=None)
+        super()._add_to_result_map(keyname, name, objects, type_)
 
     def visit_cast(self, cast: Any, **kw: Any) -> str:
         """A cast to `Numeric` without a precision or a scale keeps as many digits as it can."""
-        source, target = undecorated(cast.clause.type), undecorated(cast.type)
-        if not is_decimal(target) or (target.precision, target.scale) != (None, None):
+        source = undecorated(cast.clause.type)
+        if not _is_plain_numeric(cast.type):
             return str(super().visit_cast(cast, **kw))
         value = self.process(cast.clause, **kw)
         if is_decimal(source) and not any(map(_may_be_double, visitors.iterate(cast.clause))):
@@ -87,6 +125,24 @@ def _may_be_double(element: Any) -> bool:
         or isinstance(element, functions.FunctionElement)
         or isinstance(getattr(element, "type", None), types.Float)
     )
+
+
+def _may_be_inexact(element: Any) -> bool:
+    if isinstance(element, functions.Function) and element.name.lower() in _EXACT_FUNCTIONS:
+        return False
+    return _may_be_double(element) or isinstance(getattr(element, "type", None), types.Interval)
+
+
+def _is_plain_numeric(type_: Any) -> bool:
+    type_ = undecorated(type_)
+    return is_decimal(type_) and (type_.precision, type_.scale) == (None, None)
+
+
+def _is_decimal_quotient(column: Any) -> bool:
+    """Whether a result column, or the column of a subquery that it selects, has a division and no float."""
+    parts = [part for source in getattr(column, "proxy_set", ()) for part in visitors.iterate(source)]
+    has_float = any(isinstance(getattr(each, "type", None), types.Float) for each in parts)
+    return not has_float and any(getattr(each, "operator", None) is operators.truediv for each in parts)
 
 
 def _within(operation: Any, options: dict[str, Any]) -> dict[str, Any]:

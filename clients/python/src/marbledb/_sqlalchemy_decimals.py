@@ -13,7 +13,7 @@ from ._statements import Statement
 from .errors import DataError, Error
 
 #: The scale of a column that was declared as a plain DECIMAL.
-_DUCKDB_SCALE = 3
+DUCKDB_SCALE = 3
 
 
 def undecorated(type_: Any) -> Any:
@@ -82,7 +82,7 @@ class ExecutionContext(default.DefaultExecutionContext):
         needed: dict[Any, int] = {}
         for name, column in getattr(self.compiled, "unscaled_assignments", {}).items():
             scale = max(_scale_of(each.get(name)) for each in self.compiled_parameters)
-            if scale > needed.get(column, _DUCKDB_SCALE if _element_type(column).precision is None else 0):
+            if scale > needed.get(column, DUCKDB_SCALE if _element_type(column).precision is None else 0):
                 needed[column] = scale
         if not needed:
             return

@@ -26,6 +26,7 @@ class _Number:
     """Converts by the type of each value, because DuckDB returns a quotient of decimals as a float."""
 
     asdecimal: Any
+    scale: Any
     decimal_return_scale: Any
 
     def literal_processor(self, dialect: Any) -> Processor:
@@ -39,9 +40,8 @@ class _Number:
     def _decimal(self, value: float) -> decimal.Decimal:
         if isinstance(value, int):
             return decimal.Decimal(value)
-        if self.decimal_return_scale is not None:
-            return decimal.Decimal(f"{value:.{self.decimal_return_scale}f}")
-        return decimal.Decimal(self._digits(value))
+        scale = self.scale if self.decimal_return_scale is None else self.decimal_return_scale
+        return decimal.Decimal(self._digits(value) if scale is None else f"{value:.{scale}f}")
 
     def _digits(self, value: float) -> str:
         return repr(value)
