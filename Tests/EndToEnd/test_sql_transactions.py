@@ -381,12 +381,12 @@ def test_numbered_parameters_may_stand_anywhere(cluster, accounts):
 
 def test_a_driver_learns_what_parameters_are(cluster, accounts):
     cases = {
-        f"insert into {accounts} values (?, ?)": [pa.int32(), pa.int32()],
-        f"update {accounts} set balance = balance + ? where id = ?": [pa.int32(), pa.int32()],
-        f"select * from {accounts} where ? is null or id = ?": [pa.int32(), pa.int32()],
+        f"insert into {accounts} values (?, ?)": [pa.int64(), pa.int64()],
+        f"update {accounts} set balance = balance + ? where id = ?": [pa.float64(), pa.float64()],
+        f"select * from {accounts} where ? is null or id = ?": [pa.float64(), pa.float64()],
         f"update {accounts} set balance = ? where id = ? and 'a' like '%' || ? || '%'": [
-            pa.int32(),
-            pa.int32(),
+            pa.int64(),
+            pa.float64(),
             pa.string(),
         ],
     }
