@@ -155,9 +155,9 @@ def test_the_json_report_counts_the_markers_of_all_files(files):
         "?,.\n1,2\n",
         "oak,?\nelm,5\nash,?\n",
         "oak,1999\noak,2500\n",
-        "low,y,n\nhigh,y,y\nlow,n,n\n",
-        "A-1,$5.20\nA-2,$17\n",
-        "0.5 -1.5\n2.5 3.5\n",
+        "low,y,n\nhigh,y,y\nlow,n,n\nlow,y,y\n",
+        "A-1,$5.20\nA-2,$17\nA-3,$1\nA-4,$2\n",
+        "0.5 -1.5\n2.5 3.5\n1 2\n3 4\n",
         "0,1,2\n3,4,5\n",
         "1,a\n2,b\n3,c\n4,d\n5,e\ntotal,f\n",
     ],
@@ -174,6 +174,10 @@ def test_a_first_row_of_data_is_kept(files, content):
         (",0,1\n0,5,7\n1,6,2\n", ["column0", "0", "1"]),
         ("0,1\noak,5\nelm,7\n", ["0", "1"]),
         ("year,25,50,75\n2020,3,9,11\n", ["year", "25", "50", "75"]),
+        ("land,1800,1801,1802\nAruba,4.5,1950,\n", ["land", "1800", "1801", "1802"]),
+        ("land,2020,2021\nAruba,4.5,\n", ["land", "2020", "2021"]),
+        ("day,0.25,0.5\n2026-01-01,1.2,3.4\n", ["day", "0.25", "0.5"]),
+        ("name,type,note\nid,int,a\nname,text,b\n", ["name", "type", "note"]),
         ("word,count\nthe,9\nword,5\n", ["word", "count"]),
         ("name,city\nAnn,Oslo\n", ["name", "city"]),
     ],
@@ -187,6 +191,12 @@ def test_a_header_is_not_stored_as_data(files, content, names):
     "content",
     [
         "1,unknown,2.5\n2,7,3.5\n",
+        "a,missing,unknown,3\nb,1,2,4\n",
+        "1,x\nA,y\n2,z\n",
+        "NA\nNO\n",
+        "x,#DIV/0!\ny,2\n",
+        "source,target\nsource,a\na,target\n",
+        "Q1,Q2\nQ3,Q4\nQ2,Q1\n",
         "oak,NA\nelm,5\n",
         "oak,\nelm,5\n",
         "oak,1999\nelm,2500\n",
@@ -199,7 +209,11 @@ def test_a_row_that_can_be_a_header_or_data_is_refused(files, content):
     name = files.add("a.csv", content)
     assert "line 1: the row can be a header or data" in files.refuse(name)
     files.load(name, "--csv", "header=false")
-    assert files.rows().num_rows == 2
+    assert files.rows().num_rows == content.count("\n")
+
+
+def test_the_remedy_does_not_skip_a_row_with_few_values(files):
+    assert '"header=false" if it is data' in files.refuse(files.add("a.csv", "oak,,\nelm,unknown,3\nash,4,5\n"))
 
 
 def test_a_header_without_any_evidence_is_reported(files):

@@ -19,6 +19,8 @@ struct CSVHeaderEvidence {
         var isOutlier: Bool
     }
 
+    private static let years: ClosedRange<Int> = 1750...2100
+
     private let row: CSVSample.Row
     private let below: [CSVSample.Row]
     /// Fields above numbers, dates or booleans that are not of that kind.
@@ -53,13 +55,20 @@ struct CSVHeaderEvidence {
             }
             return
         }
-        if kind != .text, field.kind == kind { return matches.append(Self.match(field, values)) }
+        if kind != .text, field.kind == kind { return matches.append(match(field, values)) }
         var count: Int = below.count { $0.fields[column].text == field.text }
         if kind == .text {
+            // Codes of which only some are numbers.
+            if field.kind != .text, !Self.years.contains(Self.integer(field) ?? 0),
+                values.contains(where: { $0.kind == field.kind })
+            {
+                count = max(count, 1)
+            }
             if let pattern = Self.pattern(field),
                 values.count(where: { Self.pattern($0) != pattern }) * 5 < values.count
             {
-                count = values.count
+                // A pattern is weaker evidence than the same text.
+                count = max(count, (values.count + 1) / 2)
             }
         } else if field.isMissing {
             gaps.append(column)
@@ -69,14 +78,17 @@ struct CSVHeaderEvidence {
         if count > 0 { recurrences[column] = count }
     }
 
-    private static func match(_ field: CSVSample.Field, _ values: [CSVSample.Field]) -> Match {
-        guard let integer = integer(field) else { return Match(isYear: false, isOutlier: false) }
-        let years: ClosedRange<Int> = 1900...2100
+    private func match(_ field: CSVSample.Field, _ values: [CSVSample.Field]) -> Match {
+        guard let integer = Self.integer(field) else {
+            return Match(isYear: false, isOutlier: false)
+        }
         let others: [Int] = values.compactMap(Self.integer)
         let distanceMax: Int = max(abs(integer) / 2, 100)
         return Match(
             integer: integer,
-            isYear: years.contains(integer) && others.count(where: years.contains) < values.count,
+            isYear: Self.years.contains(integer)
+                && (values.isEmpty
+                    ? !below.isEmpty : others.count(where: Self.years.contains) < values.count),
             isOutlier: !values.isEmpty && others.allSatisfy { abs($0 - integer) > distanceMax })
     }
 
@@ -121,15 +133,36 @@ struct CSVHeaderEvidence {
 
     /// A label is a column's name, or else an unknown marker such as `missing` or `<0.5`.
     private var verdictOnLabels: Verdict {
-        let areNames: Bool = isSeries || areAscendingOutliers
+        if labels.allSatisfy(Self.replacesNumber) { return .ambiguous }
+        let areNames: Bool = isSeries || areAscendingOutliers || isAxis
         let matchCount: Int = areNames ? 0 : matches.count { !$0.isYear }
         let recurringCount: Int = recurrences.values.count { $0 > 1 }
-        return labels.count > matchCount + recurringCount ? .header : .ambiguous
+        return labels.count > 2 * matchCount + recurringCount ? .header : .ambiguous
+    }
+
+    /// A spreadsheet's error such as `#DIV/0!`, or a detection limit such as `<0.5`.
+    private static func replacesNumber(_ text: String) -> Bool {
+        if text.hasPrefix("#") { return text.hasSuffix("!") || text.hasSuffix("?") }
+        return (text.hasPrefix("<") || text.hasPrefix(">")) && Double(text.dropFirst()) != nil
+    }
+
+    /// Whether a label above dates is followed only by ascending numbers, such as quantiles.
+    private var isAxis: Bool {
+        let numbers: [Double] = row.fields.dropFirst().compactMap { Double($0.text) }
+        guard numbers.count > 1, numbers.count == row.width - 1 else { return false }
+        return below.values(in: 0).prevailingKind == .date
+            && zip(numbers, numbers.dropFirst()).allSatisfy { $0 < $1 }
     }
 
     private var verdictOnMatches: Verdict {
         let first: CSVSample.Field = row.fields[0]
         let hasCaption: Bool = first.kind == .text && !first.isMissing && recurrences.isEmpty
+        // Below some of the years there may be no values, or values that look like years.
+        if isSeries, matches.allSatisfy({ Self.years.contains($0.integer ?? 0) }),
+            matches.contains(where: \.isYear)
+        {
+            return .header
+        }
         if matches.allSatisfy(\.isYear) {
             guard matches.count == 1 else {
                 let steps: [Int] = Self.steps(matches.compactMap(\.integer))
@@ -144,13 +177,18 @@ struct CSVHeaderEvidence {
     }
 
     private var verdictOnText: Verdict {
-        guard !gaps.isEmpty || !recurrences.isEmpty else { return .presumedHeader }
+        guard !gaps.isEmpty || !recurrences.isEmpty else {
+            return row.fields.allSatisfy(\.isMissing) ? .ambiguous : .presumedHeader
+        }
         if !gaps.isEmpty, !recurrences.isEmpty || row.fields.allSatisfy(\.isMissing) {
             return .data
         }
         // A single column of words may well contain its own name.
         if row.width == 1, Self.pattern(row.fields[0]) == nil { return .ambiguous }
-        return recurrences[0] != nil && recurrences.count * 2 > row.filledCount ? .data : .ambiguous
+        // So may the first column of a data dictionary.
+        if row.width > 2, recurrences == [0: 1] { return .presumedHeader }
+        let frequentCount: Int = recurrences.values.count { $0 > 1 }
+        return recurrences[0] != nil && frequentCount * 2 > row.filledCount ? .data : .ambiguous
     }
 
     /// Whether the row's numbers ascend evenly, like 10, 20, 30, while those of the next row don't.

@@ -53,11 +53,14 @@ struct CSVHeaderFinder {
         guard verdict != .ambiguous || isNamed else {
             let offset: Int = rows[row].range.lowerBound
             let skip: String = row > first ? "skip=\(lineCount(offset)), " : ""
+            // Above data, what resembles a title can be a row with few values.
+            let isTitle: Bool = rows[first].width != sample.width
             throw TextFlaw(
                 offset: offset,
                 message:
                     "the row can be a header or data; specify --csv \"\(skip)header=true\" if it "
-                    + "names the columns, or --csv \"\(skip)header=false\" if it is data")
+                    + "names the columns, or --csv \"\(isTitle ? skip : "")header=false\" if it is data"
+            )
         }
         var (start, end) = (row, row + 1)
         // A row of a few captions resembles a title.

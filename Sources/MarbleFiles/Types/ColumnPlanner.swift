@@ -173,7 +173,8 @@ final class ColumnPlanner {
         if dates.hasShortYears {
             let formats: String = Self.formats(
                 dates.ambiguousSeparator, "%y", dates.orders.provenOrder)
-            let remedy = "specify their format, such as \(formats)"
+            let remedy =
+                "specify their format, such as \(formats) (%y is the year, which may also come first)"
             guard profile.isJSON || !dates.orders.allowsBoth else {
                 let place = profile.scalars.firstPlace.map { describe($0) + ": " } ?? ""
                 throw FileError(
