@@ -48,6 +48,7 @@ def demo(tmp_path):
         "docs/usage/constraints.md",
         "docs/usage/first-steps.md",
         "docs/usage/indexes.md",
+        "docs/usage/parameters.md",
         "docs/usage/partitions.md",
         "docs/usage/python.md",
         "docs/usage/reading.md",
@@ -66,7 +67,17 @@ def test_the_python_of_a_page_runs_from_top_to_bottom(demo, tmp_path, page):
 
 
 def test_the_sql_of_the_pages_about_statements_runs_from_top_to_bottom(demo, tmp_path):
-    pages = ("catalog", "changing-rows", "constraints", "indexes", "schemas", "sql-tables", "temporary-tables", "types")
+    pages = (
+        "catalog",
+        "changing-rows",
+        "constraints",
+        "indexes",
+        "schemas",
+        "sql-tables",
+        "temporary-tables",
+        "time-zones",
+        "types",
+    )
     for page in pages:
         blocks = SQL_BLOCK.findall((ROOT / f"docs/usage/{page}.md").read_text())
         assert blocks, f"{page} shows no SQL"
