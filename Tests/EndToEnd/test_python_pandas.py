@@ -4,6 +4,7 @@ import datetime
 import json
 
 import marbledb
+import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pytest
@@ -66,6 +67,7 @@ def test_an_unnamed_index_with_data_is_stored(cluster, db, table, index):
         (indexed(["a", "b"]).assign(kind=["a", "b"]), {"kind": ["a", "b"]}),
         (indexed(pd.Index([5, 6], name="n")), {"index": [5, 6]}),
         (indexed(["a", "b"]).assign(index=0), {"level_0": ["a", "b"], "index": [0, 0]}),
+        (indexed(["a", "b"]).assign(Index=0), {"level_0": ["a", "b"], "Index": [0, 0]}),
         ({"n": indexed(DAYS)["n"], "day": DAYS}, {"day": list(DAYS)}),
     ],
 )
@@ -153,3 +155,35 @@ def test_the_other_columns_keep_their_dtypes(db, table):
     db.write(table, frame.assign(v=pd.array([1, 2], "Int8")))
     db.sql(f"alter table {table} alter v type double")
     pd.testing.assert_frame_equal(db.read(table).to_pandas(), frame.assign(v=[1.0, 2.0]))
+
+
+@pytest.mark.parametrize("labels", [[0, "Total"], ["Total", 0], [DAYS[0], "Total"], [DAYS[0], 1]])
+def test_an_unnamed_index_of_mixed_types_is_stored_as_strings(db, table, labels):
+    with pytest.warns(marbledb.Warning, match="as strings"):
+        db.write(table, pd.DataFrame({"n": [1, 2, 3]}, [*labels, None]))
+    assert db.read(table).to_pydict() == {"index": [*map(str, labels), None], "n": [1, 2, 3]}
+
+
+@pytest.mark.parametrize("dtype", [None, "category", object])
+def test_periods_are_refused_as_parameters(db, table, dtype):
+    db.sql(f"create table {table} (p varchar)")
+    frame = pd.DataFrame({"p": pd.Series([pd.Period("2026-01")], dtype=dtype)})
+    with pytest.raises(marbledb.DataError, match="Period"):
+        db.cursor().executemany(f"insert into {table} values (?)", frame)
+
+
+def test_only_a_relative_date_offset_is_an_interval(db, table):
+    query = "select (date '2026-03-15' + ?)::date::varchar as day"
+    for offset in pd.DateOffset(day=1), 2 * pd.DateOffset(months=1), pd.DateOffset(days=1, normalize=True):
+        with pytest.raises(marbledb.DataError, match="interval"):
+            db.sql(query, [offset])
+        with pytest.raises(marbledb.DataError, match="interval"):
+            db.write(table, {"v": [offset]})
+    assert db.sql(query, [pd.DateOffset(months=1, days=2)]).to_pydict() == {"day": ["2026-04-17"]}
+
+
+@pytest.mark.parametrize("container", [dict, pd.DataFrame])
+def test_numpy_s_nat_among_dates_is_null(db, table, container):
+    day = DAYS[0].date()
+    db.write(table, container({"v": pd.Series([day, np.datetime64("NaT", "ns")], dtype=object)}))
+    assert db.read(table).to_pydict() == {"v": [day, None]}

@@ -68,7 +68,17 @@ def _reader_of(data: Any, table_columns: TableColumns) -> pa.RecordBatchReader |
 
 
 def _pandas_table(frame: Any) -> pa.Table:
-    table = pa.Table.from_pandas(frame, preserve_index=False)
+    try:
+        table = pa.Table.from_pandas(frame, preserve_index=False)
+    except (TypeError, pa.ArrowException):
+        # pyarrow doesn't count NumPy's NaT as missing among other objects.
+        frame = frame.copy(deep=False)
+        for position, (name, series) in enumerate(list(frame.items())):
+            if _has_objects(series):
+                series = series.where(series.notna(), None)
+                _column(name, series)  # Raises an error that names the column.
+                frame.isetitem(position, series)
+        table = pa.Table.from_pandas(frame, preserve_index=False)
     for position, field in enumerate(table.schema):
         if has_times(field.type) and _has_objects(series := frame.iloc[:, position]):
             column = _column(field.name, _with_nulls(series.tolist()))
@@ -95,6 +105,8 @@ def _with_nulls(value: Any) -> Any:
 def _column(name: str, values: Any) -> Any:
     try:
         if _has_objects(values):
+            if hasattr(values, "notna"):
+                values = values.where(values.notna(), None)
             inferred = pa.array(values)
             return column_of(_with_nulls(values.tolist())) if has_times(inferred.type) else inferred
         return column_of(values) if isinstance(values, list | tuple) else values

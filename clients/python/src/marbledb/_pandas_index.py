@@ -5,7 +5,10 @@ import warnings
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, TypeAlias
 
+import pyarrow as pa
+
 from . import errors
+from ._values import column_of
 
 #: Returns the column names of the table that is written; None if the write creates it.
 TableColumns: TypeAlias = Callable[[], Collection[str] | None]
@@ -40,7 +43,13 @@ def with_index_columns(frame: Any, table_columns: TableColumns) -> Any:
             )
     if not names:
         return frame
-    return frame.rename_axis(index=[names.get(each) for each in range(index.nlevels)]).reset_index(list(names.values()))
+    frame = frame.rename_axis(index=[names.get(each) for each in range(index.nlevels)]).reset_index(list(names.values()))
+    for number, name in names.items():
+        if name != index.names[number] and _has_mixed_types(frame[name]):
+            message = f"a pandas index has values of several types, which are written to column {name!r} as strings"
+            warnings.warn(message, errors.Warning, stacklevel=2)
+            frame[name] = frame[name].map(str, na_action="ignore")
+    return frame
 
 
 def check_series(series: Iterable[Any], columns: Collection[Any]) -> None:
@@ -61,6 +70,16 @@ def _numbers_rows(level: Any) -> bool:
     return level.name is None and level.inferred_type in ("integer", "empty")
 
 
+def _has_mixed_types(labels: Any) -> bool:
+    if labels.dtype != object:
+        return False
+    try:
+        column_of(labels.dropna().tolist())
+    except (pa.ArrowException, OverflowError, TypeError, ValueError):
+        return True
+    return False
+
+
 def _is_among(level: Any, columns: Iterable[Any]) -> bool:
     import pandas
 
@@ -73,7 +92,8 @@ def _can_be_index(column: Any) -> bool:
 
 def _generated_name(number: int, index: Any, taken: Collection[Any]) -> str:
     names = itertools.chain(["index"] if index.nlevels == 1 else [], map("level_{}".format, itertools.count(number)))
-    return next(each for each in names if each not in taken)
+    folded = {str(each).lower() for each in taken}
+    return next(each for each in names if each not in folded)
 
 
 def _warn(cause: str, remedy: str) -> None:

@@ -87,13 +87,21 @@ def _frame_rows(frame: Any) -> pa.Table:
     names = [each for each in frame.index.names if each is not None and each not in frame.columns]
     columns = []
     for number, (_, series) in enumerate((frame.reset_index(names) if names else frame).items(), 1):
-        if series.dtype == object:
+        if _holds_objects(series.dtype):
             values = [None if is_missing else each for each, is_missing in zip(series, series.isna(), strict=True)]
             columns.append(_column(values, number))
         else:
             rows = pa.Table.from_batches(batches_of(series.reset_index(drop=True).to_frame(), BATCH_BYTES))
             columns.append((rows.field(0), rows[0]))
     return _table(columns)
+
+
+def _holds_objects(dtype: Any) -> bool:
+    """Periods and intervals count, because SQL would see only their Arrow storage, such as a period's ordinal."""
+    import pandas
+
+    values = dtype.categories.dtype if isinstance(dtype, pandas.CategoricalDtype) else dtype
+    return str(dtype) == "object" or isinstance(values, pandas.PeriodDtype | pandas.IntervalDtype)
 
 
 def _column(values: Sequence[Any], number: int) -> _Column:

@@ -2,6 +2,7 @@
 
 import decimal
 import re
+from collections.abc import Iterator
 from typing import Any
 
 from sqlalchemy import exc, types
@@ -32,6 +33,13 @@ def _element_type(column: Any) -> Any:
     return undecorated(type_.item_type) if isinstance(type_, types.ARRAY) else type_
 
 
+def _assignments(state: Any) -> Iterator[tuple[Any, Any]]:
+    """Each column, or its key, with the value that a statement gives it. SQLAlchemy has no public access to these."""
+    on_conflict = getattr(state.statement._post_values_clause, "update_values_to_set", None)
+    for row in state._dict_parameters, *(state._multi_parameters or ()), on_conflict:
+        yield from dict(row or {}).items()
+
+
 def unscaled_assignments(compiled: Any) -> dict[str, Any]:
     """The parameters that an INSERT or UPDATE stores in a `Numeric` without a scale, with their columns."""
     if not (compiled.isinsert or compiled.isupdate):
@@ -47,10 +55,18 @@ def unscaled_assignments(compiled: Any) -> dict[str, Any]:
         for operand in each.get_children()
         if isinstance(operand, expression.BindParameter)
     }
+    by_key = {each.key: each for each in columns}
+    targets = {
+        value.key: by_key[key]
+        for target, value in _assignments(compiled.dml_compile_state)
+        if isinstance(value, expression.BindParameter) and (key := getattr(target, "key", target)) in by_key
+    }
     found = {}
     for bind, name in compiled.bind_names.items():
-        # A parameter has the type object of its column, but columns can share one.
-        if bind.key not in operands and (typed := [each for each in columns if each.type is bind.type]):
+        if bind.key in targets:
+            found[name] = targets[bind.key]
+        # A generated parameter has the type object of its column, but columns can share one.
+        elif bind.key not in operands and (typed := [each for each in columns if each.type is bind.type]):
             found[name] = next((x for x in typed if x.key in (name, re.sub(r"_m\d+$", "", name))), typed[0])
     return found
 

@@ -33,6 +33,7 @@ _PLAIN_TYPES: dict[type, pa.DataType] = {
     pa.MonthDayNano: pa.month_day_nano_interval(),
 }
 _UNITS = ["s", "ms", "us", "ns"]
+_OFFSET_UNITS = {"years", "months", "weeks", "days", "hours", "minutes", "seconds", "microseconds", "nanoseconds"}
 
 
 def uniform_type(values: Collection[Any]) -> pa.DataType | None:
@@ -77,6 +78,8 @@ def typed(value: Any) -> Typed:
         return pa.list_(type_), items
     if numpy is not None and isinstance(value, numpy.generic | numpy.ndarray):
         return _typed_numpy(value)
+    if pandas is not None and isinstance(value, pandas.DateOffset):
+        _check_offset(value)
     return pa.scalar(value).type, value
 
 
@@ -141,6 +144,13 @@ def _typed_time(value: datetime.time) -> Typed:
     if value.utcoffset() is None:
         raise ValueError(f"the time {value} has no fixed offset in {value.tzinfo}; use a datetime.timezone")
     return pa.string(), value.isoformat()
+
+
+def _check_offset(offset: Any) -> None:
+    """pyarrow reads only the `_OFFSET_UNITS` of a pandas offset, and ignores everything else."""
+    if offset.n != 1 or offset.normalize or not offset.kwds or offset.kwds.keys() - _OFFSET_UNITS:
+        units = ", ".join(sorted(_OFFSET_UNITS))
+        raise ValueError(f"{offset!r} can't be passed as an interval; use a DateOffset with only these keywords: {units}")
 
 
 def _typed_scalar(value: pa.Scalar) -> Typed:
