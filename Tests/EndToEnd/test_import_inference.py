@@ -94,7 +94,7 @@ def test_a_row_in_a_later_chunk_decides_the_order_and_has_the_first_marker(files
 
 @pytest.mark.parametrize("options", [[], ["--csv", "comment='%'"]])
 def test_markers_are_null_except_in_text(files, options):
-    markers = ["NA", "N/A", "n/a", "#N/A", "<NA>", "NULL", "null", "None", "\\N", "?", ".", "..", "-", "—"]
+    markers = ["NA", "N/A", "n/a", "#N/A", "<NA>", "NULL", "null", "None", "\\N", "?", ".", "..", "-", "—", "#DIV/0!"]
     lines = ["i,f,d,t,b,land,zip", "7,1.5,2026-04-01,09:30,true,NO,01234"] + [",".join([m] * 7) for m in markers]
     report = files.load(files.add("a.csv", "\n".join(lines)), *options)
     values = {"i": 7, "f": 1.5, "d": APRIL_1, "t": dt.time(9, 30), "b": True}

@@ -5,6 +5,7 @@ struct NullMarkers: Sendable {
     private static let words: [String] = [
         "NA", "na", "N/A", "n/a", "N/a", "N.A.", "n.a.", "#N/A", "#NA", "<NA>", "NaT", "NULL",
         "Null", "null", "(null)", "None", "\\N", "?", ".", "..", "...", "-", "--", "---", "–", "—",
+        "#NULL!", "#DIV/0!", "#VALUE!", "#NUM!", "#REF!",
     ]
     private static let codes: [UInt64] = words.map { $0.withBytes(code) }
     /// A bit for the low six bits of each word's first byte, which rules out most other values at once.
