@@ -199,10 +199,9 @@ def test_every_path_stores_what_duckdb_stores_for_the_literal(db, reference, tab
     cursor, insert = db.cursor(), f"insert into {table} values (?, ?)"
     for each in cursor, reference:
         each.execute(f"create table {table} (id integer primary key, v {column_type})")
-    rows, statements, refused, fitted = [], [], [], set()
+    rows, statements, refused = [], [], []
     for key, (value, *literals) in enumerate(examples(random.Random(SEED + column_type))):
-        if (own := literals_for(column_type, value, literals)) != literals:
-            fitted.add(key)
+        own = literals_for(column_type, value, literals)
         candidates = (f"insert into {table} values ({key}, {each})" for each in own)
         if statement := next((each for each in candidates if succeeds(reference.execute, each)), None):
             rows.append((key, value))
@@ -235,10 +234,7 @@ def test_every_path_stores_what_duckdb_stores_for_the_literal(db, reference, tab
     cursor.executemany(insert, [(key, None) for key, _ in rows])
     # Without the cast, an integer becomes the 64 bits of a BIGINT.
     assigned = "$2::bit" if column_type == "bit" else "$2"
-    update = f"update {table} set v = {{}} where id = $1"
-    cursor.executemany(update.format(assigned), [row for row in rows if row[0] not in fitted])
-    # DuckDB infers no type for an assigned parameter, so only a cast fits the value to its column.
-    cursor.executemany(update.format(f"$2::{column_type}"), [row for row in rows if row[0] in fitted])
+    cursor.executemany(f"update {table} set v = {assigned} where id = $1", rows)
     check("executemany of an update")
     # A write takes bytes as the stored form of a BIT, and stores a UUID in a BLOB as its 16 bytes.
     if column_type in ("bit", "blob"):
@@ -266,7 +262,7 @@ def test_nanoseconds_are_truncated_like_those_of_a_string(db, table, column_type
     value += pd.Timedelta("23:59:59.999999999")
     cursor = db.cursor().execute(f"create table {table} (id integer primary key, v {column_type})")
     cursor.execute(f"insert into {table} values (0, '{value}'), (1, null), (2, ?)", [value])
-    cursor.execute(f"update {table} set v = ?::{column_type} where id = 1", [value])
+    cursor.execute(f"update {table} set v = ? where id = 1", [value])
     cursor.executemany(f"insert into {table} values (?, ?)", [(3, value), (4, str(value))])
     stored = texts(cursor, table)
     assert stored == dict.fromkeys(range(5), stored[0])

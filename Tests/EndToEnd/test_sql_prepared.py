@@ -138,6 +138,8 @@ QUERIES = [
     *((f"select id from items where {text} order by id", *values) for text, *values in CONDITIONS),
     *((f"select {text} from items order by id", *values) for text, *values in EXPRESSIONS),
     ("select name from items group by name having sum(qty) >= ?", 1.5),
+    ("select name from items group by name having count(*) >= ?", 1.5),
+    ("select id from items where length(name) >= ?", 2.5),
     ("select quantile_cont(qty, ?) as middle from items", 0.5),
     ("select id from items where name like ? || '%' order by id limit ? offset ?", "", 1, 1),
     ("select qty * $1 as scaled from items group by qty * $1 order by 1", 1.5),
@@ -149,6 +151,8 @@ CHANGES = [
     ("update {t} set price = price + ?, total = total + ?, big = big + ?", 5, Decimal("0.01"), BIG),
     ("update {t} set fine = fine + ?, big = ?, name = ?, qty = ?", Decimal("1.000000000000000001"), BIG, "x", None),
     ("update {t} set price = $2 * qty where id = $1 returning price * $3 as gross", 1, 0.75, 1.19),
+    ("update {t} set price = big + ? where id = ?", 19.99, BIG),
+    ("insert into {t} (id, price) select 9, big + ? from {t} where id = ?", 19.99, BIG),
     ("delete from {t} where qty < ? returning name || ? as label", 1.5, "!"),
     ("insert into {t} (id, qty, price, rate, seen) values (?, ?, ?, ? / 2, ?)", BIG + 2, 3, Decimal("1.50"), 0.5, datetime(2026, 3, 1)),
     ("insert into {t} (id, price) select id + ?, price * ? from {t}", 2, 1.5),
@@ -158,6 +162,7 @@ CHANGES = [
     ),
 ]  # fmt: skip
 KEYED = [
+    ("insert into {t} (id) values (?) on conflict do update set price = big + ?", BIG, 19.99),
     ("insert into {t} (id) values (?) on conflict do update set price = price + ?, big = ?", BIG, 19.99, BIG),
     ("update {t} set rate = big + ?, price = price * big + ? where id = ?", 0.5, 0.25, BIG),
 ]
@@ -176,6 +181,11 @@ def test_a_change_stores_what_it_stores_with_literals(client, reference, table, 
     returned = reference.execute(with_literals(text, values)).fetchall()
     assert Prepared(client, text).execute(values) == (returned if "returning" in text else None)
     assert sql(client, f"from {table} order by id") == reference.execute(f"from {table} order by id").fetchall()
+
+
+def test_a_computed_rate_does_not_overflow_a_decimal(client):
+    product = Prepared(client, "select 199.99::decimal(10, 2) * ? as product").execute([0.712345678901234])
+    assert product == [(Decimal("199.99") * Decimal("0.712345678901234"),)]
 
 
 def test_a_value_does_not_depend_on_the_others_of_its_batch(client, table):

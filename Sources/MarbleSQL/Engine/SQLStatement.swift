@@ -111,6 +111,25 @@ final class SQLStatement {
         return ArrowSchema(fields)
     }
 
+    /// Gives each parameter in the form `(?) AS column` the type of that column: DuckDB infers none in a select list.
+    func inferAssignedTypes(in sql: String, from table: String) {
+        guard targets.contains(where: { $0.kind == nil }) else { return }
+        let sites = ParameterSites(sql)
+        let uses = Dictionary(grouping: sites.all, by: \.identifier)
+        for site in sites.all where uses[site.identifier]?.count == 1 {
+            let (start, end): (Int, Int) = (site.tokens.lowerBound, site.tokens.upperBound)
+            guard sites.text.isSymbol(start - 1, "("), sites.text.isSymbol(end, ")"),
+                sites.text.name(start - 2) == nil || sites.text.isWord(start - 2, "SELECT"),
+                sites.text.isWord(end + 1, "AS"), sites.text.name(end + 2) != nil,
+                let number = Int(site.identifier), targets.indices.contains(number - 1)
+            else { continue }
+            let column: String = sites.text.text(end + 2..<end + 3)
+            let insert: SQLStatement? = try? SQLStatement(
+                "INSERT INTO \(table) (\(column)) VALUES (?)", on: connection)
+            if let target = insert?.targets.first { targets[number - 1] = target }
+        }
+    }
+
     static func misfit(_ parameterCount: Int, _ valueCount: Int) -> FlightError {
         FlightError(
             .invalidArgument,

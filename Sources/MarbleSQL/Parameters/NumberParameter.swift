@@ -97,7 +97,8 @@ package struct NumberParameter: Equatable {
         guard (1...scaleMax).contains(scale), let digits = Int128(places.joined()),
             abs(digits) < powerOfTen(digitCountMax)
         else { return (.double(value), .float64) }
-        let precision: Int = max(String(digits.magnitude).utf8.count, scale + 1)
+        // DuckDB multiplies decimals of up to 18 digits in 64 bits, which the digits of a computed rate would overflow.
+        let precision: Int = max(String(digits.magnitude).utf8.count, scale + 1, scale > 6 ? 19 : 0)
         return (.decimal(ArrowInt256(digits)), .decimal128(precision: precision, scale: scale))
     }
 

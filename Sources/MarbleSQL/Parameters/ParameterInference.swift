@@ -58,6 +58,12 @@ struct ParameterInference {
     private static let boundTokenCountMax: Int = 500_000
     /// With more decimal places, a double is exact only below a billion.
     private static let numberScaleMax: Int = 6
+    /// Functions whose results have a wide type, however small they are.
+    private static let measures: [String] = [
+        "SUM", "COUNT", "COUNT_IF", "LEN", "LENGTH", "DATEDIFF", "DATE_DIFF", "YEAR", "MONTH",
+        "DAY",
+        "HOUR", "MINUTE", "SECOND",
+    ]
 
     /// - Parameter statement: `sql`, prepared on the connection.
     init(_ sql: String, _ statement: SQLStatement, isChange: Bool, on connection: SQLConnection)
@@ -159,9 +165,9 @@ struct ParameterInference {
         guard let (precision, scale) = type.exactDigits else { return .type(type) }
         let site: ParameterSite = sites.all[index]
         guard precision <= NumberParameter.digitCountMax else {
-            // A sum has the widest type, however small its terms are.
             let isComputed: Bool =
-                site.role == .compared && sites.text.followsCall(of: "SUM", site.tokens.lowerBound)
+                site.role == .compared
+                && sites.text.followsCall(of: Self.measures, site.tokens.lowerBound)
             return isComputed && scale <= Self.numberScaleMax
                 ? .number(exactScale: scale) : .type(type)
         }
@@ -186,7 +192,7 @@ struct ParameterInference {
         // `SET n = n + ?` can store all 64 bits, and no fraction.
         let isCounter: Bool =
             isChange && !site.isInCondition && (operand == .int64 || operand == .uint64)
-        if isCounter, sites.mayIncrementColumn(site) { return .type(.int64) }
+        if isCounter, sites.incrementsColumn(site) { return .type(.int64) }
         return scale > Self.numberScaleMax ? .type(operand) : .number(exactScale: scale)
     }
 
@@ -273,12 +279,12 @@ struct ParameterInference {
 }
 
 extension SQLTokens {
-    /// Whether a call of a function and one operator precede a position.
-    fileprivate func followsCall(of function: String, _ position: Int) -> Bool {
+    /// Whether a call of one of the functions and one operator precede a position.
+    fileprivate func followsCall(of functions: [String], _ position: Int) -> Bool {
         guard let end = [position - 2, position - 3].first(where: { isSymbol($0, ")") }),
             let opening = tokens[..<end].lastIndex(where: { $0.closing == end })
         else { return false }
-        return isWord(opening - 1, function)
+        return functions.contains { isWord(opening - 1, $0) }
     }
 }
 

@@ -77,13 +77,13 @@ struct ParameterSites {
         text.text(replacing: all.indices.map { (all[$0].tokens, " \(expression($0)) ") })
     }
 
-    /// Whether a site and its operand are a whole value that isn't evidently for another column than the operand.
-    func mayIncrementColumn(_ site: ParameterSite) -> Bool {
+    /// Whether a site and its operand are the whole value that is assigned to the operand's column.
+    func incrementsColumn(_ site: ParameterSite) -> Bool {
         guard let operand = site.operand else { return false }
         let start: Int = min(operand.lowerBound, site.tokens.lowerBound)
         let end: Int = max(operand.upperBound, site.tokens.upperBound)
         guard !isSymbol(start - 1, in: "+-*/"), !isSymbol(end, in: "+-*/") else { return false }
-        guard text.isSymbol(end, ")"), text.isWord(end + 1, "AS") else { return true }
+        guard text.isSymbol(end, ")"), text.isWord(end + 1, "AS") else { return false }
         return operand.contains { text.name($0)?.sqlKey == text.name(end + 2)?.sqlKey }
     }
 

@@ -200,7 +200,8 @@ struct SQLEditSearch {
                 // Alone, a parameter has no type; but to give it one would change how its value is cast.
                 value == "?" && purpose == .description
                     ? "CASE WHEN true THEN ? ELSE \(edit.alias).\(name(of: column)) END"
-                    : "(\(value))"
+                    : purpose == .description || value == "?" || value.hasPrefix("$")
+                        ? "(\(value)) AS \(name(of: column))" : "(\(value))"
             }
             let row: String = identityValues.joined(separator: ", ")
             // Of several rows that one is joined with, the first counts.
