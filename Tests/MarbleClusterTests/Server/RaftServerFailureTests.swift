@@ -214,6 +214,8 @@ struct RaftServerFailureTests {
         let log = FaultyLog()
         try await cluster.start(0, logStore: log)
         let leader = try await cluster.leader()
+        // Otherwise the sync of the entry that begins the term may get the fault.
+        _ = try await leader.propose(ByteBuffer(string: "kept"))
         log.failSyncs([.storage])
         let error = await #expect(throws: RaftError.self) {
             _ = try await leader.propose(ByteBuffer(string: "lost"))
@@ -221,7 +223,7 @@ struct RaftServerFailureTests {
         #expect(error?.code == .outcomeUnknown)
         #expect(await leader.waitForEnd()?.code == .storage)
         #expect(leader.health[.log] == .unhealthy(reason: "planted: sync"))
-        #expect(cluster.tallies[0].commands == [])
+        #expect(cluster.tallies[0].commands == ["kept"])
         await cluster.stopAll()
     }
 }
