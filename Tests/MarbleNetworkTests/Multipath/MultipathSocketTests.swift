@@ -235,6 +235,8 @@ struct MultipathSocketTests {
         try await eventually {
             node.monitor.statuses[1].failure == "the address belongs to another node"
         }
+        // The server accepts the stream after the client has opened it.
+        try await eventually { node.streams.withLockedValue { !$0.isEmpty } }
         #expect(node.streams.withLockedValue(\.count) == 1)
     }
 
