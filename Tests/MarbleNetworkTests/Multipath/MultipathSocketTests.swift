@@ -169,7 +169,7 @@ struct MultipathSocketTests {
         try await echo(8 << 20, on: channel, recorder)
         try await channel.close()
         try await eventually { !node.hasOpenSockets && node.pathsUp == [false, false] }
-        #expect(node.streams.withLockedValue { $0.map(\.isActive) } == [false])
+        try await eventually { node.streams.withLockedValue { $0.map(\.isActive) } == [false] }
         #expect(node.monitor.statuses.allSatisfy { $0.sentByteCount > 16 << 10 })
     }
 
