@@ -18,6 +18,7 @@ from rig.client import (
     drop_table,
     read,
     read_system,
+    status_of,
     write,
 )
 from rig.processes import binary, wait_until
@@ -160,7 +161,15 @@ def test_a_damaged_file_is_named_and_replaced_by_another_nodes(filled):
 
 def test_a_pinned_state_is_read_from_all_nodes_in_parts(filled):
     cluster, expected = filled
-    node = cluster.nodes[0]
+    # Reads spread over the nodes within 10 ms. Heartbeats keep the leader's measurements current, while the idle link
+    # between two followers may have only a sample from their start.
+    node = cluster.leader()
+
+    def are_peers_near():
+        peers = status_of(node)["network"]["peers"]
+        return sum(each.get("round_trip_ms") is not None and each["round_trip_ms"] < 10 for each in peers) == 2
+
+    wait_until(are_peers_near, 60, "the leader has measured both peers as near")
     numbers = pa.table({"id": range(200_000)}, metadata={"marble.primary_key": "id"})
     with connected(node) as client:
         writer, _ = client.do_put(flight.FlightDescriptor.for_path("numbers"), numbers.schema)
