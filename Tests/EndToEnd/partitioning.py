@@ -26,6 +26,7 @@ NOT_APPLICABLE = {
         "test_partitions.py",
         "test_partitions_operations.py",
         "test_partitions_sql.py",
+        "test_workload.py",
     ],
     "expects each table to have a single file": ["test_compressed_files.py"],
     "runs servers that have no partitioned tables": ["test_mixed_versions.py", "test_peers.py"],
