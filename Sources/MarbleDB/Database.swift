@@ -1,11 +1,10 @@
-import MarbleArrow
+public import MarbleArrow
 import MarbleArrowNIO
 package import MarbleEnvironment
 public import MarbleRaft
 public import MarbleReplication
-import MarbleStore
+package import MarbleStore
 public import NIOCore
-import Synchronization
 
 /// The database as a state machine: tables of Arrow record batches, changed only by log entries.
 ///
@@ -19,30 +18,37 @@ import Synchronization
 /// outcome with `WriteOutcome`.
 public final class Database: RaftStateMachine {
     let configuration: DatabaseConfiguration
-    let catalog = SharedCatalog()
+    package let catalog = SharedCatalog()
     let features = MemberFeatures()
     let changeFeed: ChangeFeed
     package let storage: TableStorage
     let rows: RowStateMachine
     let sequencer: WriteSequencer
-    let definitions: CatalogStateMachine
-    package let pins = PinRegistry()
-    let watches = TableWatches()
+    package let pins: PinRegistry
+    package let watches: TableWatches
+    package let changes: TableChanges
     package let commands: CommandBuilder
     let conditions = ConditionCache()
-    /// Held while entries are applied, so that tables can be looked at as they are between two entries.
-    let applying = Mutex(())
-    /// Odd while a transaction is applied in several steps, and incremented before and after.
-    let transactionEpoch = Atomic<UInt64>(0)
-    /// The memory budget in effect, in bytes. Determining the default reads several system files.
-    let memoryBudget: Atomic<Int>
-    /// Set at the first entry that this version doesn't understand. Nothing is applied from then on.
-    let unknownEntry = Mutex<RaftError?>(nil)
-    private let applied = Atomic<UInt64>(0)
+    package let reader: TableReader
+    let progress = ApplyProgress()
+    let applier: LogApplier
+    let state: ReplicatedState
 
     /// Creates an empty database that keeps its tables in memory.
     public convenience init(configuration: DatabaseConfiguration = DatabaseConfiguration()) {
         self.init(configuration, files: nil, store: StoreConfiguration())
+    }
+
+    /// Creates a database that stores tables in files once they exceed its memory budget.
+    ///
+    /// - Parameters:
+    ///   - configuration: The limits.
+    ///   - directory: A directory used only by this database; created on the first write to it.
+    public convenience init(
+        configuration: DatabaseConfiguration = DatabaseConfiguration(), directory: String
+    ) {
+        self.init(
+            configuration: configuration, fileSystem: PosixFileSystem(), directory: directory)
     }
 
     /// An empty database with tables in files of a file system of the caller's.
@@ -67,38 +73,63 @@ public final class Database: RaftStateMachine {
         _ configuration: DatabaseConfiguration, files: DatabaseFiles?, store: StoreConfiguration
     ) {
         self.configuration = configuration
-        memoryBudget = Atomic(configuration.memoryByteCount)
-        changeFeed = ChangeFeed(byteCountMax: configuration.changesByteCountMax)
-        storage = TableStorage(catalog, files: files, storeConfiguration: store, features: features)
+        pins = PinRegistry(now: configuration.now)
+        changeFeed = ChangeFeed(
+            byteCountMax: configuration.changesByteCountMax, now: configuration.now)
+        storage = TableStorage(
+            catalog, files: files, storeConfiguration: store, features: features,
+            memoryByteCount: configuration.memoryByteCount)
         rows = RowStateMachine(catalog, storage: storage, changeFeed: changeFeed)
         sequencer = WriteSequencer(configuration, rows: rows)
-        definitions = CatalogStateMachine(
-            configuration: configuration, catalog: catalog, storage: storage, rows: rows,
-            changeFeed: changeFeed)
         commands = CommandBuilder(
             configuration, storeConfiguration: store, catalog: catalog, sequencer: sequencer,
             pins: pins, features: features)
+        reader = TableReader(
+            configuration: configuration, catalog: catalog, files: files, pins: pins,
+            progress: progress, conditions: conditions)
+        watches = TableWatches(catalog, progress: progress)
+        changes = TableChanges(
+            configuration: configuration, catalog: catalog, changeFeed: changeFeed,
+            conditions: conditions, progress: progress)
+        state = ReplicatedState(
+            configuration: configuration, catalog: catalog, storage: storage, rows: rows,
+            sequencer: sequencer, changeFeed: changeFeed, progress: progress)
+        applier = LogApplier(state, pins: pins, watches: watches)
     }
 
     /// Nil if all tables stay in memory.
     var files: DatabaseFiles? { storage.files }
 
-    /// Sets the source of the features that all members have. Without one, all features of this release are used.
-    package func setMemberFeatures(_ source: @escaping @Sendable () -> RaftFeatures) {
-        features.setSource(source)
-    }
-
-    /// Whether all members have a feature.
-    package func membersHave(_ feature: RaftFeatures) -> Bool { features.contains(feature) }
-
     /// The index of the last entry whose effect is part of the state.
-    public var lastApplied: RaftIndex {
-        applied.load(ordering: .acquiring)
+    public var lastApplied: RaftIndex { progress.lastApplied }
+
+    /// Applies committed commands and returns their outcomes, which `WriteOutcome` decodes.
+    ///
+    /// The database stops at a command that this version doesn't understand, and so does its `RaftServer`. That entry and all
+    /// later ones fail with `dataLoss`, and `lastApplied` stays before them.
+    public func apply(_ entries: [RaftEntry]) -> [ByteBuffer] {
+        applier.apply(entries)
     }
 
-    func setLastApplied(_ index: RaftIndex) {
-        applied.store(index, ordering: .releasing)
+    /// Captures the state as of the last applied entry, sharing memory.
+    public func snapshot() throws -> any RaftSnapshotCapture { try state.capture() }
+
+    /// Replaces the whole state with a snapshot. Scans in progress continue to read the state that
+    /// they captured.
+    ///
+    /// - Throws: `dataLoss` if the snapshot is corrupt, or any error that the source throws. The
+    ///   state is then unchanged.
+    public func restore(from snapshot: any RaftSnapshotSource, index: RaftIndex) throws {
+        try state.restore(from: snapshot, index: index)
     }
+
+    /// Returns a hash of the database's tables, rows, sessions and unfinished streams that is
+    /// independent of their layout in memory.
+    ///
+    /// Two nodes that have applied the same entries have the same hash, even if one was restored
+    /// from a snapshot. This method reads every row; call it only while no entries are being
+    /// applied.
+    public func stateHash() -> UInt64 { state.hash() }
 
     // MARK: Tables
 
@@ -111,48 +142,28 @@ public final class Database: RaftStateMachine {
             }.map(\.description)
     }
 
-    /// The tables by name, including staging tables, temporary tables and the segments of change journals.
-    package var tablesIncludingStaged: [TableDescription] {
-        catalog.withLock { $0.sortedByName }.map(\.description)
-    }
-
-    /// Changes on this node when a table or catalog object comes, goes or is redefined.
-    package var catalogVersion: Int { catalog.withLock { $0.version } }
-
-    package func hasTable(named name: String) -> Bool {
-        catalog.withLock { $0.byName[name] != nil }
-    }
-
-    /// Whether a table with this name exists and is partitioned.
-    package func isPartitioned(table name: String) -> Bool {
-        catalog.withLock { $0.byName[name]?.partitioned != nil }
-    }
-
-    /// The rows and bytes of all partitioned tables, by shard; empty if there are no such tables. The bytes include journals.
-    package var shardSizes: [(rowCount: Int, byteCount: Int)] {
-        var sizes: [(rowCount: Int, byteCount: Int)] = []
-        for table in catalog.withLock({ $0.all.filter { $0.partitioned != nil } }) {
-            for (shard, rows) in (table.store.capture().shards?.captures ?? []).enumerated() {
-                if shard == sizes.count { sizes.append((0, 0)) }
-                if !table.isJournalSegment { sizes[shard].rowCount += rows.rowCount }
-                sizes[shard].byteCount += rows.byteCount
-            }
-        }
-        return sizes
-    }
-
-    /// Where the files of tables lie; nil if all are in memory.
-    package var tableDirectory: String? { files?.directory.path }
-
     /// Returns the table with the given name. Throws `notFound` if there is none.
     public func table(named name: String) throws(DatabaseError) -> TableDescription {
         try catalog.find(name).description
     }
 
-    /// How far a session of numbered writes is: the highest sequence that took effect, and the log index of its last
-    /// write. Nil for a session that has written nothing, or is forgotten.
-    package func lastWrite(ofSession name: String) -> (sequence: UInt64, index: RaftIndex)? {
-        sequencer.lastWrite(ofSession: name)
+    /// Captures a table's current rows for reading in batches.
+    ///
+    /// The caller is responsible for consistency. Before a `linearizable` read, it waits until
+    /// `lastApplied` reaches Raft's read index; for a ticket with an `index`, until it reaches that
+    /// index.
+    ///
+    /// - Throws: `notFound` for an unknown table, `invalidArgument` for an unknown column, or
+    ///   `failedPrecondition` for key order on a table without a primary key. If the request needs
+    ///   a shard that this node doesn't hold, the error has the reason `shardUnavailable`.
+    public func scan(_ request: ScanRequest) throws(DatabaseError) -> TableScan {
+        try reader.scan(request, of: nil)
+    }
+
+    /// Returns the schema of the batches that a scan would produce. Throws the same errors as
+    /// `scan`.
+    public func schema(of request: ScanRequest) throws(DatabaseError) -> ArrowSchema {
+        try reader.schema(of: request)
     }
 
     // MARK: Proposals
@@ -197,15 +208,84 @@ public final class Database: RaftStateMachine {
         try commands.writer(table: name, schemaMessage: schemaMessage)
     }
 
+    /// Summarizes an entry's payload for log listings. Returns nil if the payload is not a command.
+    public func summary(of payload: ByteBuffer) -> CommandSummary? {
+        CommandSummary.of(payload, in: catalog.current)
+    }
+
+    // MARK: For the engine
+
+    /// Sets the source of the features that all members have. Without one, all features of this release are used.
+    package func setMemberFeatures(_ source: @escaping @Sendable () -> RaftFeatures) {
+        features.setSource(source)
+    }
+
+    /// Whether all members have a feature.
+    package func membersHave(_ feature: RaftFeatures) -> Bool { features.contains(feature) }
+
+    /// How far a session of numbered writes is: the highest sequence that took effect, and the log index of its last
+    /// write. Nil for a session that has written nothing, or is forgotten.
+    package func lastWrite(ofSession name: String) -> (sequence: UInt64, index: RaftIndex)? {
+        sequencer.lastWrite(ofSession: name)
+    }
+
+    /// How many bytes of rows a commit of several writes may have.
+    package var commitByteCountMax: Int { configuration.entryByteCountMax ?? .max }
+
+    /// Throws unless all members can delete rows of a table without a primary key.
+    package func requireDeletesByValue() throws(DatabaseError) {
+        try features.require(.sqlObjects, for: RowRemoval.name)
+    }
+
+    /// Whether a table's rows may be on other nodes, so that this node's row count is only a lower bound.
+    package func isDistributed(table name: String) -> Bool {
+        isDistributed && catalog.isPartitioned(table: name)
+    }
+
+    /// Throws if the change would be refused now. Changes nothing.
+    package func check(_ change: ObjectChange) throws(DatabaseError) {
+        _ = try commands.objectCommand(change)
+        _ = try ObjectPlan(change, in: catalog.current)
+    }
+
+    /// The state at an index that is pinned, for a backup. Throws `notFound` if it isn't kept here.
+    package func pinnedSnapshot(at index: RaftIndex) throws(DatabaseError) -> PinnedSnapshot {
+        PinnedSnapshot(try pins.pinned(index))
+    }
+
+    /// Throws a conflict if a write that this node has applied overlaps a read set. Only the leader's check at commit is
+    /// conclusive; this one reports a conflict early.
+    package func checkApplied(against reads: ReadSet) throws(DatabaseError) {
+        try ReadSetValidator(reads, self).checkApplied(after: reads.index)
+    }
+
+    /// Runs the jobs that write files, in a database without threads of its own. True if there were any.
+    ///
+    /// - Parameter merges: false for those that write sealed memory alone.
+    @discardableResult
+    package func runFileJobs(merges: Bool = true) -> Bool {
+        files?.jobs.runAll(merges: merges) ?? false
+    }
+
+    /// The disk space that pins and readers keep occupied. From any thread.
+    package func measure(_ retired: inout RetiredFiles, uptime: Duration) -> RetiredFiles.Usage {
+        retired.measure(
+            tables: catalog.current.sortedByID.map { $0.store.capture() }, pinned: pins.captures,
+            named: files?.namedFiles ?? [], uptime: uptime)
+    }
+
+    /// Whether nodes may have different shards of the partitioned tables. Once true, it stays so.
+    package var isDistributed: Bool { shardLayout != nil }
+
+    /// Nil unless the database is distributed.
+    package var shardLayout: ShardLayout? { storage.distribution.layout }
+
+    package var localShards: LocalShards { LocalShards(database: self) }
+
     /// Whether a write may be refused though the next one of the same stream isn't: an insert, or a session's.
     /// Other writes fail only once their table is gone, and then so does all that follows.
     package static func mayRefuseAlone(_ payload: ByteBuffer) -> Bool {
         guard let prefix = try? CommandDecoder.prefix(of: ArrowBuffer(payload)) else { return true }
         return prefix.operation == .insert || !prefix.text.isEmpty || prefix.condition != nil
-    }
-
-    /// Summarizes an entry's payload for log listings. Returns nil if the payload is not a command.
-    public func summary(of payload: ByteBuffer) -> CommandSummary? {
-        CommandSummary.of(payload, in: catalog.current)
     }
 }

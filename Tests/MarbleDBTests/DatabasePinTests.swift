@@ -122,7 +122,7 @@ import Testing
         for order in key.isEmpty ? [nil] : [nil, ScanOrder.keyDescending] {
             var whole = request(at: index)
             whole.order = order
-            let parts = try log.database.parts(of: whole, count: 7)
+            let parts = try log.database.reader.parts(of: whole, count: 7)
             #expect(parts.count == 7)
             // Tickets say the same, and any replica can serve them.
             let read = try parts.map { part in
@@ -135,6 +135,6 @@ import Testing
         }
         var limited = request(at: index)
         limited.limit = 70_000
-        #expect(try log.database.parts(of: limited, count: 7) == [limited])
+        #expect(try log.database.reader.parts(of: limited, count: 7) == [limited])
     }
 }

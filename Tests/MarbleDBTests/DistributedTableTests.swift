@@ -205,7 +205,7 @@ import Testing
             losing: Node? = nil
         ) throws {
             let written: Int?
-            if inPieces, any.isPartitioned(table: "t") {
+            if inPieces, any.catalog.isPartitioned(table: "t") {
                 let record = try record(rows, operation)
                 written = try checkAndApply(record.command, pieces: record.pieces, losing: losing)
             } else {
@@ -442,7 +442,8 @@ import Testing
         try cluster.distribute()
         try cluster.write([Row(id: 1, price: 1, live: false)])
         var reads = ReadSet(index: cluster.any.lastApplied)
-        reads.add(scanOf: try cluster.any.outline(of: "t"), condition: "price > 5 and not live")
+        reads.add(
+            scanOf: try cluster.any.catalog.outline(of: "t"), condition: "price > 5 and not live")
         let merge: ByteBuffer = try cluster.inline(
             Self.rows([1], price: 9), "merge", for: cluster.any)
         let upsert: ByteBuffer = try cluster.inline(Self.rows([2]), "upsert", for: cluster.any)
@@ -460,7 +461,7 @@ import Testing
             return try (0..<10).map { digit in
                 var reads = ReadSet(index: cluster.any.lastApplied)
                 reads.add(
-                    scanOf: try cluster.any.outline(of: "t"),
+                    scanOf: try cluster.any.catalog.outline(of: "t"),
                     condition: "region = '\(String(repeating: "A", count: 31))\(digit)'")
                 return WriteChecker(cluster.any).scope(
                     of: PlannedWrite(command: command, reads: reads)

@@ -114,7 +114,7 @@ import Testing
         let partitioned = try Node(
             key: key, partitionBy: partitionBy, sealedRowCount: sealedRowCount)
         let ordinary = try Node(key: key, partitionBy: nil, sealedRowCount: nil)
-        #expect(partitioned.database.isPartitioned(table: "t"))
+        #expect(partitioned.database.catalog.isPartitioned(table: "t"))
         for _ in 0..<40 {
             try step(
                 partitioned, ordinary, operations: ["upsert", "upsert", "insert", "delete"], &random
@@ -147,6 +147,6 @@ import Testing
             try step(partitioned, ordinary, operations: ["upsert", "insert"], &random)
             #expect(try counts(partitioned) == counts(ordinary))
         }
-        #expect(partitioned.database.shardSizes.count { $0.rowCount > 0 } > 1)
+        #expect(partitioned.database.catalog.shardSizes.count { $0.rowCount > 0 } > 1)
     }
 }

@@ -140,7 +140,7 @@ import Testing
         let numbers: [[UInt8]] = [Array(1...25), Array(27...32), [36]]
         #expect(operations.map(\.rawValue) == Array(numbers.joined()))
         let fields: [UInt16] = operations.filter { !$0.isWrite }.map {
-            CommandFields.used(by: $0).rawValue
+            $0.traits.fields.rawValue
         }
         let released: [UInt16] = [
             0x6001, 0x2000, 0x4100, 0x03FF, 0x0100, 0x0100, 0x0300, 0x9403, 0xE100, 0x0100, 0x2101,

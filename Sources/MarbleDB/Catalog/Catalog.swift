@@ -1,4 +1,5 @@
 import MarbleArrow
+import MarbleRaft
 
 /// The tables and catalog objects that there are.
 struct Catalog: Sendable {
@@ -12,6 +13,7 @@ struct Catalog: Sendable {
     var objects = CatalogObjects() { didSet { version += 1 } }
     /// How often it has changed on this node.
     private(set) var version = 0
+    var versions = DefinitionVersions()
 
     /// For each truncated table, by its current ID: the ID that it had before its first truncation. Snapshots don't store this.
     private var firstIDs: [UInt64: UInt64] = [:]
@@ -58,11 +60,26 @@ struct Catalog: Sendable {
         if let view = objects.object(.view, named: name) { throw ObjectPlan.exists(view) }
     }
 
+    /// Throws if a view or another table has the name.
+    func checkRename(of table: Table, to name: String) throws(DatabaseError) {
+        try checkNoView(named: name)
+        guard name != table.name, byName[name] != nil else { return }
+        throw DatabaseError(
+            .alreadyExists, "table \"\(name)\" exists already; choose another name",
+            reason: .tableExists)
+    }
+
     /// Becomes another catalog. The version still grows, because caches take an equal one for an unchanged catalog.
-    mutating func replace(with other: Catalog) {
+    mutating func replace(with other: Catalog, at index: RaftIndex) {
         let next: Int = version + 1
         self = other
         version = next
+        versions = DefinitionVersions(restoredAt: index)
+    }
+
+    /// Whether a table is gone, or has another definition than it had at an index.
+    func isRedefined(_ table: Table?, after index: RaftIndex) -> Bool {
+        table.map { versions[$0.name] > index } ?? true
     }
 
     /// Adds a table, in place of the one with its name.
@@ -71,6 +88,7 @@ struct Catalog: Sendable {
         if table.isJournalSegment {
             journalSegments[table.id] = table
         } else {
+            versions.define(table.name, isNewName: byName[table.name] == nil)
             byName[table.name] = table
         }
         for id in table.writeIDs { byID[id] = table }
@@ -92,6 +110,7 @@ struct Catalog: Sendable {
         if table.isJournalSegment {
             journalSegments[table.id] = nil
         } else {
+            versions.remove(table.name)
             byName[table.name] = nil
         }
         for id in table.writeIDs { byID[id] = nil }

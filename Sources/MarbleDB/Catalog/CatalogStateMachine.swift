@@ -1,9 +1,8 @@
 import MarbleArrow
 import MarbleRaft
-import MarbleReplication
 import MarbleStore
 
-/// Applies the commands that create, alter, empty, replace and drop tables.
+/// Applies the commands that create, alter, empty, replace and drop tables. A result is the row count of the outcome.
 struct CatalogStateMachine: Sendable {
     let configuration: DatabaseConfiguration
     let catalog: SharedCatalog
@@ -11,9 +10,7 @@ struct CatalogStateMachine: Sendable {
     let rows: RowStateMachine
     let changeFeed: ChangeFeed
 
-    func create(
-        _ command: CreateTableCommand, _ entry: RaftEntry
-    ) throws(DatabaseError) -> AppliedOutcome {
+    func create(_ command: CreateTableCommand, at index: RaftIndex) throws(DatabaseError) {
         let options =
             command.hasOptions
             ? try TableOptions(
@@ -34,9 +31,7 @@ struct CatalogStateMachine: Sendable {
                 && existing.schema.hasSameFields(as: definition.schema)
                 && (definition.partitioning == nil
                     || definition.partitioning?.keyMask == existing.partitioning?.keyMask)
-            if command.ifNotExists && isSame {
-                return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
-            }
+            if command.ifNotExists && isSame { return }
             throw DatabaseError(
                 .alreadyExists,
                 "table \"\(command.name)\" exists already"
@@ -56,38 +51,33 @@ struct CatalogStateMachine: Sendable {
                 """)
         }
         let table = Table(
-            id: entry.index, definition: definition, store: storage.storeConfiguration)
+            id: index, definition: definition, store: storage.storeConfiguration)
         catalog.withLock { $0.add(table) }
-        changeFeed.begin(table.writeID, at: entry.index, isNew: true)
-        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
+        changeFeed.begin(table.writeID, at: index, isNew: true)
     }
 
-    func alter(
-        _ command: AlterTableCommand, _ entry: RaftEntry, verdict: Verdict?
-    ) throws(DatabaseError) -> AppliedOutcome {
+    func alter(_ command: AlterTableCommand, at index: RaftIndex, verdict: Verdict?)
+        throws(DatabaseError)
+    {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
-            throw DatabaseError(
-                .notFound,
-                "the table was dropped before its columns were assigned types; write again",
-                reason: .tableAltered)
+            throw .tableAltered(
+                "the table was dropped before its columns were assigned types; write again")
         }
         // Where another stream was faster, the leader looks again what is missing.
         if table.writeID == command.tableID {
             _ = try rows.rowCount(by: verdict, for: table)
             let altered = try table.altered(
-                command.schemaMessage, at: entry.index,
+                command.schemaMessage, at: index,
                 limit: configuration.scanLimit(columnCount: 0),
                 store: storage.storeConfiguration)
             if let staged = rows.staged, staged.table.id == table.id {
                 rows.staged = try staged.moved(to: altered)
             }
             catalog.withLock { $0.add(altered) }
-            changeFeed.redefine(
-                table.writeID, table.schema, to: altered.writeID, at: entry.index)
+            changeFeed.redefine(table, to: altered.writeID, at: index)
             storage.release(table)
             storage.changed(altered, unsealedByteCount: 0)
         }
-        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
     }
 
     /// The table keeps its IDs and its store, so streams, transactions and subscriptions continue.
@@ -95,10 +85,8 @@ struct CatalogStateMachine: Sendable {
         throws(DatabaseError)
     {
         guard let table = catalog.withLock({ $0.byID[id] }) else {
-            throw DatabaseError(
-                .notFound,
-                "the table was dropped or altered before its options could be changed; try again",
-                reason: .tableAltered)
+            throw .tableAltered(
+                "the table was dropped or altered before its options could be changed; try again")
         }
         let changed = try table.changingOptions(by: change)
         try catalog.current.checkIndexNames(of: changed, since: table)
@@ -114,16 +102,14 @@ struct CatalogStateMachine: Sendable {
     }
 
     /// An empty table takes the place of the full one; whoever reads that isn't disturbed.
-    func truncate(
-        _ id: UInt64, _ entry: RaftEntry, verdict: Verdict?
-    ) throws(DatabaseError) -> AppliedOutcome {
+    func truncate(_ id: UInt64, at index: RaftIndex, verdict: Verdict?) throws(DatabaseError) -> Int
+    {
         guard let table = catalog.withLock({ $0.byID[id] }) else {
-            throw DatabaseError(
-                .notFound, "the table was dropped before it was emptied", reason: .tableAltered)
+            throw .tableAltered("the table was dropped before it was emptied")
         }
         let rowCount = try rowCount(of: table, verdict)
-        _ = try empty(table, as: entry.index, at: entry.index)
-        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: rowCount)
+        _ = try empty(table, as: index, at: index)
+        return rowCount
     }
 
     /// How many rows a table has on all nodes together. Throws the refusal of a verdict.
@@ -145,13 +131,10 @@ struct CatalogStateMachine: Sendable {
         return empty
     }
 
-    func drop(
-        _ name: String, _ entry: RaftEntry
-    ) throws(DatabaseError) -> AppliedOutcome {
+    func drop(_ name: String) throws(DatabaseError) {
         let table = try catalog.find(name)
         replace(table, with: nil)
         changeFeed.end(table.writeID, .dropped)
-        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
     }
 
     /// Takes a table out of the catalog. Its successor appears in the same step, because scans look tables up while entries are
@@ -164,9 +147,9 @@ struct CatalogStateMachine: Sendable {
         release(table)
     }
 
-    func publish(
-        _ command: PublishTableCommand, _ entry: RaftEntry, verdict: Verdict?
-    ) throws(DatabaseError) -> AppliedOutcome {
+    func publish(_ command: PublishTableCommand, at index: RaftIndex, verdict: Verdict?)
+        throws(DatabaseError) -> Int
+    {
         guard let staged = catalog.withLock({ $0.byID[command.tableID] }),
             staged.name != command.name
         else { throw StagingTable.gone(command.name) }
@@ -180,7 +163,7 @@ struct CatalogStateMachine: Sendable {
                 reason: .tableExists)
         }
         let rowCount = try rowCount(of: staged, verdict)
-        published.markChanged(at: entry.index)
+        published.markChanged(at: index)
         // One step, because scans look tables up while entries are applied.
         catalog.withLock { catalog in
             if let old { catalog.remove(old) }
@@ -192,32 +175,22 @@ struct CatalogStateMachine: Sendable {
             changeFeed.end(old.writeID, .dropped)
             // A subscriber of the replaced table must not continue with the writes to the staging table.
             changeFeed.end(staged.writeID, .dropped)
-            changeFeed.begin(staged.writeID, at: entry.index, isNew: false)
+            changeFeed.begin(staged.writeID, at: index, isNew: false)
         }
         storage.rename(staged, to: published)
-        return AppliedOutcome(
-            index: entry.index, term: entry.term, rowCount: rowCount)
+        return rowCount
     }
 
-    func redefine(
-        _ command: RedefineTableCommand, _ entry: RaftEntry, verdict: Verdict?
-    ) throws(DatabaseError) -> AppliedOutcome {
+    func redefine(_ command: RedefineTableCommand, at index: RaftIndex, verdict: Verdict?)
+        throws(DatabaseError) -> Int
+    {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }),
             table.writeID == command.tableID
         else {
-            throw DatabaseError(
-                .notFound,
-                "the table was dropped or altered before its columns could be changed; try again",
-                reason: .tableAltered
-            )
+            throw .tableAltered(
+                "the table was dropped or altered before its columns could be changed; try again")
         }
-        try catalog.current.checkNoView(named: command.name)
-        guard command.name == table.name || catalog.withLock({ $0.byName[command.name] == nil })
-        else {
-            throw DatabaseError(
-                .alreadyExists, "table \"\(command.name)\" exists already; choose another name",
-                reason: .tableExists)
-        }
+        try catalog.current.checkRename(of: table, to: command.name)
         let rowCount = try rowCount(of: table, verdict)
         if command.sources.isEmpty {
             let renamed = try table.renamed(command.name)
@@ -226,37 +199,34 @@ struct CatalogStateMachine: Sendable {
                 $0.add(renamed)
             }
             // Whoever goes on by the name may mean another table.
-            changeFeed.end(table.writeID, .renamed(entry.index))
-            changeFeed.begin(table.writeID, at: entry.index, isNew: false)
+            changeFeed.end(table.writeID, .renamed(index))
+            changeFeed.begin(table.writeID, at: index, isNew: false)
             storage.rename(table, to: renamed)
         } else {
             let redefined = try table.redefined(
-                by: command, at: entry.index, limit: configuration.scanLimit(columnCount: 0),
+                by: command, at: index, limit: configuration.scanLimit(columnCount: 0),
                 store: storage.storeConfiguration)
             replace(table, with: redefined)
-            changeFeed.redefine(
-                table.writeID, table.schema, to: redefined.writeID, at: entry.index)
+            changeFeed.redefine(table, to: redefined.writeID, at: index)
             if command.name != table.name {
-                changeFeed.end(redefined.writeID, .renamed(entry.index))
-                changeFeed.begin(redefined.writeID, at: entry.index, isNew: false)
+                changeFeed.end(redefined.writeID, .renamed(index))
+                changeFeed.begin(redefined.writeID, at: index, isNew: false)
             }
             storage.changed(redefined, unsealedByteCount: 0)
         }
-        return AppliedOutcome(
-            index: entry.index, term: entry.term, rowCount: rowCount)
+        return rowCount
     }
 
     /// The tables that a transaction empties, with the IDs of their successors.
-    func tables(
-        truncatedBy command: TransactionCommand, at index: RaftIndex
-    ) throws(DatabaseError) -> [(table: Table, newID: UInt64)] {
+    func tables(truncatedBy command: TransactionCommand, at index: RaftIndex) throws(DatabaseError)
+        -> [(table: Table, newID: UInt64)]
+    {
         var tables: [(table: Table, newID: UInt64)] = []
         for truncation in command.truncations {
             let newID = truncation.newID ?? index
             let catalog = catalog.current
             guard let table = catalog.byID[truncation.tableID] else {
-                throw DatabaseError(
-                    .notFound, "the table was dropped before it was emptied", reason: .tableAltered)
+                throw .tableAltered("the table was dropped before it was emptied")
             }
             guard !table.isKeyed, newID <= index, catalog.byID[newID] == nil,
                 !tables.contains(where: { $0.table === table || $0.newID == newID })

@@ -1,8 +1,10 @@
 import MarbleJSON
+package import MarbleRaft
+import MarbleStore
 import Synchronization
 
 /// The current catalog. The state machines change it, and any thread may read it.
-final class SharedCatalog: Sendable {
+package final class SharedCatalog: Sendable {
     private let catalog = Mutex(Catalog())
 
     var current: Catalog { catalog.withLock { $0 } }
@@ -14,6 +16,82 @@ final class SharedCatalog: Sendable {
 
     /// Throws `notFound`.
     func find(_ name: String) throws(DatabaseError) -> Table { try current.find(name) }
+
+    /// The tables by name, including staging tables, temporary tables and the segments of change journals.
+    package var tablesIncludingStaged: [TableDescription] {
+        withLock { $0.sortedByName }.map(\.description)
+    }
+
+    /// Changes on this node when a table or catalog object comes, goes or is redefined.
+    package var version: Int { withLock { $0.version } }
+
+    package func hasTable(named name: String) -> Bool {
+        withLock { $0.byName[name] != nil }
+    }
+
+    /// Whether a table with this name exists and is partitioned.
+    package func isPartitioned(table name: String) -> Bool {
+        withLock { $0.byName[name]?.partitioned != nil }
+    }
+
+    /// The rows and bytes of all partitioned tables, by shard; empty if there are no such tables. The bytes include journals.
+    package var shardSizes: [(rowCount: Int, byteCount: Int)] {
+        var sizes: [(rowCount: Int, byteCount: Int)] = []
+        for table in withLock({ $0.all.filter { $0.partitioned != nil } }) {
+            for (shard, rows) in (table.store.capture().shards?.captures ?? []).enumerated() {
+                if shard == sizes.count { sizes.append((0, 0)) }
+                if !table.isJournalSegment { sizes[shard].rowCount += rows.rowCount }
+                sizes[shard].byteCount += rows.byteCount
+            }
+        }
+        return sizes
+    }
+
+    /// The table that a name of SQL stands for now. Unlike `TableReader.state(of:)`, it doesn't wait for entries that are being applied.
+    ///
+    /// - Throws: `notFound`.
+    package func outline(of name: String) throws(DatabaseError) -> DatabaseState.TableOutline {
+        guard
+            let table = try DatabaseState.select([name], from: withLock { $0.byName })[name]
+        else { throw objects.noTable(name) }
+        return DatabaseState.TableOutline((table, table.store.capture()), askedName: name)
+    }
+
+    /// The schemas, views and types as they are now.
+    package var objects: CatalogObjects { withLock { $0.objects } }
+
+    /// The temporary tables and views of all sessions.
+    package var temporaryNames: [QualifiedName] {
+        let current: Catalog = current
+        return (current.byName.keys.sorted() + current.objects.all(.view).map(\.name))
+            .compactMap(QualifiedName.init(temporary:))
+    }
+
+    /// How often the lease of each session has been renewed, by the IDs of the sessions that have anything in the catalog.
+    package var temporarySessions: [String: UInt64] {
+        var sessions: [String: UInt64] = [:]
+        for case let id? in temporaryNames.map(\.session) { sessions[id] = 0 }
+        for lease in objects.all(.session) {
+            sessions[lease.name] = UInt64(lease.definition) ?? 0
+        }
+        return sessions
+    }
+
+    /// The stored names of the tables in a schema that have an index with a name. There are several if a table was created from
+    /// the Arrow schema of another.
+    ///
+    /// - Parameter prefix: what the stored names in the schema, or of a session's temporary tables, begin with.
+    package func tables(withIndex name: String, prefix: String) -> [String] {
+        current.tables(withIndex: name, beside: prefix + "_").map(\.name)
+    }
+
+    /// The index at which any table was last created, redefined or dropped.
+    package var lastRedefinition: RaftIndex { withLock { $0.versions.latest } }
+
+    /// Whether this node has applied a change of a table's definition after an index, or has no such table.
+    package func isRedefined(table name: String, after index: RaftIndex) -> Bool {
+        withLock { $0.isRedefined($0.byName[name], after: index) }
+    }
 }
 
 extension Catalog {

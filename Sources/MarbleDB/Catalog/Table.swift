@@ -1,4 +1,5 @@
 import MarbleArrow
+import MarbleJSON
 import MarbleStore
 import NIOCore
 import Synchronization
@@ -160,23 +161,33 @@ final class Table: Sendable {
         }
     }
 
-    /// Whether a write's operation and layout are possible for the table.
-    func accepts(_ operation: CommandOperation, _ layout: BatchLayout) -> Bool {
-        let isPartial: Bool = if case .someColumns = layout { true } else { false }
-        switch operation {
-        case .delete: return isKeyed ? !isPartial : layout == .allColumns
-        case .merge: return isKeyed && isPartial
-        default: return layout == .allColumns
+    /// The positions of the columns that a request selects; nil for all.
+    func positions(of columns: [String]?, in former: ArrowSchema? = nil) throws(DatabaseError)
+        -> [Int]?
+    {
+        let schema: ArrowSchema = former ?? schema
+        guard let columns else { return nil }
+        guard !columns.isEmpty else {
+            throw DatabaseError(
+                .invalidArgument,
+                "\"columns\" names no column; name at least one, or omit it to read all columns")
         }
-    }
-
-    /// What the store does with the rows of a write.
-    func change(_ operation: CommandOperation, _ layout: BatchLayout) -> StagedChange {
-        switch operation {
-        case .delete: .delete(keyColumns: keyPositions(in: layout))
-        case .insert: .insert
-        default: .upsert
+        var positions: [Int] = []
+        for column in columns {
+            guard let position = schema.index(of: column) else {
+                throw DatabaseError(
+                    .invalidArgument,
+                    "table \"\(name)\" has no column \(JSONValue.quoted(column)); it has: "
+                        + schema.fields.map(\.name).joined(separator: ", ")
+                        + (lookalike(of: column).map { "; \($0)" } ?? ""))
+            }
+            guard !positions.contains(position) else {
+                throw DatabaseError(
+                    .invalidArgument, "\"columns\" names \(JSONValue.quoted(column)) twice")
+            }
+            positions.append(position)
         }
+        return positions
     }
 
     /// What to tell those who ask for a column that isn't there, if another one's name looks the same.

@@ -85,10 +85,7 @@ package struct LoggedChanges: Sendable {
         guard effective.contains(entry.index) else { return [] }
         if case .expireRows(let id, _)? = command, table.writeIDs.contains(id) { return nil }
         var changes: [TableChange] = []
-        // A transaction's inserts are applied first.
-        for write in writes.filter({ $0.operation == .insert })
-            + writes.filter({ $0.operation != .insert }) where write.rowCount > 0
-        {
+        for write in RowWrite.ordered(writes, by: \.operation) where write.rowCount > 0 {
             guard let change = try change(of: [write], in: table, at: entry.index) else {
                 return nil
             }

@@ -16,10 +16,8 @@ struct ColumnStateMachine: Sendable {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }),
             table.writeID == command.tableID, table.name == command.name
         else {
-            throw DatabaseError(
-                .notFound,
-                "the table was dropped or altered before its columns could be changed; try again",
-                reason: .tableAltered)
+            throw .tableAltered(
+                "the table was dropped or altered before its columns could be changed; try again")
         }
         install(
             try ColumnAlteration(
@@ -31,10 +29,9 @@ struct ColumnStateMachine: Sendable {
     /// Adds those of the command's columns that are still missing, so that concurrent streams needn't take turns.
     func add(_ command: AlterTableCommand, at index: RaftIndex) throws(DatabaseError) {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
-            throw DatabaseError(
-                .notFound,
-                "the table was dropped or altered before the stream's columns were added; write again",
-                reason: .tableAltered)
+            throw .tableAltered(
+                "the table was dropped or altered before the stream's columns were added; write again"
+            )
         }
         let (columns, _) = try TableDefinition.decodeSchema(
             command.schemaMessage, subject: "table \"\(table.name)\"")
@@ -62,6 +59,6 @@ struct ColumnStateMachine: Sendable {
         if let staged { rows.staged = try? staged.moved(to: successor) }
         catalog.withLock { $0.add(successor) }
         storage.replace(table, with: successor)
-        changeFeed.redefine(table.writeID, table.schema, to: index, at: index)
+        changeFeed.redefine(table, to: index, at: index)
     }
 }

@@ -36,37 +36,40 @@ enum Command {
 
     /// The writes that it consists of.
     var writes: [WriteCommand] {
-        switch self {
-        case .write(let command): [command]
-        case .transaction(let command): command.writes
-        default: []
-        }
+        if case .write(let command) = self { [command] } else { transaction?.writes ?? [] }
     }
 
-    var operation: CommandOperation {
+    var transaction: TransactionCommand? {
+        if case .transaction(let command) = self { command } else { nil }
+    }
+
+    var operation: CommandOperation { head.operation }
+
+    /// Its kind, and what its traits refer to: the write ID of its table, and the name that it gives or removes.
+    var head: (operation: CommandOperation, tableID: UInt64?, name: String?) {
         switch self {
-        case .write(let command): command.operation
-        case .createTable: .createTable
-        case .dropTable: .dropTable
-        case .alterTable: .alterTable
-        case .pin: .pin
-        case .unpin: .unpin
-        case .expireChanges: .expireChanges
-        case .compactTable: .compactTable
-        case .compactUnkeyedTable: .compactUnkeyedTable
-        case .truncateTable: .truncateTable
-        case .transaction: .transaction
-        case .redefineTable: .redefineTable
-        case .changeColumns: .changeColumns
-        case .addColumns: .addColumns
-        case .publishTable: .publishTable
-        case .setLayout: .setLayout
-        case .adoptShards: .adoptShards
-        case .partitionTable: .partitionTable
-        case .setOptions: .setOptions
-        case .expireRows: .expireRows
-        case .rewriteRuns: .rewriteRuns
-        case .changeObject(let change): change.operation
+        case .write(let command): (command.operation, command.tableID, nil)
+        case .createTable(let command): (.createTable, nil, command.name)
+        case .dropTable(let name): (.dropTable, nil, name)
+        case .alterTable(let command): (.alterTable, command.tableID, nil)
+        case .addColumns(let command): (.addColumns, command.tableID, nil)
+        case .partitionTable(let command): (.partitionTable, command.tableID, nil)
+        case .redefineTable(let command): (.redefineTable, command.tableID, command.name)
+        case .changeColumns(let command): (.changeColumns, command.tableID, command.name)
+        case .publishTable(let command): (.publishTable, command.tableID, command.name)
+        case .compactTable(let id): (.compactTable, id, nil)
+        case .compactUnkeyedTable(let id): (.compactUnkeyedTable, id, nil)
+        case .truncateTable(let id): (.truncateTable, id, nil)
+        case .setOptions(let id, _): (.setOptions, id, nil)
+        case .expireRows(let id, _): (.expireRows, id, nil)
+        case .rewriteRuns(let id, _): (.rewriteRuns, id, nil)
+        case .pin: (.pin, nil, nil)
+        case .unpin: (.unpin, nil, nil)
+        case .expireChanges: (.expireChanges, nil, nil)
+        case .transaction: (.transaction, nil, nil)
+        case .setLayout: (.setLayout, nil, nil)
+        case .adoptShards: (.adoptShards, nil, nil)
+        case .changeObject(let change): (change.operation, nil, change.subject.name)
         }
     }
 }

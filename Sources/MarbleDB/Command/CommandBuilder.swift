@@ -58,16 +58,19 @@ package final class CommandBuilder: Sendable {
             hasAllKeys: features.contains(.pins))
         let partitioning = try PartitionKey.partitioning(
             of: definition, shardCount: shardCount.load(ordering: .relaxed))
-        if partitioning != nil { try features.require(.shards, for: "a partitioned table") }
+        if partitioning != nil {
+            try features.require(command: .createPartitionedTable, for: "a partitioned table")
+        }
         var options = TableOptions()
         let given: [TableOptions.Name: String] = TableOptions.texts(in: definition.schema.metadata)
         if !given.isEmpty {
             let hasConstraints: Bool = given.keys.contains(where: \.isSQLObject)
             if hasConstraints {
                 try features.require(
-                    .sqlObjects, for: "a table with constraints, indexes or declared types")
+                    command: .createTableWithConstraints,
+                    for: "a table with constraints, indexes or declared types")
             }
-            try features.require(.streamTables, for: "a table with options")
+            try features.require(command: .createTableWithOptions, for: "a table with options")
             options = try TableOptions(
                 inMetadataOf: definition.schemaMessage, table: name, hasConstraints: hasConstraints)
         }
@@ -91,28 +94,33 @@ package final class CommandBuilder: Sendable {
         return try writer(to: table.outline(writtenAs: table.writeID), schema: schema)
     }
 
-    /// A writer that continues a stream of another leader, with the columns that the table had when that stream began. Nil if the
-    /// table has been dropped, emptied or rewritten since, or if it has checks, which apply only to its current columns.
+    /// A writer that continues an open stream with the current definition of its table, which may have another name by now.
+    ///
+    /// - Parameter writeID: the table's when the stream began.
+    /// - Throws: `notFound` if the table has been dropped, emptied or rewritten since.
     package func resumedWriter(table name: String, schemaMessage: ByteBuffer, writeID: UInt64)
-        throws(DatabaseError) -> TableWriter?
+        throws(DatabaseError) -> TableWriter
     {
-        let catalog: Catalog = catalog.current
-        guard let table = try catalog.table(named: name), catalog.byID[writeID] === table,
-            table.writeID == writeID || table.options.checks.isEmpty
-        else {
-            return nil
+        guard let table = catalog.current.byID[writeID], !table.isJournalSegment else {
+            throw .streamOutlived(table: name)
         }
         let (schema, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "the stream to table \"\(name)\"")
-        return try writer(to: table.outline(writtenAs: writeID), schema: schema)
+        return try writer(
+            to: table.outline(writtenAs: table.writeID), schema: schema,
+            continued: ContinuedColumns(schema, of: table, since: writeID))
     }
 
-    private func writer(to outline: Table, schema: ArrowSchema, input: TableWriter.Input = .raw)
+    private func writer(
+        to outline: Table, schema: ArrowSchema, input: TableWriter.Input = .raw,
+        continued: ContinuedColumns? = nil
+    )
         throws(DatabaseError) -> TableWriter
     {
         try TableWriter(
             table: outline, schema: schema, configuration: configuration, features: features,
-            input: input, isRefused: isRefused, isApplied: sequencer.hasApplied,
+            input: input, continued: continued, isRefused: isRefused,
+            isApplied: sequencer.hasApplied,
             currentTable: { [catalog] in catalog.current.byID[$0] }, tableIDs: tableIDs)
     }
 
@@ -130,7 +138,7 @@ package final class CommandBuilder: Sendable {
 
     /// A proposal that removes all rows of a table.
     package func truncateTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
-        try features.require(.conditionalWrites)
+        try features.require(command: .truncateTable)
         return CommandEncoder.truncateTable(id: try catalog.find(name).writeID)
     }
 
@@ -180,7 +188,7 @@ package final class CommandBuilder: Sendable {
     package func renameTableCommand(name: String, to other: String) throws(DatabaseError)
         -> ByteBuffer
     {
-        try features.require(.transactions)
+        try features.require(command: .redefineTable)
         let table = try catalog.find(name)
         try JournalSegmentName.checkUnlike(other)
         let definition = try TableDefinition(
@@ -189,13 +197,22 @@ package final class CommandBuilder: Sendable {
             id: table.writeID, definition, sources: [], defaults: ByteBuffer())
     }
 
+    /// A rename, preceded by a write without rows. The table then counts as changed, also in snapshots, so a write with
+    /// `unchanged_since` can't mistake it for an earlier table of that name.
+    func renameCommands(name: String, to other: String) throws(DatabaseError) -> [ByteBuffer] {
+        let rename: ByteBuffer = try renameTableCommand(name: name, to: other)
+        let table: Table = try catalog.find(name)
+        try catalog.current.checkRename(of: table, to: other)
+        return [CommandEncoder.write(.upsert, .empty(table.schema), to: table), rename]
+    }
+
     /// A proposal that sets and resets options of a table.
     ///
     /// - Returns: also the options that the table would have now.
     package func setOptionsCommand(name: String, _ change: OptionChange) throws(DatabaseError) -> (
         command: ByteBuffer, options: TableOptions
     ) {
-        try features.require(.streamTables, for: "changing a table's options")
+        try features.require(command: .setOptions, for: "changing a table's options")
         if change.changesConstraints {
             try features.require(.sqlObjects, for: "changing a table's constraints or indexes")
         }
@@ -225,14 +242,17 @@ package final class CommandBuilder: Sendable {
         name: String, schemaMessage: ByteBuffer, renamed: [String: String],
         defaults: ArrowRecordBatch?, columnsUnchangedSince index: RaftIndex? = nil
     ) throws(DatabaseError) -> ByteBuffer {
-        try features.require(.transactions)
+        try features.require(command: .redefineTable)
         let table = try catalog.find(name)
         let (schema, _) = try TableDefinition.decodeSchema(
             schemaMessage, subject: "table \"\(name)\"")
-        if let index, table.writeID > index {
+        // A write ID identifies the columns, whenever their table was renamed.
+        let changedIndex: RaftIndex = max(
+            table.writeID, catalog.withLock { $0.versions.namedAt(name) })
+        if let index, index != table.writeID, changedIndex > index {
             throw DatabaseError(
                 .notFound,
-                "table \"\(name)\" was altered, emptied or replaced at index \(table.writeID), after index \(index); read its columns again, then retry",
+                "table \"\(name)\" was altered, emptied or replaced at index \(changedIndex), after index \(index); read its columns again, then retry",
                 reason: .tableAltered)
         }
         try TableDefinition.checkNames(
@@ -271,7 +291,7 @@ package final class CommandBuilder: Sendable {
             defaults = try TypeDeclarations.normalized(given, for: definition.schema, table: name)
         }
         let keepsRows: Bool =
-            features.contains(.streamTables)
+            features.allow(.changeColumns)
             && (try? ColumnAlteration(
                 of: table, schemaMessage: definition.schemaMessage,
                 primaryKey: definition.primaryKey,
@@ -290,7 +310,8 @@ package final class CommandBuilder: Sendable {
     private func checkRewrite(of table: Table) throws(DatabaseError) {
         let byteCount: Int = table.store.capture().byteCount
         guard byteCount > Table.redefinedByteCountMax else { return }
-        try features.require(.streamTables, for: "changing the columns of a table this large")
+        try features.require(
+            command: .changeColumns, for: "changing the columns of a table this large")
         throw DatabaseError(
             .failedPrecondition,
             """
@@ -306,7 +327,7 @@ package final class CommandBuilder: Sendable {
     package func publishTableCommand(
         _ publication: Commit.Publication
     ) throws(DatabaseError) -> ByteBuffer {
-        try features.require(.tableReplacement, for: "replacing a table atomically")
+        try features.require(command: .publishTable, for: "replacing a table atomically")
         try TableDefinition.check(name: publication.name)
         try JournalSegmentName.checkUnlike(publication.name)
         _ = try catalog.current.table(named: publication.name)
@@ -321,7 +342,7 @@ package final class CommandBuilder: Sendable {
 
     /// A proposal that defines, renames or drops a catalog object.
     func objectCommand(_ change: ObjectChange) throws(DatabaseError) -> ByteBuffer {
-        try features.require(.sqlObjects, for: "a \(change.subject.kind)")
+        try features.require(command: change.operation, for: "a \(change.subject.kind)")
         switch change {
         case .define(let object, _): try object.check()
         case .renameView(_, let name): try CatalogObject(kind: .view, name: name).check()
@@ -337,7 +358,7 @@ package final class CommandBuilder: Sendable {
     package func partitionTableCommand(name: String, partitionBy: String) throws(DatabaseError)
         -> ByteBuffer
     {
-        try features.require(.placement, for: "partitioning an existing table")
+        try features.require(command: .partitionTable, for: "partitioning an existing table")
         let table = try catalog.find(name)
         let partitioning = Partitioning(
             keyMask: try PartitionKey.keyMask(
@@ -371,9 +392,9 @@ package final class CommandBuilder: Sendable {
 
     /// A proposal that merges a table's files into one run without overwritten and deleted rows.
     package func compactTableCommand(name: String) throws(DatabaseError) -> ByteBuffer {
-        try features.require(.pins)
+        try features.require(command: .compactTable)
         let table = try catalog.find(name)
-        return !table.isKeyed && features.contains(.unkeyedCompaction)
+        return !table.isKeyed && features.allow(.compactUnkeyedTable)
             ? CommandEncoder.compactUnkeyedTable(id: table.writeID)
             : CommandEncoder.compactTable(id: table.writeID)
     }
@@ -386,7 +407,7 @@ package final class CommandBuilder: Sendable {
     package func pinCommand(
         for duration: Duration, extending index: RaftIndex? = nil, purpose: PinPurpose = .client
     ) throws(DatabaseError) -> ByteBuffer {
-        try features.require(.pins)
+        try features.require(command: .pin)
         try pins.checkPin(for: duration, extending: index, purpose: purpose)
         return CommandEncoder.pin(PinCommand(index: index, duration: duration, purpose: purpose))
     }
@@ -395,7 +416,7 @@ package final class CommandBuilder: Sendable {
     package func unpinCommand(
         index: RaftIndex, purpose: PinPurpose = .client
     ) throws(DatabaseError) -> ByteBuffer {
-        try features.require(.pins)
+        try features.require(command: .unpin)
         try pins.checkUnpin(index, purpose: purpose)
         return CommandEncoder.unpin(index)
     }
@@ -421,7 +442,7 @@ package final class CommandBuilder: Sendable {
         _ writes: [TableWrite], condition: WriteCondition?,
         truncations: [TransactionCommand.Truncation], isCommit: Bool
     ) throws(DatabaseError) -> ByteBuffer {
-        try features.require(.transactions)
+        try features.require(command: .transaction)
         var payloads: [ByteBuffer] = []
         var insertedTables: Set<String> = []
         var (rowCount, byteCount) = (0, 0)

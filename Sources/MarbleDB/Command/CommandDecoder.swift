@@ -174,7 +174,7 @@ enum CommandDecoder {
             header: headerStart..<headerStart + headerByteCount, body: bodyStart..<bytes.count)
         guard
             operation.isWrite
-                || CommandFields.present(in: prefix).isSubset(of: .used(by: operation))
+                || CommandFields.present(in: prefix).isSubset(of: operation.traits.fields)
         else { throw unknownField(in: prefix) }
         return prefix
     }

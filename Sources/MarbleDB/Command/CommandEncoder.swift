@@ -1,3 +1,5 @@
+import MarbleArrow
+import MarbleArrowNIO
 import MarbleStore
 import NIOCore
 
@@ -27,6 +29,17 @@ enum CommandEncoder {
         return buffer
     }
 
+    /// A write of rows that have the table's columns.
+    static func write(
+        _ operation: CommandOperation, _ rows: ArrowRecordBatch, to table: Table,
+        sequence: UInt64 = 0
+    ) -> ByteBuffer {
+        let (header, body) = ArrowIPC.encodeRecordBatch(rows).buffers
+        return encode(
+            operation, id: table.writeID, number: sequence, layout: BatchLayout.allColumns.rawValue,
+            rowCount: rows.rowCount, header: header, body: body)
+    }
+
     /// Appends an Arrow message in one step, because this runs for every batch.
     private static func append(header: ByteBuffer, body: ByteBuffer, to buffer: inout ByteBuffer) {
         let bodyStart: Int =
@@ -52,29 +65,22 @@ enum CommandEncoder {
             sequence: UInt64(shard), columns: layout.columnWords, rowCount: rowCount,
             headerByteCount: header.readableBytes,
             textByteCount: 0, bodyByteCount: bodyByteCount)
-        buffer.writeImmutableBuffer(header)
-        pad(&buffer, after: header.readableBytes)
+        writePadded(header, to: &buffer)
         return buffer
     }
 
     static func createTable(_ definition: TableDefinition, ifNotExists: Bool) -> ByteBuffer {
-        let text = text(of: definition)
-        var buffer = prefix(
-            operation: definition.options.declaresConstraints
-                ? .createTableWithConstraints
-                : definition.options.areDeclared
-                    ? .createTableWithOptions
-                    : definition.partitioning == nil ? .createTable : .createPartitionedTable,
-            layout: ifNotExists ? CommandFormat.ifNotExistsFlag : 0,
-            tableID: UInt64(definition.partitioning?.keyMask ?? 0),
-            sequence: UInt64(definition.partitioning?.shardCount ?? 0), rowCount: 0,
-            headerByteCount: definition.schemaMessage.readableBytes,
-            textByteCount: text.readableBytes, bodyByteCount: 0)
-        buffer.writeImmutableBuffer(text)
-        pad(&buffer, after: text.readableBytes)
-        buffer.writeImmutableBuffer(definition.schemaMessage)
-        pad(&buffer, after: definition.schemaMessage.readableBytes)
-        return buffer
+        let operation: CommandOperation =
+            definition.options.declaresConstraints
+            ? .createTableWithConstraints
+            : definition.options.areDeclared
+                ? .createTableWithOptions
+                : definition.partitioning == nil ? .createTable : .createPartitionedTable
+        return encode(
+            operation, id: UInt64(definition.partitioning?.keyMask ?? 0),
+            number: UInt64(definition.partitioning?.shardCount ?? 0),
+            layout: ifNotExists ? CommandFormat.ifNotExistsFlag : 0, text: text(of: definition),
+            header: definition.schemaMessage)
     }
 
     private static func text(of definition: TableDefinition) -> ByteBuffer {
@@ -86,23 +92,14 @@ enum CommandEncoder {
     }
 
     static func dropTable(name: String) -> ByteBuffer {
-        var buffer = prefix(
-            operation: .dropTable, layout: 0, tableID: 0, sequence: 0, rowCount: 0,
-            headerByteCount: 0, textByteCount: name.utf8.count, bodyByteCount: 0)
-        buffer.writeString(name)
-        pad(&buffer, after: name.utf8.count)
-        return buffer
+        encode(.dropTable, text: ByteBuffer(string: name))
     }
 
     static func publishTable(_ command: PublishTableCommand) -> ByteBuffer {
-        let textByteCount = command.name.utf8.count
-        var buffer = prefix(
-            operation: .publishTable, layout: command.isReplacing ? CommandFormat.replacesFlag : 0,
-            tableID: command.tableID, sequence: 0, rowCount: 0, headerByteCount: 0,
-            textByteCount: textByteCount, bodyByteCount: 0)
-        buffer.writeString(command.name)
-        pad(&buffer, after: textByteCount)
-        return buffer
+        encode(
+            .publishTable, id: command.tableID,
+            layout: command.isReplacing ? CommandFormat.replacesFlag : 0,
+            text: ByteBuffer(string: command.name))
     }
 
     static func changeObject(_ change: ObjectChange) -> ByteBuffer {
@@ -114,41 +111,33 @@ enum CommandEncoder {
             case .renameView(_, let other): (0, other)
             }
         let (kind, name): (CatalogObject.Kind, String) = change.subject
-        var buffer: ByteBuffer = prefix(
-            operation: change.operation, layout: layout, tableID: 0,
-            sequence: UInt64(kind.rawValue), rowCount: 0, headerByteCount: 0,
-            textByteCount: name.utf8.count, bodyByteCount: body.utf8.count)
-        buffer.writeString(name)
-        pad(&buffer, after: name.utf8.count)
-        buffer.writeString(body)
-        return buffer
+        return encode(
+            change.operation, number: UInt64(kind.rawValue), layout: layout,
+            text: ByteBuffer(string: name), body: ByteBuffer(string: body))
     }
 
     /// - Parameter operation: `alterTable` or `addColumns`.
     static func alterTable(
         id: UInt64, schemaMessage: ByteBuffer, as operation: CommandOperation = .alterTable
     ) -> ByteBuffer {
-        var buffer = prefix(
-            operation: operation, layout: 0, tableID: id, sequence: 0, rowCount: 0,
-            headerByteCount: schemaMessage.readableBytes, textByteCount: 0, bodyByteCount: 0)
-        buffer.writeImmutableBuffer(schemaMessage)
-        pad(&buffer, after: schemaMessage.readableBytes)
-        return buffer
+        encode(operation, id: id, header: schemaMessage)
     }
 
     static func pin(_ command: PinCommand) -> ByteBuffer {
         let milliseconds = UInt64(max(command.duration / .milliseconds(1), 0))
-        return bare(
+        return encode(
             .pin, id: command.index ?? 0, number: milliseconds, layout: command.purpose.rawValue)
     }
 
-    static func unpin(_ index: UInt64) -> ByteBuffer { bare(.unpin, id: index) }
+    static func unpin(_ index: UInt64) -> ByteBuffer { encode(.unpin, id: index) }
 
-    static func compactTable(id: UInt64) -> ByteBuffer { bare(.compactTable, id: id) }
+    static func compactTable(id: UInt64) -> ByteBuffer { encode(.compactTable, id: id) }
 
-    static func compactUnkeyedTable(id: UInt64) -> ByteBuffer { bare(.compactUnkeyedTable, id: id) }
+    static func compactUnkeyedTable(id: UInt64) -> ByteBuffer {
+        encode(.compactUnkeyedTable, id: id)
+    }
 
-    static func truncateTable(id: UInt64) -> ByteBuffer { bare(.truncateTable, id: id) }
+    static func truncateTable(id: UInt64) -> ByteBuffer { encode(.truncateTable, id: id) }
 
     /// - Parameter writes: commands of writes.
     static func transaction(
@@ -156,7 +145,8 @@ enum CommandEncoder {
         truncations: [TransactionCommand.Truncation] = [], removesRows: Bool = false
     ) -> ByteBuffer {
         let writes =
-            truncations.map { bare(.truncateTable, id: $0.tableID, number: $0.newID ?? 0) } + writes
+            truncations.map { encode(.truncateTable, id: $0.tableID, number: $0.newID ?? 0) }
+            + writes
         let byteCount = writes.reduce(0) { $0 + $1.readableBytes + 2 * CommandFormat.alignment }
         var buffer = prefix(
             operation: .transaction,
@@ -167,8 +157,7 @@ enum CommandEncoder {
             headerByteCount: 0, textByteCount: 0, bodyByteCount: byteCount)
         for write in writes {
             buffer.writeInteger(UInt64(write.readableBytes), endianness: .little)
-            buffer.writeImmutableBuffer(write)
-            pad(&buffer, after: write.readableBytes)
+            writePadded(write, to: &buffer)
         }
         return buffer
     }
@@ -178,16 +167,8 @@ enum CommandEncoder {
         id: UInt64, _ definition: TableDefinition, sources: [Int?], defaults: ByteBuffer,
         as operation: CommandOperation = .redefineTable
     ) -> ByteBuffer {
-        let text = text(of: definition)
-        let bodyByteCount = 8 * sources.count + defaults.readableBytes
-        var buffer = prefix(
-            operation: operation, layout: 0, tableID: id, sequence: 0, rowCount: 0,
-            headerByteCount: definition.schemaMessage.readableBytes,
-            textByteCount: text.readableBytes, bodyByteCount: bodyByteCount)
-        buffer.writeImmutableBuffer(text)
-        pad(&buffer, after: text.readableBytes)
-        buffer.writeImmutableBuffer(definition.schemaMessage)
-        pad(&buffer, after: definition.schemaMessage.readableBytes)
+        var buffer: ByteBuffer = encode(
+            operation, id: id, text: text(of: definition), header: definition.schemaMessage)
         buffer.writeInteger(UInt64(sources.count), endianness: .little)
         for source in sources {
             buffer.writeInteger(source.map { UInt64($0) } ?? .max, endianness: .little)
@@ -197,47 +178,29 @@ enum CommandEncoder {
     }
 
     static func checked(_ command: ByteBuffer, verdict: ByteBuffer) -> ByteBuffer {
-        var buffer = prefix(
-            operation: .checked, layout: 0, tableID: 0, sequence: 0, rowCount: 0,
-            headerByteCount: verdict.readableBytes, textByteCount: 0,
-            bodyByteCount: command.readableBytes)
-        buffer.writeImmutableBuffer(verdict)
-        pad(&buffer, after: verdict.readableBytes)
-        buffer.writeImmutableBuffer(command)
-        return buffer
+        encode(.checked, header: verdict, body: command)
     }
 
     static func timed(_ command: ByteBuffer, at time: CommitTime) -> ByteBuffer {
-        var buffer = prefix(
-            operation: .timed, layout: 0, tableID: 0,
-            sequence: UInt64(bitPattern: time.microseconds), rowCount: 0, headerByteCount: 0,
-            textByteCount: 0, bodyByteCount: command.readableBytes)
-        buffer.writeImmutableBuffer(command)
-        return buffer
+        encode(.timed, number: UInt64(bitPattern: time.microseconds), body: command)
     }
 
     static func expireChanges(_ command: ExpireChangesCommand) -> ByteBuffer {
-        bare(.expireChanges, id: command.journalID, number: command.index)
+        encode(.expireChanges, id: command.journalID, number: command.index)
     }
 
     static func setLayout(_ layout: ShardLayout) -> ByteBuffer {
-        bare(.setLayout, id: UInt64(layout.shardCount), number: UInt64(layout.splitCount))
+        encode(.setLayout, id: UInt64(layout.shardCount), number: UInt64(layout.splitCount))
     }
 
     static func adoptShards(_ shards: UInt64, nodeID: UInt64) -> ByteBuffer {
-        bare(.adoptShards, id: shards, number: nodeID)
+        encode(.adoptShards, id: shards, number: nodeID)
     }
 
     static func partitionTable(_ command: PartitionTableCommand) -> ByteBuffer {
-        let schema = command.schemaMessage
-        var buffer = prefix(
-            operation: .partitionTable, layout: 0, tableID: command.tableID,
-            sequence: UInt64(command.partitioning.keyMask),
-            rowCount: command.partitioning.shardCount, headerByteCount: schema.readableBytes,
-            textByteCount: 0, bodyByteCount: 0)
-        buffer.writeImmutableBuffer(schema)
-        pad(&buffer, after: schema.readableBytes)
-        return buffer
+        encode(
+            .partitionTable, id: command.tableID, number: UInt64(command.partitioning.keyMask),
+            rowCount: command.partitioning.shardCount, header: command.schemaMessage)
     }
 
     static func setOptions(id: UInt64, _ change: OptionChange) -> ByteBuffer {
@@ -253,30 +216,35 @@ enum CommandEncoder {
             body.writeInteger(UInt8(1))
             writeText(index.json, to: &body)
         }
-        var buffer = bare(.setOptions, id: id)
-        buffer.writeImmutableBuffer(body)
-        return buffer
+        return encode(.setOptions, id: id, body: body)
     }
 
     static func expireRows(id: UInt64, at time: CommitTime) -> ByteBuffer {
-        bare(.expireRows, id: id, number: UInt64(bitPattern: time.microseconds))
+        encode(.expireRows, id: id, number: UInt64(bitPattern: time.microseconds))
     }
 
     static func rewriteRuns(_ runs: [RunAddress], id: UInt64) -> ByteBuffer {
-        var buffer = bare(.rewriteRuns, id: id)
+        var buffer = encode(.rewriteRuns, id: id)
         for run in runs {
             buffer.writeMultipleIntegers(UInt64(run.shard), run.runID, endianness: .little)
         }
         return buffer
     }
 
-    /// A command that is said by its fixed fields.
-    private static func bare(
-        _ operation: CommandOperation, id: UInt64, number: UInt64 = 0, layout: UInt8 = 0
+    /// A command without a stream or a condition. Its body comes last and has no length, so the caller may append to it.
+    private static func encode(
+        _ operation: CommandOperation, id: UInt64 = 0, number: UInt64 = 0, layout: UInt8 = 0,
+        rowCount: Int = 0,
+        text: ByteBuffer? = nil, header: ByteBuffer? = nil, body: ByteBuffer? = nil
     ) -> ByteBuffer {
-        prefix(
-            operation: operation, layout: layout, tableID: id, sequence: number, rowCount: 0,
-            headerByteCount: 0, textByteCount: 0, bodyByteCount: 0)
+        var buffer: ByteBuffer = prefix(
+            operation: operation, layout: layout, tableID: id, sequence: number, rowCount: rowCount,
+            headerByteCount: header?.readableBytes ?? 0, textByteCount: text?.readableBytes ?? 0,
+            bodyByteCount: body?.readableBytes ?? 0)
+        if let text { writePadded(text, to: &buffer) }
+        if let header { writePadded(header, to: &buffer) }
+        if let body { buffer.writeImmutableBuffer(body) }
+        return buffer
     }
 
     private static func prefix(
@@ -324,6 +292,11 @@ enum CommandEncoder {
         }
         for word in columns { buffer.writeInteger(word, endianness: .little) }
         return buffer
+    }
+
+    private static func writePadded(_ bytes: ByteBuffer, to buffer: inout ByteBuffer) {
+        buffer.writeImmutableBuffer(bytes)
+        pad(&buffer, after: bytes.readableBytes)
     }
 
     private static func pad(_ buffer: inout ByteBuffer, after byteCount: Int) {

@@ -10,6 +10,14 @@ struct CommandFields: OptionSet {
     static let text = CommandFields(rawValue: 1 << 13)
     static let header = CommandFields(rawValue: 1 << 14)
     static let body = CommandFields(rawValue: 1 << 15)
+    static let all = CommandFields(rawValue: .max)
+    static let creation: CommandFields = [.ifNotExists, .tableID, .sequence, .text, .header]
+
+    static let ifNotExists: CommandFields = .flags(CommandFormat.ifNotExistsFlag)
+    static let replaces: CommandFields = .flags(CommandFormat.replacesFlag)
+    static let cascades: CommandFields = .flags(CommandFormat.cascadesFlag)
+    static let truncates: CommandFields = .flags(CommandFormat.truncatesFlag)
+    static let removes: CommandFields = .flags(CommandFormat.removesFlag)
 
     /// Bits of the layout byte.
     static func flags(_ bits: UInt8) -> CommandFields { CommandFields(rawValue: UInt16(bits)) }
@@ -26,34 +34,5 @@ struct CommandFields: OptionSet {
         if !prefix.header.isEmpty { fields.insert(.header) }
         if !prefix.body.isEmpty { fields.insert(.body) }
         return fields
-    }
-
-    static func used(by operation: CommandOperation) -> CommandFields {
-        switch operation {
-        case .upsert, .insert, .delete, .merge: CommandFields(rawValue: .max)
-        case .createTable: [.flags(CommandFormat.ifNotExistsFlag), .text, .header]
-        case .createPartitionedTable, .createTableWithOptions, .createTableWithConstraints:
-            [.flags(CommandFormat.ifNotExistsFlag), .tableID, .sequence, .text, .header]
-        case .dropTable: [.text]
-        case .alterTable, .addColumns: [.tableID, .header]
-        case .pin: [.flags(.max), .tableID, .sequence]
-        case .unpin, .compactTable, .compactUnkeyedTable: [.tableID]
-        case .truncateTable, .setLayout, .adoptShards, .expireRows, .expireChanges:
-            [.tableID, .sequence]
-        case .transaction:
-            [
-                .flags(CommandFormat.truncatesFlag | CommandFormat.removesFlag), .rowCount,
-                .condition, .body,
-            ]
-        case .redefineTable, .changeColumns: [.tableID, .text, .header, .body]
-        case .publishTable: [.flags(CommandFormat.replacesFlag), .tableID, .text]
-        case .checked: [.header, .body]
-        case .timed: [.sequence, .body]
-        case .partitionTable: [.tableID, .sequence, .rowCount, .header]
-        case .setOptions, .rewriteRuns: [.tableID, .body]
-        case .defineObject: [.flags(CommandFormat.replacesFlag), .sequence, .text, .body]
-        case .dropObject: [.flags(CommandFormat.cascadesFlag), .sequence, .text]
-        case .renameView: [.sequence, .text, .body]
-        }
     }
 }

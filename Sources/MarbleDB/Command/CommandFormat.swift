@@ -49,39 +49,6 @@ enum CommandFormat {
     /// In a write's layout byte: its rows are in pieces, which went through shards. All members must have `RaftFeatures.shards`.
     static let piecesFlag: UInt8 = 1 << 6
 
-    /// Whether a command is younger than the release that knew versions up to 2 and operations up to 9.
-    static func isIncompatible(_ payload: ByteBuffer) -> Bool {
-        guard
-            let version = payload.getInteger(
-                at: payload.readerIndex + versionOffset, as: UInt8.self),
-            let operation = payload.getInteger(
-                at: payload.readerIndex + operationOffset, as: UInt8.self)
-        else { return false }
-        if CommandOperation(rawValue: operation)?.isWrite == true,
-            let layout = payload.getInteger(
-                at: payload.readerIndex + layoutOffset, as: UInt8.self),
-            layout & retriesRefusedFlag != 0
-        {
-            return true
-        }
-        return version > streamVersion || operation > CommandOperation.compactTable.rawValue
-    }
-
-    /// Whether a command requires `RaftFeatures.tableReplacement` or `RaftFeatures.shards`, or is a transaction with a
-    /// `RowRemoval`.
-    static func isExtended(_ payload: ByteBuffer) -> Bool {
-        let start = payload.readerIndex
-        switch payload.getInteger(at: start + operationOffset, as: UInt8.self) {
-        case CommandOperation.publishTable.rawValue,
-            CommandOperation.createPartitionedTable.rawValue:
-            return true
-        case CommandOperation.transaction.rawValue:
-            let flags: UInt8 = payload.getInteger(at: start + layoutOffset) ?? 0
-            return flags & (truncatesFlag | removesFlag) != 0
-        default: return false
-        }
-    }
-
     /// Nil if the payload is too short, or the operation is unknown.
     static func operation(of payload: ByteBuffer) -> CommandOperation? {
         payload.withUnsafeReadableBytes { bytes in
@@ -91,92 +58,6 @@ enum CommandFormat {
 
     static func padding(after byteCount: Int) -> Int {
         (alignment - byteCount % alignment) % alignment
-    }
-}
-
-/// What a command does.
-enum CommandOperation: UInt8, Sendable {
-    case upsert = 1
-    case insert = 2
-    case delete = 3
-    case createTable = 4
-    case dropTable = 5
-    /// All members must have `RaftFeatures.writeStreams`.
-    case alterTable = 6
-    // All members must have `RaftFeatures.pins`.
-    case pin = 7
-    case unpin = 8
-    case compactTable = 9
-    /// All members must have `RaftFeatures.conditionalWrites`.
-    case truncateTable = 10
-    // All members must have `RaftFeatures.transactions`.
-    case transaction = 11
-    case redefineTable = 12
-    /// All members must have `RaftFeatures.unkeyedCompaction`.
-    case compactUnkeyedTable = 13
-    /// All members must have `RaftFeatures.tableReplacement`.
-    case publishTable = 14
-    /// All members must have `RaftFeatures.shards`.
-    case createPartitionedTable = 15
-    // All members must have `RaftFeatures.placement`.
-    /// Another command, with its `Verdict`.
-    case checked = 16
-    case setLayout = 17
-    case adoptShards = 18
-    case partitionTable = 19
-    // All members must have `RaftFeatures.streamTables`.
-    case setOptions = 20
-    case createTableWithOptions = 21
-    case expireRows = 22
-    case rewriteRuns = 23
-    /// Another command, with its `CommitTime`.
-    case timed = 24
-    case expireChanges = 25
-    case merge = 27
-    case changeColumns = 28
-    case addColumns = 29
-    /// All members must have `RaftFeatures.sqlObjects`.
-    case createTableWithConstraints = 36
-    // All members must have `RaftFeatures.sqlObjects`.
-    case defineObject = 30
-    case dropObject = 31
-    case renameView = 32
-
-    /// Whether it changes the rows of a table.
-    var isWrite: Bool { self == .upsert || self == .insert || self == .delete || self == .merge }
-
-    var name: String {
-        switch self {
-        case .upsert: "upsert"
-        case .insert: "insert"
-        case .delete: "delete"
-        case .merge: "merge"
-        case .createTable, .createPartitionedTable, .createTableWithOptions,
-            .createTableWithConstraints:
-            "create_table"
-        case .dropTable: "drop_table"
-        case .alterTable: "alter_table"
-        case .pin: "pin"
-        case .unpin: "unpin"
-        case .compactTable, .compactUnkeyedTable: "compact_table"
-        case .truncateTable: "truncate_table"
-        case .transaction: "transaction"
-        case .redefineTable, .changeColumns: "redefine_table"
-        case .addColumns: "add_columns"
-        case .publishTable: "publish_table"
-        case .checked: "checked"
-        case .timed: "timed"
-        case .expireChanges: "expire_changes"
-        case .setLayout: "set_layout"
-        case .adoptShards: "adopt_shards"
-        case .partitionTable: "partition_table"
-        case .setOptions: "set_options"
-        case .expireRows: "expire_rows"
-        case .rewriteRuns: "rewrite_runs"
-        case .defineObject: "define_object"
-        case .dropObject: "drop_object"
-        case .renameView: "rename_view"
-        }
     }
 }
 

@@ -90,7 +90,8 @@ package enum CommandValidator {
     /// Checks only the syntax. Whether a value fits its table is an ordinary outcome.
     private static func check(options: [TableOptions.Name: String]) throws {
         _ = try TableConstraints(unchecked: options)
-        for (name, text) in options where !name.accepts(text) {
+        for name in TableOptions.Name.allCases {
+            guard let text = options[name], !name.accepts(text) else { continue }
             throw DatabaseError(
                 .dataLoss,
                 "the command's option \(name.rawValue) has the unknown value \(TableConstraints.shown(text))"

@@ -62,6 +62,14 @@ final class MemberFeatures: Sendable {
         source.withLock { $0 }.read().contains(feature)
     }
 
+    /// Whether all members know a command.
+    func allow(_ command: CommandOperation) -> Bool { command.traits.feature.map(contains) ?? true }
+
+    /// Throws `failedPrecondition` unless all members know a command.
+    func require(command: CommandOperation, for operation: String = "this") throws(DatabaseError) {
+        if let feature = command.traits.feature { try require(feature, for: operation) }
+    }
+
     /// Throws `failedPrecondition` unless all members have a feature.
     func require(_ feature: RaftFeatures, for operation: String = "this") throws(DatabaseError) {
         guard contains(feature) else {

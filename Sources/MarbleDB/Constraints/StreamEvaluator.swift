@@ -2,7 +2,7 @@ import MarbleArrow
 import MarbleArrowNIO
 package import NIOCore
 
-/// Completes and tests the batches of a stream whose defaults or checks need DuckDB. Its results are for `TableWriter.afterEvaluation()`.
+/// Validates consecutive batches of a stream, with DuckDB if the table's defaults or checks need that.
 package struct StreamEvaluator: Sendable {
     /// A message of a stream.
     package struct Message: Sendable {
@@ -18,12 +18,21 @@ package struct StreamEvaluator: Sendable {
     }
 
     package struct Output: Sendable {
-        /// With the table's columns.
-        package var batches: [Message] = []
+        package var batches: [TableWriter.Checked] = []
         /// How many messages have been evaluated.
         package var messageCount: Int = 0
-        /// Why the last of them was refused.
+        /// Why the next one was refused.
         package var failure: (any Error)?
+        fileprivate var byteCount: Int = 0
+
+        fileprivate var isComplete: Bool { failure != nil || byteCount >= byteCountMax }
+
+        /// Nil stands for a message that isn't a batch.
+        fileprivate mutating func append(_ batch: TableWriter.Checked?) {
+            messageCount += 1
+            byteCount += batch?.byteCount ?? 0
+            if let batch { batches.append(batch) }
+        }
     }
 
     /// Several batches together stay below these limits, because they can be much larger than their messages.
@@ -40,38 +49,45 @@ package struct StreamEvaluator: Sendable {
         self.engine = engine
     }
 
-    /// Evaluates the first of some consecutive messages, at least one, up to the first that is refused.
-    package func evaluate(_ messages: [Message]) async -> Output {
-        func converted(_ checked: TableWriter.Checked?, _ message: Message) -> Message? {
-            checked.map {
-                Message(
-                    header: $0.message.header, body: $0.message.body,
-                    appMetadata: message.appMetadata)
+    /// Validates the first of some consecutive messages, up to the first that is refused.
+    package func validate(_ messages: [Message]) -> Output {
+        var output = Output()
+        output.batches.reserveCapacity(messages.count)
+        for message in messages where !output.isComplete {
+            do {
+                output.append(
+                    try writer.checked(
+                        dataHeader: message.header, dataBody: message.body,
+                        appMetadata: message.appMetadata))
+            } catch {
+                output.failure = error
             }
         }
+        return output
+    }
+
+    /// Like `validate`, with DuckDB.
+    package func evaluate(_ messages: [Message]) async -> Output {
+        var output = Output()
         // Batches share their round trips. A dictionary can be read only once, so its stream has no second attempt.
         if messages.count > 1, !writer.hasDictionaries, let all = try? await checked(messages) {
-            return Output(
-                batches: zip(all, messages).compactMap { converted($0, $1) },
-                messageCount: messages.count)
+            for batch in all { output.append(batch) }
+            return output
         }
-        var output = Output()
-        var byteCount: Int = 0
-        for message in messages where output.failure == nil && byteCount < Self.byteCountMax {
-            var batch: Message?
+        for message in messages where !output.isComplete {
             do {
                 try Task.checkCancellation()
-                batch = converted(try await checked([message])[0], message)
+                output.append(try await checked([message])[0])
             } catch {
                 // A check that reads the clock may refuse the retry of a batch that it once accepted.
-                let isViolation: Bool = (error as? DatabaseError)?.reason == .checkViolation
-                batch = isViolation ? writer.emptyRetry(of: message) : nil
-                if batch == nil { output.failure = error }
+                if (error as? DatabaseError)?.reason == .checkViolation,
+                    let retry = writer.emptyRetry(of: message)
+                {
+                    output.append(retry)
+                } else {
+                    output.failure = error
+                }
             }
-            output.messageCount += 1
-            guard let batch else { continue }
-            output.batches.append(batch)
-            byteCount += batch.body.readableBytes
         }
         return output
     }
@@ -141,14 +157,14 @@ package struct StreamEvaluator: Sendable {
     }
 }
 
-extension Database {
-    /// A write with the defaults of the columns that it omits, once its rows satisfy the table's checks.
+extension TableWrite {
+    /// The write with the defaults of the columns that it omits, once its rows satisfy the table's checks.
     ///
     /// - Parameter table: as the write's author saw it. If it has changed since, the write is returned untested, and can't commit.
     package func enforcingConstraints(
-        on write: TableWrite, to table: DatabaseState.TableOutline, engine: any ExpressionEngine
+        of table: DatabaseState.TableOutline, in database: Database, engine: any ExpressionEngine
     ) async throws -> TableWrite {
-        var write: TableWrite = write
+        var write: TableWrite = self
         let omitsDefault: Bool =
             write.rows.columns.count != table.schema.fields.count
             && !ColumnDefault.omitted(by: write.rows.schema, in: table.schema).isEmpty
@@ -156,11 +172,13 @@ extension Database {
             return write
         }
         write.testedTableID = table.id
-        let writer: TableWriter = try commands.openWriter(
+        let writer: TableWriter = try database.commands.openWriter(
             table: table.name,
             schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(write.rows.schema)),
             canAlter: true, canAddColumns: false)
-        guard catalog.withLock({ $0.byName[table.name]?.writeID }) == table.id else { return write }
+        guard database.catalog.withLock({ $0.byName[table.name]?.writeID }) == table.id else {
+            return write
+        }
         let (header, body) = ArrowIPC.encodeRecordBatch(write.rows).buffers
         let message = StreamEvaluator.Message(header: header, body: body, appMetadata: ByteBuffer())
         if let checked = try await StreamEvaluator(writer, engine: engine).checked([message])[0] {

@@ -48,7 +48,7 @@ struct BeforeImages: Sendable {
     /// In log order, each with the index of the entry that it precedes.
     private var images: [(index: RaftIndex, image: Image)] = []
 
-    /// - Parameter names: as for `Database.state(of:)`.
+    /// - Parameter names: as for `TableReader.state(of:)`.
     init(names: [String]?, includesOrdinaryTables: Bool, at index: RaftIndex) {
         self.names = names
         lowercasedNames = names.map { Set($0.map { $0.lowercased() }) }

@@ -1,4 +1,3 @@
-package import MarbleRaft
 package import MarbleReplication
 import MarbleStore
 
@@ -61,21 +60,5 @@ extension TableDescription {
             id: id, name: name, schema: schema, schemaMessage: schemaMessage,
             primaryKey: primaryKey, partitionBy: partitionBy, rowCount: rowCount,
             byteCount: byteCount, changedIndex: changedIndex, options: options)
-    }
-}
-
-extension Database {
-    /// Some tables of a pinned snapshot. Throws `notFound` if this node doesn't have the pin.
-    ///
-    /// - Parameter names: as for `state(of:)`.
-    package func state(
-        of names: [String]?, pinnedAt index: RaftIndex
-    ) throws(DatabaseError) -> DatabaseState {
-        let pin = try pins.pinned(index)
-        return DatabaseState(
-            index: index,
-            tables: try DatabaseState.tables(names, in: pin.catalog).compactMapValues { table in
-                pin.captures[table.id].map { (table, $0) }
-            }, objects: pin.catalog.objects)
     }
 }

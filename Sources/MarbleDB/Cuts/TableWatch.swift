@@ -1,4 +1,3 @@
-import Dispatch
 package import MarbleRaft
 import MarbleReplication
 import MarbleStore
@@ -11,77 +10,89 @@ import Synchronization
 package final class TableWatch: Sendable {
     /// The watched tables when the watch began. Its index is the earliest that `state(at:)` accepts.
     package let first: DatabaseState
-    private let database: Database
+    private let watches: TableWatches
     private let id: Int
+    private let offload: TableWatches.Offload
 
-    fileprivate init(first: DatabaseState, database: Database, id: Int) {
-        self.first = first
-        self.database = database
-        self.id = id
+    fileprivate init(
+        _ first: DatabaseState, in watches: TableWatches, id: Int,
+        offload: @escaping TableWatches.Offload
+    ) {
+        (self.first, self.watches, self.id, self.offload) = (first, watches, id, offload)
     }
 
-    deinit { database.watches.remove(id) }
+    deinit { watches.remove(id) }
 
     /// The watched tables as of an index that this node has applied. It may exceed `lastApplied`, which only commands and
     /// snapshots advance.
     ///
     /// - Returns: nil if the index precedes the watch, or if the watch has ended because a snapshot was restored or too many
     ///   entries were applied.
-    /// - Throws: like `Database.state(of:)`.
-    package func state(at index: RaftIndex) async throws(DatabaseError) -> DatabaseState? {
-        try await database.betweenEntries { [database, id] in
-            Result { () throws(DatabaseError) in
-                try database.watches.images(of: id)?.state(
-                    at: index, lastApplied: database.lastApplied, catalog: database.catalog.current)
-            }
-        }.get()
-    }
-}
-
-extension Database {
-    /// Begins a watch at the last applied entry.
-    ///
-    /// - Parameters:
-    ///   - names: as for `state(of:)`.
-    ///   - includesOrdinaryTables: false to watch only partitioned tables.
-    package func watch(
-        _ names: [String]?, includesOrdinaryTables: Bool = true
-    ) async throws(DatabaseError) -> TableWatch {
-        try await betweenEntries { [self] in
-            Result { () throws(DatabaseError) in
-                let images = BeforeImages(
-                    names: names, includesOrdinaryTables: includesOrdinaryTables, at: lastApplied)
-                let first = DatabaseState(
-                    index: lastApplied, tables: try images.capture(catalog.current),
-                    objects: catalogObjects)
-                return TableWatch(first: first, database: self, id: watches.add(images))
-            }
-        }.get()
-    }
-
-    /// Runs `body` while no entry is being applied. If one is, a dispatch thread waits for it, not the caller's.
-    fileprivate func betweenEntries<Value: Sendable>(
-        _ body: @escaping @Sendable () -> Value
-    ) async -> Value {
-        if let value = applying.withLockIfAvailable({ _ in body() }) { return value }
-        return await withCheckedContinuation { continuation in
-            watches.waiting.async {
-                continuation.resume(returning: self.applying.withLock { _ in body() })
-            }
+    /// - Throws: like `TableReader.state(of:)`.
+    package func state(at index: RaftIndex) async throws -> DatabaseState? {
+        try await watches.betweenEntries(offload) { [watches, id] in
+            try watches.images(of: id)?.state(at: index, lastApplied: $0, catalog: $1)
         }
     }
 }
 
 /// The watches of a database.
-final class TableWatches: Sendable {
+package final class TableWatches: Sendable {
+    /// Runs a job on a thread that may block.
+    package typealias Offload = @Sendable (@escaping @Sendable () -> Void) -> Void
+
+    private let catalog: SharedCatalog
+    private let progress: ApplyProgress
     private let watches = Mutex<(lastID: Int, images: [Int: BeforeImages])>((0, [:]))
     /// Spares `willApply` the lock while there is no watch.
     private let isWatched = Atomic(false)
-    fileprivate let waiting = DispatchQueue(label: "marble.watches")
+    /// What runs once the current entries have been applied.
+    private let waiting = Mutex<[@Sendable () -> Void]>([])
+
+    init(_ catalog: SharedCatalog, progress: ApplyProgress) {
+        (self.catalog, self.progress) = (catalog, progress)
+    }
 
     var isEmpty: Bool { !isWatched.load(ordering: .relaxed) }
 
-    /// Called before each entry is applied, while `Database.applying` is held.
+    /// Begins a watch at the last applied entry.
+    ///
+    /// - Parameters:
+    ///   - names: as for `TableReader.state(of:)`.
+    ///   - includesOrdinaryTables: false to watch only partitioned tables.
+    package func begin(
+        _ names: [String]?, includesOrdinaryTables: Bool = true, offload: @escaping Offload
+    ) async throws -> TableWatch {
+        try await betweenEntries(offload) { [self] index, catalog in
+            let images = BeforeImages(
+                names: names, includesOrdinaryTables: includesOrdinaryTables, at: index)
+            let first = DatabaseState(
+                index: index, tables: try images.capture(catalog), objects: catalog.objects)
+            return TableWatch(first, in: self, id: add(images), offload: offload)
+        }
+    }
+
+    /// Runs `body` while no entry is being applied. If one is, a single offloaded job waits for it on behalf of all callers.
+    fileprivate func betweenEntries<Value: Sendable>(
+        _ offload: Offload, _ body: @escaping @Sendable (RaftIndex, Catalog) throws -> Value
+    ) async throws -> Value {
+        let run = { @Sendable [self] in Result { try body(progress.lastApplied, catalog.current) } }
+        if let result = progress.ifIdle(run) { return try result.get() }
+        return try await withCheckedThrowingContinuation { continuation in
+            let isFirst: Bool = waiting.withLock { waiting in
+                waiting.append { continuation.resume(with: run()) }
+                return waiting.count == 1
+            }
+            guard isFirst else { return }
+            offload { [self] in
+                progress.betweenEntries {
+                    for job in waiting.withLock({ exchange(&$0, with: []) }) { job() }
+                }
+            }
+        }
+    }
+
+    /// Called before each entry is applied, while `ApplyProgress`'s lock is held.
     func willApply(_ entry: RaftEntry, after lastApplied: RaftIndex, catalog: SharedCatalog) {
         guard isWatched.load(ordering: .relaxed) else { return }
         let (catalog, effect) = (catalog.current, BeforeImages.Effect(of: entry))
@@ -93,7 +104,7 @@ final class TableWatches: Sendable {
         }
     }
 
-    fileprivate func add(_ images: BeforeImages) -> Int {
+    private func add(_ images: BeforeImages) -> Int {
         watches.withLock { watches in
             watches.lastID += 1
             watches.images[watches.lastID] = images

@@ -52,6 +52,18 @@ final class FileJobs: Sendable {
         return merger.runAll() || hasSealed
     }
 
+    /// Runs the jobs that a snapshot or a split would wait for: all but the merges that no other merge needs. Throws if one
+    /// fails, because without threads the wait would never end.
+    func runAwaited() throws(StoreError) {
+        var isChained: Bool {
+            let merges: [RunJob] = merger.openJobs
+            return merges.contains { merges.contains(where: $0.waits(for:)) }
+        }
+        _ = runAll(merges: isChained)
+        guard isChained || !sealer.openJobs.isEmpty else { return }
+        throw currentFailure ?? StoreError(.inputOutput, "a table's files can't be written")
+    }
+
     /// Gives up all jobs, those that are yet to come as well, and ends the threads.
     func close() {
         sealer.close()
@@ -245,6 +257,8 @@ private final class JobQueue: Sendable {
             item.job.noteFailure(error)
         }
     }
+
+    var openJobs: [RunJob] { jobs.withLock { $0.open.map(\.job) } }
 
     var byteCount: Int { jobs.withLock { $0.open.reduce(0) { $0 + $1.job.byteCount } } }
 

@@ -51,7 +51,7 @@ package struct StoredDatabase: Sendable {
         try database.restore(from: WithoutStagedBatch(source: source), index: index)
         let files = Dictionary(grouping: database.storage.tableFiles, by: \.table)
         self.index = index
-        self.tables = database.tablesIncludingStaged.map { table in
+        self.tables = database.catalog.tablesIncludingStaged.map { table in
             Table(
                 name: table.name, rowCount: table.rowCount,
                 files: (files[table.name] ?? []).map(\.file))

@@ -1,4 +1,5 @@
 import MarbleRaft
+import MarbleReplication
 package import MarbleStore
 import Synchronization
 
@@ -17,17 +18,28 @@ package final class TableStorage: Sendable {
     private let unsealedByteCount = Mutex(0)
     private let storageFailure = Mutex<StoreError?>(nil)
     private let maintenance = Mutex(Maintenance())
+    /// In bytes. Determining the default reads several system files.
+    private let memoryBudget: Atomic<Int>
 
     init(
         _ catalog: SharedCatalog, files: DatabaseFiles?, storeConfiguration: StoreConfiguration,
-        features: MemberFeatures
+        features: MemberFeatures, memoryByteCount: Int
     ) {
+        memoryBudget = Atomic(memoryByteCount)
         self.catalog = catalog
         self.features = features
         self.files = files
         indexes = files.map { IndexBuilder(catalog, files: $0) }
         baseConfiguration = storeConfiguration
     }
+
+    /// Whether snapshots name table files, instead of holding all rows.
+    var namesFiles: Bool {
+        files != nil && (distribution.layout != nil || features.contains(.stateFiles))
+    }
+
+    /// Where the files of tables lie; nil if all are in memory.
+    package var tableDirectory: String? { files?.directory.path }
 
     /// For a new table.
     var storeConfiguration: StoreConfiguration { distribution.configuration(baseConfiguration) }
@@ -38,6 +50,18 @@ package final class TableStorage: Sendable {
     func fail(_ error: StoreError) { storageFailure.withLock { $0 = error } }
 
     // MARK: Memory
+
+    /// Changes about how many bytes of rows may be in memory before they are in files; nil for a quarter of the
+    /// machine's memory.
+    package func setMemoryLimit(byteCount: Int?) {
+        var limits = DatabaseConfiguration()
+        limits.memoryByteCountMax = byteCount
+        memoryBudget.store(limits.memoryByteCount, ordering: .relaxed)
+        files?.jobs.setMemoryLimit(byteCount: limits.sealedByteCountMax)
+    }
+
+    /// The limit that ``setMemoryLimit(byteCount:)`` or the configuration has set, in bytes.
+    package var memoryLimit: Int { memoryBudget.load(ordering: .relaxed) }
 
     /// The size of the rows that aren't sealed yet.
     var memtableByteCount: Int { unsealedByteCount.withLock { $0 } }
@@ -127,6 +151,7 @@ package final class TableStorage: Sendable {
     /// Runs a change that waits for sealed rows to be in files. Those are written at full speed meanwhile.
     func waitingForFiles(_ change: () throws(StoreError) -> Void) throws(StoreError) {
         guard let files else { return try change() }
+        if !files.hasThreads { try files.jobs.runAwaited() }
         try files.throttle.suspended(change)
     }
 
@@ -151,7 +176,7 @@ package final class TableStorage: Sendable {
     func placeFiles() {
         let tables = tablesWithJobs.withLock { $0 }
         if tables.isEmpty { return }
-        for (id, table) in tables {
+        for (id, table) in tables.sorted(by: { $0.key < $1.key }) {
             table.store.placeFiles()
             if !table.store.hasOpenJobs { tablesWithJobs.withLock { $0[id] = nil } }
             if let failure = table.store.failure { storageFailure.withLock { $0 = failure } }

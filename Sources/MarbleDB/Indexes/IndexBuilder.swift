@@ -52,7 +52,8 @@ final class IndexBuilder: Sendable {
         }
         if listsFiles || hasChanged {
             files.reconcile(
-                with: { catalog.current.all.map(Self.indexed) }, hasIndexes: !indexedTables.isEmpty)
+                with: { catalog.current.sortedByID.map(Self.indexed) },
+                hasIndexes: !indexedTables.isEmpty)
         }
         build()
     }
@@ -83,7 +84,7 @@ final class IndexBuilder: Sendable {
     }
 
     private var indexedTables: [Table] {
-        catalog.withLock { $0.all.filter { !$0.indexes.columns.isEmpty } }
+        catalog.withLock { $0.all.filter { !$0.indexes.columns.isEmpty } }.sorted { $0.id < $1.id }
     }
 
     private static func indexed(_ table: Table) -> IndexFiles.IndexedTable {

@@ -98,7 +98,7 @@ extension TableOptions {
 
 extension Catalog {
     /// The tables that have an index with a name, in the schema and session of a stored name.
-    fileprivate func tables(withIndex name: String, beside stored: String) -> [Table] {
+    func tables(withIndex name: String, beside stored: String) -> [Table] {
         let place: QualifiedName = objects.qualifiedName(ofStored: stored)
         return all.filter { table in
             guard table.options.index(named: name) != nil, !StagingTable.isName(table.name) else {
@@ -117,15 +117,5 @@ extension Catalog {
             }
             throw IndexChange.exists(index, on: other.name)
         }
-    }
-}
-
-extension Database {
-    /// The stored names of the tables in a schema that have an index with a name. There are several if a table was created from
-    /// the Arrow schema of another.
-    ///
-    /// - Parameter prefix: what the stored names in the schema, or of a session's temporary tables, begin with.
-    package func tables(withIndex name: String, prefix: String) -> [String] {
-        catalog.current.tables(withIndex: name, beside: prefix + "_").map(\.name)
     }
 }

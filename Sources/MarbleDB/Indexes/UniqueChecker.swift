@@ -15,14 +15,10 @@ struct UniqueChecker {
         directory = storage.files?.directory
     }
 
-    /// The rows of a write as a step.
-    func step(_ rows: ArrowRecordBatch, of command: WriteCommand) -> UniqueWrite.Step {
-        (rows, table.change(command.operation, command.layout))
-    }
-
-    /// Throws if some rows would have duplicates after the steps.
-    func check(_ steps: [UniqueWrite.Step], in capture: TableCapture) throws(DatabaseError) {
-        var write = UniqueWrite(steps, keyColumns: table.keyPositions)
+    /// Throws if some rows would have duplicates after the writes.
+    func check(_ writes: [RowWrite], in capture: TableCapture) throws(DatabaseError) {
+        guard !writes.allSatisfy(\.isDelete) else { return }
+        var write = UniqueWrite(writes.map { ($0.rows, $0.change) }, keyColumns: table.keyPositions)
         for constraint in table.indexes.unique {
             let duplicate: UniqueWrite.Duplicate?
             do throws(StoreError) {
@@ -38,16 +34,6 @@ struct UniqueChecker {
                     ? "another row has it, so nothing was written; change the value, or update that row"
                     : "several of the written rows have it, so nothing was written; give each another value"
             )
-        }
-    }
-
-    /// The same for whole rows that are divided among the shards of a capture.
-    func check(_ pieces: [ShardRows], in capture: (_ shard: Int) -> TableCapture)
-        throws(DatabaseError)
-    {
-        for (shard, own) in Dictionary(grouping: pieces, by: \.shard).sorted(by: { $0.key < $1.key }
-        ) {
-            try check(own.map { ($0.rows, .upsert) }, in: capture(shard))
         }
     }
 

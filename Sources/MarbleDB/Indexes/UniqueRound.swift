@@ -6,7 +6,7 @@ import MarbleStore
 /// That is exact unless an earlier write of the round takes one of its values, or frees one. Such a write has to wait for the next round.
 struct UniqueRound {
     /// The rows of a shard, and what a write does to them.
-    typealias Shard = (capture: TableCapture, steps: [UniqueWrite.Step])
+    typealias Shard = (capture: TableCapture, steps: [RowWrite])
 
     private let storage: TableStorage
     /// By the tables' IDs.
@@ -37,9 +37,9 @@ struct UniqueRound {
         var written: WrittenKeys = values.removeValue(forKey: table.id) ?? WrittenKeys()
         defer { values[table.id] = written }
         var isKnown: Bool = false
-        for (rows, change) in shards.flatMap(\.steps) where change == .upsert {
+        for write in shards.flatMap(\.steps) where !write.isDelete {
             for constraint in table.indexes.unique
-            where written.add(rows, uniqueColumns: constraint.columns) {
+            where written.add(write.rows, uniqueColumns: constraint.columns) {
                 isKnown = true
             }
         }

@@ -45,12 +45,11 @@ package struct CommitTime: Sendable, Comparable {
                 let prefix = try? CommandDecoder.prefix(
                     of: ArrowBuffer(Verdict.command(in: payload)))
             else { return false }
-            switch prefix.operation {
-            // Writes that the leader proposes before it has applied one of these get its time.
-            case .setOptions, .createTableWithOptions, .createTableWithConstraints: return true
-            case .transaction: return hasJournals
-            case .pin, .unpin, .setLayout, .adoptShards: return false
-            default:
+            switch prefix.operation.traits.time {
+            case .always: return true
+            case .never: return false
+            case .ifAnyJournal: return hasJournals
+            case .ifJournaled:
                 return prefix.part?.role != .goesOn
                     && catalog.withLock { $0.byID[prefix.tableID]?.options.keepChanges != nil }
             }

@@ -138,6 +138,6 @@ extension Catalog {
         journals.compactMap { name, journal in
             byName[name].flatMap { journal.dueIndex(at: now, options: $0.options) }
                 .map { ExpireChangesCommand(journalID: journal.begin, index: $0) }
-        }
+        }.sorted { $0.journalID < $1.journalID }
     }
 }

@@ -98,9 +98,7 @@ final class JournalWriter: Sendable {
         var pending = Pending(
             table: table, encoder: encoder, operation: operation,
             missingShards: write.missingShards, size: (write.rowCount, write.byteCount))
-        for (shard, pieces) in Dictionary(grouping: write.pieces, by: \.shard).sorted(by: {
-            $0.key < $1.key
-        }) {
+        for (shard, pieces) in write.pieces.groups(by: \.shard) {
             let batches: [ArrowRecordBatch] = pieces.map(\.rows)
             guard !keyColumns.isEmpty else {
                 pending.parts += batches.flatMap { ReplacedRows.none(of: $0, blank: encoder.blank) }

@@ -102,19 +102,3 @@ package struct CatalogObjects: Sendable {
         add(CatalogObject(kind: kind, name: name, definition: definition))
     }
 }
-
-extension Database {
-    /// The schemas, views and types as they are now.
-    package var catalogObjects: CatalogObjects { catalog.withLock { $0.objects } }
-
-    /// The schema and name that a stored name has now.
-    package func qualifiedName(ofStored stored: String) -> QualifiedName {
-        catalogObjects.qualifiedName(ofStored: stored)
-    }
-
-    /// Throws if the change would be refused now. Changes nothing.
-    package func check(_ change: ObjectChange) throws(DatabaseError) {
-        _ = try commands.objectCommand(change)
-        _ = try ObjectPlan(change, in: catalog.current)
-    }
-}

@@ -8,14 +8,14 @@ package enum ExpiryForecast: Sendable {
     case scan(ScanRequest)
 }
 
-extension Database {
+extension SharedCatalog {
     /// The rows that have expired at a time under new options; none unless those shorten the period or change the column.
     ///
     /// It reads the retention column where statistics are inconclusive, and may block.
     package func forecastExpiry(
         of name: String, under options: TableOptions, at time: CommitTime
     ) throws(DatabaseError) -> ExpiryForecast {
-        let table: Table = try catalog.find(name)
+        let table: Table = try find(name)
         guard let retention = options.retention,
             let expiry = retention.expiry(at: time, in: table.schema)
         else { return .rowCount(0) }

@@ -1,6 +1,5 @@
 import MarbleArrow
 import MarbleRaft
-import MarbleReplication
 import MarbleStore
 
 /// Applies the commands that remove expired rows and rewrite runs of mostly dead rows.
@@ -13,15 +12,15 @@ struct ExpiryStateMachine: Sendable {
     let journal: JournalWriter
 
     /// The period is subtracted here, so that a command that was overtaken by a longer period removes nothing too early.
-    func expire(
-        _ id: UInt64, at time: CommitTime, _ entry: RaftEntry
-    ) throws(DatabaseError) -> AppliedOutcome {
+    func expire(_ id: UInt64, at time: CommitTime, version index: RaftIndex) throws(DatabaseError)
+        -> Int
+    {
         guard let table = catalog.withLock({ $0.byID[id] }),
             let expiry = table.options.retention?.expiry(at: time, in: table.schema)
-        else { return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0) }
+        else { return 0 }
         let rowCount: Int
         do throws(StoreError) {
-            rowCount = try table.store.expire(expiry, version: entry.index)
+            rowCount = try table.store.expire(expiry, version: index)
         } catch {
             // The other replicas have removed the rows.
             storage.fail(error)
@@ -29,20 +28,18 @@ struct ExpiryStateMachine: Sendable {
         }
         if table.store.holdsDeadRows { table.store.releaseDeadRows() }
         if rowCount > 0 || table.isDistributed {
-            let change: TableChange = try change(expiry, of: table, at: entry.index)
+            let change: TableChange = try change(expiry, of: table, at: index)
             changeFeed.add(change, to: table.writeID)
-            journal.append(.expire, values: change.batches.first, to: table, at: entry.index)
+            journal.append(.expire, values: change.batches.first, to: table, at: index)
         }
         // No node knows the count of a distributed table.
-        return AppliedOutcome(
-            index: entry.index, term: entry.term,
-            rowCount: table.isDistributed ? 0 : min(rowCount, Int(UInt32.max)))
+        return table.isDistributed ? 0 : min(rowCount, Int(UInt32.max))
     }
 
     /// Subscribers get one row, which has the cut-off in the retention column.
-    private func change(
-        _ expiry: RowExpiry, of table: Table, at index: RaftIndex
-    ) throws(DatabaseError) -> TableChange {
+    private func change(_ expiry: RowExpiry, of table: Table, at index: RaftIndex)
+        throws(DatabaseError) -> TableChange
+    {
         let bytes: [UInt8] = withUnsafeBytes(of: expiry.cutoff.littleEndian) {
             Array($0.prefix(expiry.type.byteWidth ?? 8))
         }
@@ -57,10 +54,9 @@ struct ExpiryStateMachine: Sendable {
         }
     }
 
-    func rewrite(_ runs: [RunAddress], of id: UInt64, _ entry: RaftEntry) -> AppliedOutcome {
+    func rewrite(_ runs: [RunAddress], of id: UInt64) {
         if let table = catalog.withLock({ $0.byID[id] }) {
             storage.changing(table) { table.store.rewrite(runs) }
         }
-        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
     }
 }

@@ -30,7 +30,9 @@ package struct UpkeepPlanner: Sendable {
     package mutating func commands(at time: CommitTime, uptime: Duration, isLeader: Bool)
         -> [ByteBuffer]
     {
-        guard database.membersHave(.streamTables) else { return [] }
+        guard [.expireRows, .expireChanges, .rewriteRuns].allSatisfy(database.features.allow) else {
+            return []
+        }
         let catalog: Catalog = database.catalog.current
         let tables: [Table] = catalog.sortedByID
         var commands: [ByteBuffer] = expiries(of: isLeader ? tables : [], at: time, uptime: uptime)

@@ -110,15 +110,10 @@ final class WriteSequencer: Sendable {
     private func apply(
         _ command: WriteCommand, _ entry: RaftEntry, session: String
     ) throws(DatabaseError) -> AppliedOutcome {
-        let known: Result<AppliedOutcome?, DatabaseError> = sessions.withLock { sessions in
-            do throws(DatabaseError) {
-                return .success(
-                    try sessions.outcome(session: session, sequence: command.sequence))
-            } catch {
-                return .failure(error)
-            }
+        let known: AppliedOutcome? = try sessions.withLock { (sessions) throws(DatabaseError) in
+            try sessions.outcome(session: session, sequence: command.sequence)
         }
-        if let first = try known.get(), first.failure == nil || !command.retriesRefused {
+        if let first = known, first.failure == nil || !command.retriesRefused {
             return first
         }
         let outcome = write(command, entry)

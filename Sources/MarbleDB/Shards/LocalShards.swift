@@ -33,7 +33,7 @@ package struct LocalShards: Sendable {
     }
 
     package var inventory: Inventory {
-        var inventory = database.applying.withLock { _ in
+        var inventory = database.progress.betweenEntries {
             let state = distribution.current
             var inventory = Inventory(layout: state.layout)
             let count = state.layout?.shardCount ?? 0
@@ -54,7 +54,7 @@ package struct LocalShards: Sendable {
             }
             return inventory
         }
-        inventory.sizes = database.shardSizes
+        inventory.sizes = database.catalog.shardSizes
         return inventory
     }
 
@@ -76,7 +76,7 @@ package struct LocalShards: Sendable {
     }
 
     private func changeCopies(of shards: ShardSet, _ change: (inout ShardCopies, Int) -> Void) {
-        database.applying.withLock { _ in
+        database.progress.betweenEntries {
             let shards = shards.intersection(.all(distribution.layout?.shardCount ?? 0))
             for table in tables {
                 database.storage.changeCopies(of: table) { copies in
@@ -91,10 +91,10 @@ package struct LocalShards: Sendable {
 
     /// Captures a shard for another node. Throws `shardUnavailable` unless this node has it in all tables.
     package func sections(of shard: Int) throws(DatabaseError) -> ShardSections {
-        let (index, captured) = database.applying.withLock { _ in
-            (database.lastApplied, tables.map(DatabaseCapture.CapturedTable.init))
+        let state: DatabaseCapture = database.progress.betweenEntries {
+            database.state.current(at: database.lastApplied)
         }
-        return try ShardSections(ShardSet(shard: shard), of: captured, index: index, in: database)
+        return try ShardSections(ShardSet(shard: shard), of: state)
     }
 
     // MARK: Fetching
@@ -137,14 +137,14 @@ package struct LocalShards: Sendable {
             guard section.shard == shard, let table = catalog.byID[section.writeID],
                 table.writeID == section.writeID, let partitioned = table.partitioned
             else { return nil }
-            return database.applying.withLock { _ in
+            return database.progress.betweenEntries {
                 let copies = partitioned.copies
                 guard copies.partitioning.shardCount == section.shardCount, copies[shard] == nil
                 else { return nil }
                 return (table, copies.makeStore(shard))
             }
         }
-        try database.applying.withLock { _ in
+        try database.progress.betweenEntries {
             defer { distribution.noteCopies(in: database.catalog.current) }
             for (section, store) in fetched {
                 guard let table = database.catalog.withLock({ $0.byID[section.writeID] }),
@@ -166,27 +166,4 @@ private final class ChunkSource: RaftSnapshotSource {
     init(_ chunks: [ByteBuffer]) { self.chunks = chunks[...] }
 
     func next() -> ByteBuffer? { chunks.popFirst() }
-}
-
-extension Database: RaftShardedStateMachine {
-    /// Whether nodes may have different shards of the partitioned tables. Once true, it stays so.
-    package var isDistributed: Bool { shardLayout != nil }
-
-    /// Nil unless the database is distributed.
-    package var shardLayout: ShardLayout? { storage.distribution.layout }
-
-    package var localShards: LocalShards { LocalShards(database: self) }
-
-    package func setNodeID(_ nodeID: RaftNodeID) {
-        storage.distribution.update { $0.nodeID = nodeID }
-    }
-
-    package static func needsPlacement(_ command: ByteBuffer) -> Bool {
-        CommandFormat.operation(of: command)?.rawValue ?? 0 >= CommandOperation.checked.rawValue
-    }
-
-    package var skippedShards: ShardSet? {
-        let state = storage.distribution.current
-        return state.layout == nil ? nil : state.skipped
-    }
 }

@@ -82,9 +82,8 @@ struct ShardStateMachine: Sendable {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }),
             table.writeID == command.tableID
         else {
-            throw DatabaseError(
-                .notFound, "the table was dropped or altered before it was partitioned; try again",
-                reason: .tableAltered)
+            throw .tableAltered(
+                "the table was dropped or altered before it was partitioned; try again")
         }
         guard table.partitioning?.keyMask != command.partitioning.keyMask else { return }
         guard table.partitioned == nil else { throw PartitionKey.alreadyPartitioned(table) }

@@ -39,15 +39,15 @@ package struct WriteChecker: Sendable {
     private struct Rows {
         var table: Table
         var operation: CommandOperation
-        var keyColumns: [Int]
-        var piece: ShardRows
+        var shard: Int
+        var write: RowWrite
         /// Nil unless the write is a merge that the rows can refuse. Other merges count as upserts.
         var merge: MergeResolver?
         /// Whether some columns hold defaults, which existing rows don't take.
         var hasDefaults: Bool
 
         /// The rows without values that may not be the table's afterward. Defaults could make a merge pass for whole rows.
-        var known: ArrowRecordBatch { hasDefaults ? piece.rows.select(keyColumns) : piece.rows }
+        var known: ArrowRecordBatch { hasDefaults ? write.keys : write.rows }
     }
 
     private let database: Database
@@ -60,19 +60,19 @@ package struct WriteChecker: Sendable {
 
     // MARK: On the leader
 
-    /// Whether a record can go to the log unchecked. It is cheap, and says no when in doubt.
-    package func isPlainUpsert(_ payload: ByteBuffer) -> Bool {
-        guard CommandFormat.operation(of: payload) == .upsert,
-            let id = payload.getInteger(
-                at: payload.readerIndex + CommandFormat.tableIDOffset, endianness: .little,
-                as: UInt64.self)
+    /// Whether a write can go to the log unchecked. It decodes nothing, and returns false when in doubt.
+    package func needsNoVerdict(_ payload: ByteBuffer) -> Bool {
+        guard let operation = CommandFormat.operation(of: payload), operation.isWrite,
+            let id: UInt64 = payload.getInteger(
+                at: payload.readerIndex + CommandFormat.tableIDOffset, endianness: .little)
         else { return false }
-        return table(id)?.indexes.unique.isEmpty ?? true
+        guard let table = table(id), table.isKeyed else { return true }
+        return operation == .upsert && table.indexes.unique.isEmpty
     }
 
     /// Whether checking a command may take as long as rewriting its table.
     package static func rewritesRows(_ payload: ByteBuffer) -> Bool {
-        [.alterTable, .redefineTable, .setOptions].contains(CommandFormat.operation(of: payload))
+        [.rewrite, .addedUnique].contains(CommandFormat.operation(of: payload)?.traits.verdict)
     }
 
     /// Whether a record's batch was divided among fewer shards than there are now.
@@ -92,13 +92,13 @@ package struct WriteChecker: Sendable {
             scope.shards.formUnion(shards ?? [])
             guard shards != nil else { return }
             scope.needsVerdict = true
-            scope.tables.tablesWithVerdicts[table.name] = table.indexes.unique.map(\.columns)
+            scope.tables.tablesWithVerdicts.insert(table.name)
         }
         func add(_ command: WriteCommand) {
             guard let table = table(command.tableID) else { return }
             guard command.needsVerdict(in: table) else { return add(table, needing: nil) }
             let pieces = try? rows(of: command, in: table, shards: all)
-            let shards = ShardSet(shards: (pieces ?? []).map(\.piece.shard))
+            let shards = ShardSet(shards: (pieces ?? []).map(\.shard))
             add(table, needing: shards.union(BatchPieces.missingShards(of: command)))
             if command.part != nil { scope.isExclusive = true }
         }
@@ -122,17 +122,16 @@ package struct WriteChecker: Sendable {
 
     /// The tables that a command needs all shards for.
     private func wholeTables(of command: Command) -> [Table] {
-        switch command {
-        case .truncateTable(let id): [table(id)].compactMap(\.self)
-        case .setOptions(let id, let change) where change.mayAddUnique:
-            [table(id)].compactMap(\.self)
-        case .alterTable(let command): [table(command.tableID)].compactMap(\.self)
-        case .redefineTable(let command): [table(command.tableID)].compactMap(\.self)
-        case .publishTable(let command): [table(command.tableID)].compactMap(\.self)
-        case .transaction(let command): command.truncations.compactMap { table($0.tableID) }
-        case .partitionTable(let command):
-            [database.catalog.withLock { $0.byID[command.tableID] }].compactMap(\.self)
-        default: []
+        let (operation, id, _) = command.head
+        let own: [UInt64] = id.map { [$0] } ?? []
+        switch operation.traits.verdict {
+        case .never: return []
+        case .rows: return command.transaction?.truncations.compactMap { table($0.tableID) } ?? []
+        case .rowCount, .rewrite: return own.compactMap(table)
+        case .addedUnique:
+            if case .setOptions(_, let change) = command, !change.mayAddUnique { return [] }
+            return own.compactMap(table)
+        case .availability: return own.compactMap { database.catalog.current.byID[$0] }
         }
     }
 
@@ -164,7 +163,7 @@ package struct WriteChecker: Sendable {
                 var dependsOnEarlier = false
                 for rows in rows where writes.count > 1 && rows.table.isKeyed {
                     let isKnown = keys[rows.table.id, default: WrittenKeys()]
-                        .add(rows.piece.rows, keyColumns: rows.keyColumns)
+                        .add(rows.write.rows, keyColumns: rows.write.keyColumns)
                     // The first write is never deferred, although its own rows may repeat a key.
                     if isKnown, rows.operation != .upsert, !verdicts.isEmpty {
                         dependsOnEarlier = true
@@ -173,15 +172,27 @@ package struct WriteChecker: Sendable {
                 if let reads = write.reads, try overlaps(reads, earlier, shards: shards) {
                     dependsOnEarlier = true
                 }
-                let rowCount: Int? =
-                    dependsOnEarlier ? nil : try check(command, rows, shards: shards)
-                for (table, steps) in try uniqueSteps(of: rows, resolvesMerges: !dependsOnEarlier)
+                var rowCount: Int = 0
+                for table in wholeTables(of: command)
+                where table.partitioned != nil && !dependsOnEarlier {
+                    rowCount += try captures(of: table, shards).capture(of: shards.shards).rowCount
+                    try rewrite(table, by: command, shards: shards)
+                }
+                var constrained: [(Table, [UniqueRound.Shard])] = []
+                for (_, own) in rows.groups(by: \.table.id) {
+                    let run = try dryRun(own, in: own[0].table, isDeferred: dependsOnEarlier)
+                    rowCount += run.deletedCount
+                    if !own[0].table.indexes.unique.isEmpty {
+                        constrained.append((own[0].table, run.shards))
+                    }
+                }
+                for (table, steps) in constrained
                 where try !unique.admits(
                     steps, to: table, isLast: verdicts.count + 1 == writes.count)
                 {
                     dependsOnEarlier = true
                 }
-                verdicts.append(dependsOnEarlier ? nil : rowCount.map { .accepted(rowCount: $0) })
+                verdicts.append(dependsOnEarlier ? nil : .accepted(rowCount: rowCount))
             } catch {
                 // Another holder's files may be intact.
                 guard error.reason != .shardUnavailable, error.cause as? StoreError == nil
@@ -204,84 +215,38 @@ package struct WriteChecker: Sendable {
         }
     }
 
-    /// Returns how many rows the command deletes or finds in the shards. Throws what applying it would.
-    private func check(_ command: Command, _ rows: [Rows], shards: ShardSet) throws(DatabaseError)
-        -> Int
-    {
-        var rowCount = 0
-        for table in wholeTables(of: command) where table.partitioned != nil {
-            rowCount += try captures(of: table, shards).capture(of: shards.shards).rowCount
-            try rewrite(table, by: command, shards: shards)
-        }
-        for (_, rows) in Dictionary(grouping: rows, by: \.table.id).sorted(by: { $0.key < $1.key })
-        where rows[0].table.isKeyed && rows.contains(where: { $0.operation != .upsert }) {
-            let table = rows[0].table
-            let captures = try captures(of: table, ShardSet(shards: rows.map(\.piece.shard)))
-            var changed: [Int: TableCapture] = [:]
-            var byteCountMax: Int = Table.batchByteCountMax
-            // A transaction's inserts are applied first.
-            for rows in rows.filter({ $0.operation == .insert })
-                + rows.filter({ $0.operation != .insert })
-            {
-                let (shard, batch) = (rows.piece.shard, rows.piece.rows)
-                var capture = changed.removeValue(forKey: shard) ?? captures.captures[shard]
-                do throws(StoreError) {
-                    switch rows.operation {
-                    case .insert: try capture.insert(batch, keyColumns: rows.keyColumns)
-                    case .delete: rowCount += try capture.delete(batch, keyColumns: rows.keyColumns)
-                    case .merge:
-                        _ = try rows.merge?.rows(
-                            for: batch, in: capture, byteCountMax: &byteCountMax)
-                    default: try capture.upsert(batch, keyColumns: rows.keyColumns)
-                    }
-                } catch {
-                    throw DatabaseError(error.withoutRowNumbers, table: table.name)
-                }
-                changed[shard] = capture
-            }
-        }
-        return rowCount
-    }
-
-    /// What a write does to each shard of the tables that have `UNIQUE` constraints.
+    /// Applies a command's writes to captures of one table's shards. Throws what applying the command would, apart from
+    /// `UNIQUE` violations.
     ///
-    /// - Parameter resolvesMerges: false for a write that must wait for an earlier one, on which its merged rows depend.
-    private func uniqueSteps(of all: [Rows], resolvesMerges: Bool) throws(DatabaseError) -> [(
-        table: Table, shards: [UniqueRound.Shard]
-    )] {
-        let constrained: [Rows] = all.filter { !$0.table.indexes.unique.isEmpty }
-        var tables: [(table: Table, shards: [UniqueRound.Shard])] = []
-        for (_, rows) in Dictionary(grouping: constrained, by: \.table.id).sorted(by: {
-            $0.key < $1.key
-        }) {
-            let table: Table = rows[0].table
-            let captures = try captures(of: table, ShardSet(shards: rows.map(\.piece.shard)))
-                .captures
-            var steps: [Int: [UniqueWrite.Step]] = [:]
-            var byteCountMax: Int = Table.batchByteCountMax
-            for rows in rows.filter({ $0.operation == .insert })
-                + rows.filter({ $0.operation != .insert })
-            {
-                let (shard, batch) = (rows.piece.shard, rows.piece.rows)
-                guard let merge = rows.merge else {
-                    let change: StagedChange =
-                        rows.operation == .delete ? .delete(keyColumns: rows.keyColumns) : .upsert
-                    steps[shard, default: []].append((batch, change))
-                    continue
-                }
-                guard resolvesMerges else { continue }
-                do throws(StoreError) {
-                    steps[shard, default: []] += try merge.rows(
-                        for: batch, in: captures[shard], byteCountMax: &byteCountMax
-                    ).map { ($0, .upsert) }
-                } catch {
-                    throw DatabaseError(error, table: table.name)
+    /// - Parameter isDeferred: whether it waits for an earlier write, so that only the values which it names are known.
+    private func dryRun(_ all: [Rows], in table: Table, isDeferred: Bool) throws(DatabaseError) -> (
+        deletedCount: Int, shards: [UniqueRound.Shard]
+    ) {
+        let readsKeys: Bool =
+            !isDeferred && table.isKeyed && all.contains { $0.operation != .upsert }
+        guard readsKeys || !table.indexes.unique.isEmpty else { return (0, []) }
+        let before: [TableCapture] = try captures(of: table, ShardSet(shards: all.map(\.shard)))
+            .captures
+        var after: [TableCapture] = before
+        var steps: [Int: [RowWrite]] = [:]
+        var (deletedCount, byteCountMax): (Int, Int) = (0, Table.batchByteCountMax)
+        do throws(StoreError) {
+            for rows in RowWrite.ordered(all, by: \.operation) {
+                if let merge = rows.merge {
+                    guard readsKeys else { continue }
+                    steps[rows.shard, default: []] += try merge.rows(
+                        for: rows.write.rows, in: before[rows.shard], byteCountMax: &byteCountMax
+                    ).map { RowWrite(.upsert, $0, to: table) }
+                } else {
+                    steps[rows.shard, default: []].append(rows.write)
+                    let count: Int = readsKeys ? try rows.write.apply(to: &after[rows.shard]) : 0
+                    if rows.write.isDelete { deletedCount += count }
                 }
             }
-            tables.append(
-                (table, steps.sorted { $0.key < $1.key }.map { (captures[$0.key], $0.value) }))
+        } catch {
+            throw DatabaseError(error.withoutRowNumbers, table: table.name)
         }
-        return tables
+        return (deletedCount, steps.sorted { $0.key < $1.key }.map { (before[$0.key], $0.value) })
     }
 
     /// Rewrites the shards into a table that is thrown away, to see whether their rows fit the new columns, or checks their
@@ -293,11 +258,12 @@ package struct WriteChecker: Sendable {
         configuration.heldShards = Set(shards.shards)
         let limit = database.configuration.scanLimit(columnCount: 0)
         switch command {
-        case .alterTable(let command) where command.tableID == table.writeID:
+        case .alterTable(let command):
+            guard command.tableID == table.writeID else { return }
             _ = try table.altered(
                 command.schemaMessage, at: .max, limit: limit, store: configuration)
-        case .redefineTable(let command)
-        where command.tableID == table.writeID && !command.sources.isEmpty:
+        case .redefineTable(let command):
+            guard command.tableID == table.writeID, !command.sources.isEmpty else { return }
             _ = try table.redefined(by: command, at: .max, limit: limit, store: configuration)
         case .setOptions(_, let change):
             let checker = UniqueChecker(
@@ -306,7 +272,9 @@ package struct WriteChecker: Sendable {
             for shard in shards.shards {
                 try checker?.checkAdded(since: table, in: captures.captures[shard])
             }
-        default: break
+        default:
+            precondition(
+                command.operation.traits.verdict != .rewrite, "\(command.operation) has no dry run")
         }
     }
 
@@ -324,8 +292,7 @@ package struct WriteChecker: Sendable {
     private func rows(of command: WriteCommand, in table: Table, shards: ShardSet)
         throws(DatabaseError) -> [Rows]
     {
-        let keyColumns: [Int] = table.keyPositions(
-            in: try table.layout(command.layout, writtenAs: command.tableID))
+        let layout: BatchLayout = try table.layout(command.layout, writtenAs: command.tableID)
         let merge: MergeResolver? =
             command.operation == .merge && command.needsVerdict(in: table)
             ? try MergeResolver(command, to: table) : nil
@@ -346,7 +313,8 @@ package struct WriteChecker: Sendable {
                     continue
                 }
                 do throws(StoreError) {
-                    pieces += try partitioning.split(batch, keyColumns: keyColumns)
+                    pieces += try partitioning.split(
+                        batch, keyColumns: table.keyPositions(in: layout))
                 } catch {
                     throw DatabaseError(
                         error.code == .piecesTooLarge ? .resourceExhausted : .internalError,
@@ -356,7 +324,8 @@ package struct WriteChecker: Sendable {
         }
         return pieces.filter { shards[$0.shard] }.map {
             Rows(
-                table: table, operation: operation, keyColumns: keyColumns, piece: $0, merge: merge,
+                table: table, operation: operation, shard: $0.shard,
+                write: RowWrite(operation, $0.rows, layout: layout, to: table), merge: merge,
                 hasDefaults: !command.layout.initialColumns.isEmpty)
         }
     }

@@ -3,7 +3,6 @@ package import MarbleRaft
 package import MarbleReplication
 import MarbleStore
 package import NIOCore
-import Synchronization
 
 /// Applies an archived log to the snapshot of a backup, for point-in-time recovery. All calls block.
 ///
@@ -52,14 +51,14 @@ package final class LogReplay {
         default: break
         }
         _ = database.apply([entry])
-        guard database.unknownEntry.withLock({ $0 == nil }) else { throw Failure.unknownCommand }
+        guard database.progress.unknownEntry == nil else { throw Failure.unknownCommand }
         if let failure = database.failure { throw failure }
         if let failure = database.storage.filesFailure { throw failure }
     }
 
     /// The state after the last applied entry.
     package func snapshot() throws -> any RaftSnapshotCapture {
-        var capture = try database.capture()
+        var capture = try database.state.capture()
         capture.patience = .untilFailure
         return capture
     }

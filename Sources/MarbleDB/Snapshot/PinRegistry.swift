@@ -60,16 +60,10 @@ struct FlightProgress: Sendable {
 struct DatabasePin: Sendable {
     var term: RaftTerm
     var catalog: Catalog
-    /// Nil unless the database was distributed.
-    var layout: ShardLayout?
-    /// By the tables' IDs.
+    /// Includes the unfinished writes, which the log after a backup continues.
+    var state: DatabaseCapture
+    /// The rows of `state`, by the tables' IDs.
     var captures: [UInt64: TableCapture]
-    /// What had changed in each table since it was last sealed.
-    var changes: [UInt64: UnsealedChanges]
-    var sessions: SessionTable
-    /// The unfinished writes, which the log after a backup continues.
-    var refusedStreams: RefusedStreams
-    var stagedBatch: StagedBatch?
     var end: ContinuousClock.Instant
     var purpose: PinPurpose
     /// `nil` unless the pin is released once its flight has been read.
@@ -88,6 +82,9 @@ package final class PinRegistry: Sendable {
     package static let durationMax = Duration.seconds(24 * 60 * 60)
 
     private let pins = Mutex<[RaftIndex: DatabasePin]>([:])
+    private let now: @Sendable () -> ContinuousClock.Instant
+
+    init(now: @escaping @Sendable () -> ContinuousClock.Instant) { self.now = now }
 
     /// The catalogs of all pinned snapshots.
     var catalogs: [Catalog] { pins.withLock { $0.values.map(\.catalog) } }
@@ -137,7 +134,7 @@ package final class PinRegistry: Sendable {
 
     /// This node's pins, by index.
     package var descriptions: [PinDescription] {
-        let now = ContinuousClock.now
+        let now = now()
         return pins.withLock { pins in
             pins.map {
                 PinDescription(
@@ -167,11 +164,8 @@ package final class PinRegistry: Sendable {
         }
     }
 
-    func pin(
-        _ command: PinCommand, _ entry: RaftEntry, catalog: Catalog, layout: ShardLayout?,
-        writes: (sessions: SessionTable, refusedStreams: RefusedStreams), stagedBatch: StagedBatch?
-    ) -> AppliedOutcome {
-        let end = ContinuousClock.now + min(command.duration, Self.durationMax)
+    func pin(_ command: PinCommand, _ entry: RaftEntry, of replicated: ReplicatedState) {
+        let end = now() + min(command.duration, Self.durationMax)
         if let index = command.index {
             // Another program may need it for longer.
             pins.withLock { pins in
@@ -180,31 +174,25 @@ package final class PinRegistry: Sendable {
                 pins[index]?.progress = nil
             }
         } else {
-            let tables = catalog.sortedByID
+            let state: DatabaseCapture = replicated.current(at: entry.index)
             let pin = DatabasePin(
-                term: entry.term, catalog: catalog, layout: layout,
+                term: entry.term, catalog: replicated.catalog.current, state: state,
                 captures: Dictionary(
-                    uniqueKeysWithValues: tables.map { ($0.id, $0.store.capture()) }),
-                changes: Dictionary(uniqueKeysWithValues: tables.map { ($0.id, $0.store.changes) }),
-                sessions: writes.sessions, refusedStreams: writes.refusedStreams,
-                stagedBatch: stagedBatch, end: end, purpose: command.purpose,
+                    uniqueKeysWithValues: state.tables.map { ($0.table.id, $0.rows) }), end: end,
+                purpose: command.purpose,
                 progress: command.purpose == .flight ? FlightProgress() : nil)
             pins.withLock { $0[entry.index] = pin }
         }
-        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
     }
 
-    func unpin(_ index: RaftIndex, _ entry: RaftEntry) -> AppliedOutcome {
-        _ = pins.withLock { $0.removeValue(forKey: index) }
-        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
-    }
+    func unpin(_ index: RaftIndex) { _ = pins.withLock { $0.removeValue(forKey: index) } }
 
     /// Lets go of the states whose time is over. True if there were any.
     @discardableResult
     func releaseExpired() -> Bool {
         let ended = pins.withLock { pins -> [DatabasePin] in
             if pins.isEmpty { return [] }
-            let now = ContinuousClock.now
+            let now = now()
             let ended = pins.filter { $0.value.end <= now }
             for index in ended.keys { pins[index] = nil }
             return Array(ended.values)

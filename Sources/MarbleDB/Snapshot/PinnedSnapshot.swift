@@ -2,6 +2,7 @@ package import MarbleRaft
 package import MarbleReplication
 import MarbleStore
 package import NIOCore
+import Synchronization
 
 /// A pinned state as a backup has it: a snapshot that names the tables' files, which are there as long as the pin is.
 package struct PinnedSnapshot: Sendable {
@@ -12,27 +13,10 @@ package struct PinnedSnapshot: Sendable {
     /// The tables in the order of their IDs.
     package let tables: [(name: String, rowCount: Int)]
     private let capture: DatabaseCapture
-    private let database: Database
 
-    private static let partByteCount = 1 << 20
-
-    init(_ pin: DatabasePin, index: RaftIndex, of database: Database) {
-        self.index = index
-        self.database = database
-        term = pin.term
-        let captured = pin.catalog.sortedByID.compactMap { table in
-            pin.captures[table.id].map { rows in
-                DatabaseCapture.CapturedTable(
-                    table: table, rows: rows, changes: pin.changes[table.id] ?? UnsealedChanges())
-            }
-        }
-        tables = captured.map { ($0.table.name, $0.rows.rowCount) }
-        capture = DatabaseCapture(
-            index: index, tables: captured, sessions: pin.sessions,
-            refusedStreams: pin.refusedStreams, stagedBatch: pin.stagedBatch,
-            scanLimit: database.configuration.scanLimit(columnCount: 0), files: database.files,
-            keepsFiles: false, patience: .untilFailure, layout: pin.layout,
-            journals: pin.catalog.journals, objects: pin.catalog.objects)
+    init(_ pin: DatabasePin) {
+        (index, term, capture) = (pin.state.index, pin.term, pin.state)
+        tables = capture.tables.map { ($0.table.name, $0.rows.rowCount) }
     }
 
     /// The shards that were on other nodes.
@@ -40,38 +24,50 @@ package struct PinnedSnapshot: Sendable {
 
     /// Some shards, for another node's `write`. Throws `shardUnavailable` unless the pin has them here.
     package func sections(of shards: ShardSet) throws(DatabaseError) -> ShardSections {
-        try ShardSections(shards, of: capture.tables, index: index, in: database)
+        try ShardSections(shards, of: capture)
     }
 
-    /// Hands over the bytes of the snapshot's file (`docs/formats/snapshot-file.md`) in parts of about 1 MiB. Blocks, also
-    /// until rows that are being written to files are there. Throws the `StoreError` that keeps them from that, such as a
-    /// full disk.
-    ///
-    /// - Parameter foreign: gives the chunks of another node's `sections` of a missing shard. They are read to their end
-    ///   before the next call.
-    package func write(
-        to sink: (ByteBuffer) throws -> Void,
-        foreign: @escaping (Int) throws -> any RaftSnapshotSource = {
-            throw DatabaseError.lacks(ShardSet(shard: $0))
-        }
-    ) throws {
-        var encoder = SnapshotFileEncoder(SnapshotStore.Name(index: index, term: term))
-        var part = encoder.header
-        func write(_ chunk: ByteBuffer) throws {
-            for bytes in encoder.encode(chunk) { part.writeImmutableBuffer(bytes) }
-            guard part.readableBytes >= Self.partByteCount else { return }
-            try sink(part)
-            part = ByteBuffer()
-        }
-        try capture.write(to: write, foreign: foreign)
-        part.writeImmutableBuffer(encoder.end())
-        try sink(part)
+    package enum Content: Sendable {
+        case chunk(ByteBuffer)
+        /// Stands for the chunks of another node's `sections` of a shard.
+        case missing(shard: Int)
     }
-}
 
-extension Database {
-    /// The state at an index that is pinned, for a backup. Throws `notFound` if it isn't kept here.
-    package func pinnedSnapshot(at index: RaftIndex) throws(DatabaseError) -> PinnedSnapshot {
-        PinnedSnapshot(try pins.pinned(index), index: index, of: self)
+    /// Hands over the input of a `FileEncoder`. Blocks, also until rows that are being written to files are there. Throws the
+    /// `StoreError` that prevents that, such as a full disk.
+    package func write(to sink: (Content) throws -> Void) throws {
+        try capture.write {
+            try sink(.chunk($0))
+        } isSupplied: { shard in
+            try sink(.missing(shard: shard))
+            return true
+        }
+    }
+
+    /// Turns chunks into the bytes of the snapshot's file (`docs/formats/snapshot-file.md`), in parts of about 1 MiB.
+    package final class FileEncoder: Sendable {
+        private let state: Mutex<(encoder: SnapshotFileEncoder, part: ByteBuffer)>
+
+        package init(_ snapshot: PinnedSnapshot) {
+            let encoder = SnapshotFileEncoder(.init(index: snapshot.index, term: snapshot.term))
+            state = Mutex((encoder, encoder.header))
+        }
+
+        /// Returns a part once it is full.
+        package func add(_ chunk: ByteBuffer) -> ByteBuffer? {
+            state.withLock { state in
+                for bytes in state.encoder.encode(chunk) { state.part.writeImmutableBuffer(bytes) }
+                guard state.part.readableBytes >= 1 << 20 else { return nil }
+                return exchange(&state.part, with: ByteBuffer())
+            }
+        }
+
+        /// Returns the last part.
+        package func finish() -> ByteBuffer {
+            state.withLock { state in
+                state.part.writeImmutableBuffer(state.encoder.end())
+                return state.part
+            }
+        }
     }
 }

@@ -27,24 +27,17 @@ package final class ShardSections: Sendable {
     private let namedFiles = Mutex<[TableFile]>([])
 
     /// Throws `shardUnavailable` unless the tables have the shards.
-    init(
-        _ shards: ShardSet, of tables: [DatabaseCapture.CapturedTable], index: RaftIndex,
-        in database: Database
-    ) throws(DatabaseError) {
-        let tables = tables.filter { $0.rows.shards != nil }
-        for table in tables {
+    init(_ shards: ShardSet, of state: DatabaseCapture) throws(DatabaseError) {
+        var state: DatabaseCapture = state
+        state.tables.removeAll { $0.rows.shards == nil }
+        state.stagedBatch = nil
+        for table in state.tables {
             let count = table.rows.shards?.ledger == nil ? 0 : table.rows.shards?.held.count ?? 0
             let missing = shards.subtracting(
                 ShardSet.all(count).subtracting(table.rows.missingShards))
             guard missing.isEmpty else { throw .lacks(missing) }
         }
-        self.index = index
-        self.shards = shards
-        capture = DatabaseCapture(
-            index: index, tables: tables, sessions: SessionTable(database.configuration),
-            refusedStreams: RefusedStreams(),
-            scanLimit: database.configuration.scanLimit(columnCount: 0), files: database.files,
-            keepsFiles: false, patience: .untilFailure)
+        (index, self.shards, capture) = (state.index, shards, state)
     }
 
     /// The rows of the shards, by table name.

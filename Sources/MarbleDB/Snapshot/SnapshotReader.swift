@@ -24,6 +24,7 @@ struct SnapshotReader {
     private var hasRuns = false
     private var namedFiles: [TableFile] = []
     private var chunkCount = 0
+    private var lookahead: SnapshotRecord?
 
     init(
         configuration: DatabaseConfiguration, storeConfiguration: StoreConfiguration,
@@ -38,9 +39,7 @@ struct SnapshotReader {
 
     /// - Parameter index: the log index that the snapshot is said to cover.
     mutating func read(_ source: any RaftSnapshotSource, index: RaftIndex) throws {
-        guard var header = try next(source), header.kind == .header else {
-            throw damaged("it doesn't begin with a header")
-        }
+        var header = try expect(.header, in: source, or: "it doesn't begin with a header")
         guard try header.integer(UInt64.self) == SnapshotFormat.magic else {
             throw damaged("it isn't a MarbleDB snapshot")
         }
@@ -68,28 +67,19 @@ struct SnapshotReader {
         var rowCount: UInt64 = 0
         let isDistributed =
             (version - 1) % SnapshotFormat.streamIncrement >= SnapshotFormat.layoutIncrement
-        let hasOwnShards = try isDistributed && readLayout(source)
+        let hasOwnShards =
+            try isDistributed
+            && read(layout: expect(.layout, in: source, or: "its layout is missing"))
         for _ in 0..<tableCount { rowCount += try readTable(source, index: index) }
         if isDistributed { try readShards(source, areOwn: hasOwnShards) }
         try readSessions(source, count: sessionCount)
-        var record = try next(source)
-        while let journal = record, journal.kind == .journal {
+        while let journal = try take(.journal, from: source) {
             try ChangeJournal.restore(journal, into: &catalog)
-            record = try next(source)
         }
-        while let object = record, object.kind == .object {
-            try catalog.objects.restore(object)
-            record = try next(source)
-        }
-        if let streams = record, streams.kind == .refusedStreams {
-            try readRefusedStreams(streams)
-            record = try next(source)
-        }
-        if let staged = record, staged.kind == .stagedBatch {
-            try readStagedBatch(staged, source)
-            record = try next(source)
-        }
-        guard var end = record, end.kind == .end else { throw damaged("it has no end record") }
+        while let object = try take(.object, from: source) { try catalog.objects.restore(object) }
+        try readRefusedStreams(source)
+        try readStagedBatch(source)
+        var end = try expect(.end, in: source, or: "it has no end record")
         guard try end.integer(UInt64.self) == rowCount else {
             throw damaged("it has \(rowCount) rows, but its end record declares a different count")
         }
@@ -151,13 +141,6 @@ struct SnapshotReader {
     // MARK: Shards
 
     /// Returns whether the snapshot's shards are for this node.
-    private mutating func readLayout(_ source: any RaftSnapshotSource) throws -> Bool {
-        guard let record = try next(source), record.kind == .layout else {
-            throw damaged("its layout is missing")
-        }
-        return try read(layout: record)
-    }
-
     private mutating func read(layout record: SnapshotRecord) throws(DatabaseError) -> Bool {
         var record = record
         layout = ShardLayout(
@@ -178,7 +161,7 @@ struct SnapshotReader {
             else { throw SnapshotRecord.damaged("a shard matches no table") }
             return (table, copies.makeStore(section.shard))
         }
-        for (writeID, sections) in Dictionary(grouping: sections, by: \.head.writeID) {
+        for (writeID, sections) in sections.groups(by: \.head.writeID) {
             catalog.byID[writeID]?.partitioned?.changeCopies { copies in
                 for (head, store) in sections { copies.set(store, for: head.shard) }
             }
@@ -219,23 +202,14 @@ struct SnapshotReader {
     private mutating func readTable(
         _ source: any RaftSnapshotSource, index: RaftIndex
     ) throws -> UInt64 {
-        var first = try next(source)
-        let hasOptions = first?.kind == .options
-        if hasOptions {
-            try first?.finish()
-            first = try next(source)
-        }
-        let hasConstraints: Bool = hasOptions && first?.kind == .constraints
-        if hasConstraints {
-            try first?.finish()
-            first = try next(source)
-        }
-        let history: SnapshotRecord? = first?.kind == .columnHistory ? first : nil
-        if history != nil { first = try next(source) }
+        let hasOptions: Bool = try take(.options, from: source)?.finish() != nil
+        let hasConstraints: Bool =
+            try hasOptions && take(.constraints, from: source)?.finish() != nil
+        let history: SnapshotRecord? = try take(.columnHistory, from: source)
         var partitioning: Partitioning?
         var shardRowCounts: [UInt64] = []
         var ledger: ShardLedger?
-        if var record = first, record.kind == .partitioning {
+        if var record = try take(.partitioning, from: source) {
             let (keyMask, count) = (
                 try record.integer(UInt16.self), try record.integer(UInt16.self)
             )
@@ -250,11 +224,8 @@ struct SnapshotReader {
                 for _ in 0..<count { shardRowCounts.append(UInt64(try record.count())) }
             }
             try record.finish()
-            first = try next(source)
         }
-        guard var record = first, record.kind == .table else {
-            throw damaged("a table is missing")
-        }
+        var record = try expect(.table, in: source, or: "a table is missing")
         let id = try record.integer(UInt64.self)
         let version = try record.integer(UInt64.self)
         let rowCount = try record.integer(UInt64.self)
@@ -315,9 +286,8 @@ struct SnapshotReader {
         let changes = hasRuns ? try readRuns(source, into: store, of: table) : nil
         var left = rowCount
         while left > 0 {
-            guard var rows = try next(source), rows.kind == .rows else {
-                throw damaged("\(left) rows of table \"\(name)\" are missing")
-            }
+            var rows = try expect(
+                .rows, in: source, or: "\(left) rows of table \"\(name)\" are missing")
             let batch = try readRows(&rows, of: table)
             guard batch.rowCount > 0, batch.rowCount <= left else {
                 throw damaged("table \"\(name)\" has more rows than declared")
@@ -340,9 +310,8 @@ struct SnapshotReader {
     private mutating func readRuns(
         _ source: any RaftSnapshotSource, into store: any ShardStore, of table: Table
     ) throws -> UnsealedChanges {
-        guard var record = try next(source), record.kind == .runs else {
-            throw damaged("the files of table \"\(table.name)\" are missing")
-        }
+        var record = try expect(
+            .runs, in: source, or: "the files of table \"\(table.name)\" are missing")
         let changes = try record.changes()
         while record.byteCount > 0 {
             let run = try record.run()
@@ -374,8 +343,8 @@ struct SnapshotReader {
         return changes
     }
 
-    private mutating func readRefusedStreams(_ record: SnapshotRecord) throws(DatabaseError) {
-        var record = record
+    private mutating func readRefusedStreams(_ source: any RaftSnapshotSource) throws {
+        guard var record = try take(.refusedStreams, from: source) else { return }
         let term = try record.integer(UInt64.self)
         while record.byteCount > 0 {
             refusedStreams.refuse(
@@ -383,10 +352,8 @@ struct SnapshotReader {
         }
     }
 
-    private mutating func readStagedBatch(
-        _ record: SnapshotRecord, _ source: any RaftSnapshotSource
-    ) throws {
-        var record = record
+    private mutating func readStagedBatch(_ source: any RaftSnapshotSource) throws {
+        guard var record = try take(.stagedBatch, from: source) else { return }
         let streamID = try record.integer(UInt64.self)
         let term = try record.integer(UInt64.self)
         let tableID = try record.integer(UInt64.self)
@@ -406,9 +373,7 @@ struct SnapshotReader {
             streamID: streamID, term: term, table: table, writeID: tableID, operation: operation,
             layout: layout)
         for _ in 0..<partCount {
-            guard var rows = try next(source), rows.kind == .rows else {
-                throw damaged("parts of a staged batch are missing")
-            }
+            var rows = try expect(.rows, in: source, or: "parts of a staged batch are missing")
             staged.append(try readRows(&rows, of: table, layout: current))
         }
         stagedBatch = staged
@@ -461,9 +426,7 @@ struct SnapshotReader {
     ) throws {
         var left = count
         while left > 0 {
-            guard var record = try next(source), record.kind == .sessions else {
-                throw damaged("\(left) sessions are missing")
-            }
+            var record = try expect(.sessions, in: source, or: "\(left) sessions are missing")
             repeat {
                 guard left > 0 else { throw damaged("it has more sessions than declared") }
                 let name = try record.text()
@@ -475,8 +438,25 @@ struct SnapshotReader {
         }
     }
 
+    /// The next record, if it is of this kind.
+    private mutating func take(_ kind: SnapshotFormat.Record, from source: any RaftSnapshotSource)
+        throws -> SnapshotRecord?
+    {
+        lookahead = try next(source)
+        return lookahead?.kind == kind ? lookahead.take() : nil
+    }
+
+    private mutating func expect(
+        _ kind: SnapshotFormat.Record, in source: any RaftSnapshotSource,
+        or flaw: @autoclosure () -> String
+    ) throws -> SnapshotRecord {
+        guard let record = try next(source), record.kind == kind else { throw damaged(flaw()) }
+        return record
+    }
+
     /// The next record, put together of its chunks; nil at the end of the snapshot.
     private mutating func next(_ source: any RaftSnapshotSource) throws -> SnapshotRecord? {
+        if let record = lookahead.take() { return record }
         guard var chunk = try source.next() else { return nil }
         chunkCount += 1
         var (kind, goesOn) = try prefix(of: &chunk)

@@ -43,12 +43,10 @@ struct DatabaseCapture: RaftSnapshotCapture {
     /// The shards that some table lacks.
     var missingShards: ShardSet { tables.reduce([]) { $0.union($1.rows.missingShards) } }
 
-    func write(to sink: (ByteBuffer) throws -> Void) throws { try write(to: sink, foreign: nil) }
+    func write(to sink: (ByteBuffer) throws -> Void) throws { try write(to: sink) { _ in false } }
 
-    /// - Parameter foreign: gives another node's sections of a missing shard; nil to write what this node has.
-    func write(
-        to sink: (ByteBuffer) throws -> Void, foreign: ((Int) throws -> any RaftSnapshotSource)?
-    ) throws {
+    /// - Parameter isSupplied: returns whether the caller inserts another node's sections of a missing shard at this point.
+    func write(to sink: (ByteBuffer) throws -> Void, isSupplied: (Int) throws -> Bool) throws {
         let increment =
             layout != nil
             ? SnapshotFormat.layoutIncrement
@@ -89,11 +87,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
         if let layout {
             let missing = missingShards
             for shard in 0..<layout.shardCount {
-                if missing[shard], let source = try foreign?(shard) {
-                    while let chunk = try source.next() { try sink(chunk) }
-                } else {
-                    named += try writeSections(of: shard, to: sink)
-                }
+                if missing[shard], try isSupplied(shard) { continue }
+                named += try writeSections(of: shard, to: sink)
             }
             try Self.write(.shardsEnd, ByteBuffer(), to: sink)
         }
@@ -122,7 +117,8 @@ struct DatabaseCapture: RaftSnapshotCapture {
         of table: Table, to sink: (ByteBuffer) throws -> Void
     ) throws -> [TableFile] {
         var named: [TableFile] = []
-        if files != nil {
+        if let files {
+            if !files.hasThreads { try files.jobs.runAwaited() }
             let runs = try store.rows.storedRuns(patience)
             var record = ByteBuffer()
             record.write(store.changes)
@@ -282,13 +278,6 @@ struct DatabaseCapture: RaftSnapshotCapture {
             chunk.writeImmutableBuffer(part)
             try sink(chunk)
         } while rest.readableBytes > 0
-    }
-}
-
-extension DatabaseCapture.CapturedTable {
-    /// Captures a table. Only while no entries are being applied by another thread.
-    init(_ table: Table) {
-        self.init(table: table, rows: table.store.capture(), changes: table.store.changes)
     }
 }
 

@@ -54,11 +54,6 @@ struct StagedBatch: Sendable {
         return moved
     }
 
-    /// Makes all parts visible, as one change. Returns what `TableStore.finishStaged` does.
-    func finish(version: RaftIndex) throws(StoreError) -> Int {
-        try table.store.finishStaged(version: version)
-    }
-
     func discard() {
         table.store.discardStaged()
     }

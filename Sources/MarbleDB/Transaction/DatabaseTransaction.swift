@@ -44,9 +44,7 @@ package struct DatabaseTransaction: Sendable {
     /// A write in the form that the table stores, with the remote rows that decide its outcome.
     package struct PreparedWrite: Sendable {
         fileprivate var table: String
-        fileprivate var operation: RowOperation
-        fileprivate var rows: ArrowRecordBatch
-        fileprivate var keys: ArrowRecordBatch
+        fileprivate var write: RowWrite
         /// For an insert or a delete: the rows in remote shards that have one of the keys.
         fileprivate var remoteRows: ArrowRecordBatch?
         /// Rows in remote shards that may have one of its `UNIQUE` values.
@@ -82,7 +80,7 @@ package struct DatabaseTransaction: Sendable {
 
     /// Begins with all tables as they are now, in a database that isn't distributed.
     package init(_ database: Database) throws(DatabaseError) {
-        self.init(database, snapshot: try database.state(of: nil))
+        self.init(database, snapshot: try database.reader.state(of: nil))
     }
 
     /// Whether there is nothing to write.
@@ -92,15 +90,16 @@ package struct DatabaseTransaction: Sendable {
     /// is valid until the transaction's next write.
     package func prepare(_ write: TableWrite) async throws -> PreparedWrite {
         var prepared = try converted(write)
-        let table = try captured(write.table).table
+        let table = try state.captured(write.table).table
         if write.operation != .upsert, table.isKeyed, let remote = state.remote(of: table) {
-            prepared.remoteRows = try await remote.rows(withKeys: prepared.keys, of: table.name)
+            prepared.remoteRows = try await remote.rows(
+                withKeys: prepared.write.keys, of: table.name)
         }
         if write.operation != .delete, !table.indexes.unique.isEmpty,
             let remote = state.remote(of: table)
         {
             prepared.remoteCandidates = try await RemoteDuplicates.candidates(
-                for: prepared.rows, of: table, in: remote)
+                for: prepared.write.rows, of: table, in: remote)
         }
         return prepared
     }
@@ -108,7 +107,7 @@ package struct DatabaseTransaction: Sendable {
     /// Prepares and makes a change, in a transaction without remote shards.
     package mutating func write(_ write: TableWrite) throws(DatabaseError) -> Int {
         precondition(remote == nil, "a write to remote shards must be prepared")
-        _ = try captured(write.table)
+        _ = try state.captured(write.table)
         return write.rows.rowCount == 0 ? 0 : try apply(converted(write))
     }
 
@@ -116,10 +115,11 @@ package struct DatabaseTransaction: Sendable {
     ///
     /// - Returns: how many rows were written, or, by a delete, how many there were.
     /// - Throws: a conflict if this node has already applied another write of one of the rows.
-    package mutating func apply(_ write: PreparedWrite) throws(DatabaseError) -> Int {
-        let captured = try captured(write.table)
-        let (table, outline) = (captured.table, try state.outline(of: write.table))
+    package mutating func apply(_ prepared: PreparedWrite) throws(DatabaseError) -> Int {
+        let captured = try state.captured(prepared.table)
+        let (table, outline) = (captured.table, try state.outline(of: prepared.table))
         var capture = captured.capture
+        let write: RowWrite = prepared.write
         let (batch, keys) = (write.rows, write.keys)
         let changedByteCount = byteCount + batch.byteCount
         guard changedByteCount <= byteCountMax else {
@@ -134,30 +134,19 @@ package struct DatabaseTransaction: Sendable {
         var changes = changes[table.name] ?? Changes()
         // An insert stays one, so that a concurrent insert of its key is reported as a duplicate. After a delete, the table may
         // still have the key until the commit.
-        let staysInsert = write.operation == .insert && changes.deletedKeys.isEmpty
+        let staysInsert = write.change == .insert && changes.deletedKeys.isEmpty
         var written = ReadSet(index: snapshot.index)
         written.add(definitionOf: outline)
         if table.isKeyed, !staysInsert { written.add(keys: keys, of: outline) }
-        if !table.isKeyed, write.operation == .delete { written.add(keys: batch, of: outline) }
+        if !table.isKeyed, write.isDelete { written.add(keys: batch, of: outline) }
         try database.checkApplied(against: written)
-        if write.operation != .delete, let checker = UniqueChecker(table, storage: database.storage)
-        {
-            for case let rows? in [capture, write.remoteCandidates] {
-                try checker.check([(batch, .upsert)], in: rows)
-            }
+        for case let rows? in [capture, prepared.remoteCandidates] {
+            try UniqueChecker(table, storage: database.storage)?.check([write], in: rows)
         }
         var rowCount = batch.rowCount
         var remoteRows: ArrowRecordBatch?
         do throws(StoreError) {
-            switch write.operation {
-            case .upsert: try capture.upsert(batch, keyColumns: table.keyPositions)
-            case .insert:
-                // With these rows, the insert fails just as it does for a local duplicate.
-                if let rows = write.remoteRows, rows.rowCount > 0 {
-                    try capture.upsert(rows, keyColumns: table.keyPositions)
-                }
-                try capture.insert(batch, keyColumns: table.keyPositions)
-            case .delete where !table.isKeyed:
+            if write.isDelete, !table.isKeyed {
                 let own: [Int] = changes.chunks.map(\.place)
                 var rows = RowMultiset(batch)
                 try capture.remove(&rows, at: own)
@@ -165,15 +154,17 @@ package struct DatabaseTransaction: Sendable {
                 try capture.remove(&rows, at: 0..<(own.first ?? capture.chunkCount))
                 if stored.rowCount > 0 { changes.deletedKeys.append(stored) }
                 remoteRows = try rows.remainder()
-            case .delete:
-                rowCount = try capture.delete(keys, keyColumns: Array(keys.columns.indices))
-                if let rows = write.remoteRows, rows.rowCount > 0 {
-                    // A repeated key finds its row twice.
-                    var distinct = TableCapture.empty
-                    try distinct.upsert(rows, keyColumns: table.keyPositions)
-                    rowCount += distinct.rowCount
+            } else {
+                var found: TableCapture = .empty
+                if let rows = prepared.remoteRows, rows.rowCount > 0 {
+                    // A delete counts these rows. An insert fails on them just as it does for a local duplicate.
+                    let existing = RowWrite(.upsert, rows, to: table)
+                    _ =
+                        write.isDelete
+                        ? try existing.apply(to: &found) : try existing.apply(to: &capture)
                 }
-                changes.deletedKeys.append(keys)
+                rowCount = try write.apply(to: &capture) + found.rowCount
+                if write.isDelete { changes.deletedKeys.append(keys) }
             }
         } catch {
             throw DatabaseError(error, table: table.name)
@@ -183,13 +174,13 @@ package struct DatabaseTransaction: Sendable {
             remote = masked
         }
         if let remoteRows { remote?.hide(rows: remoteRows, of: table) }
-        if write.operation != .delete {
+        if !write.isDelete {
             changes.chunks.append((capture.chunkCount - 1, staysInsert ? .insert : .upsert))
         }
         reads.formUnion(written)
         byteCount = changedByteCount
         self.changes[table.name] = changes
-        state.tables[write.table] = (table, capture)
+        state.tables[prepared.table] = (table, capture)
         return rowCount
     }
 
@@ -228,22 +219,15 @@ package struct DatabaseTransaction: Sendable {
         try await reads.completed(from: snapshot).completed(fromRemoteShardsOf: snapshot)
     }
 
-    private func captured(_ name: String) throws(DatabaseError) -> DatabaseState.Captured {
-        guard let captured = state.tables[name] else {
-            throw Catalog.noTable(JSONValue.quoted(name))
-        }
-        return captured
-    }
-
     /// The rows as the table has them.
     private func converted(_ write: TableWrite) throws(DatabaseError) -> PreparedWrite {
-        let table = try captured(write.table).table
+        let table = try state.captured(write.table).table
         if write.operation == .delete, !table.isKeyed {
             try RowRemoval.check(write.rows, of: table)
             do throws(ArrowError) {
                 // The schema tells the leader whether the table was partitioned.
                 let rows: ArrowRecordBatch = try write.rows.with(schema: table.schema)
-                return PreparedWrite(table: write.table, operation: .delete, rows: rows, keys: rows)
+                return PreparedWrite(table: write.table, write: RowWrite(.delete, rows, to: table))
             } catch {
                 throw DatabaseError(error, in: "table \"\(table.name)\"")
             }
@@ -254,10 +238,7 @@ package struct DatabaseTransaction: Sendable {
         guard let payload = try writer.encode(write),
             case .write(let command) = try CommandDecoder.decode(payload)
         else { throw DatabaseError(.internalError, "a batch could not be encoded as a write") }
-        let rows = try table.batch(command)
-        return PreparedWrite(
-            table: write.table, operation: write.operation, rows: rows,
-            keys: rows.select(table.keyPositions(in: command.layout)))
+        return PreparedWrite(table: write.table, write: try RowWrite(command, to: table))
     }
 
     /// What all changes together come to.
@@ -303,16 +284,6 @@ package struct DatabaseTransaction: Sendable {
         do throws(ArrowError) { return try .concatenate(batches) } catch {
             throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
         }
-    }
-}
-
-extension Database {
-    /// How many bytes of rows a commit of several writes may have.
-    package var commitByteCountMax: Int { configuration.entryByteCountMax ?? .max }
-
-    /// Throws unless all members can delete rows of a table without a primary key.
-    package func requireDeletesByValue() throws(DatabaseError) {
-        try features.require(.sqlObjects, for: RowRemoval.name)
     }
 }
 

@@ -44,7 +44,7 @@ package struct NumberedRows: Sendable {
             count += batch.rowCount
             try await body(batch, count - batch.rowCount..<count)
         }
-        let scan: TableScan = try database.scan(request, of: state)
+        let scan: TableScan = try database.reader.scan(request, of: state)
         while let batch = try scan.next() { try await take(batch) }
         request.table = captured.table.name
         try await state.remote(of: captured.table)?.scan(request, take)

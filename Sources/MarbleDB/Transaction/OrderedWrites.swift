@@ -1,5 +1,4 @@
 import MarbleArrow
-import MarbleArrowNIO
 import MarbleStore
 import NIOCore
 
@@ -31,7 +30,7 @@ enum OrderedWrites {
                 for position in positions.drop(while: { writes[$0].operation == .insert })
                 where writes[position].operation == .insert {
                     rewritten[position] = [
-                        command(.upsert, try table.batch(writes[position]), table)
+                        CommandEncoder.write(.upsert, try table.batch(writes[position]), to: table)
                     ]
                 }
                 continue
@@ -50,9 +49,8 @@ enum OrderedWrites {
     {
         var keys: [(keys: ArrowRecordBatch, change: StagedChange)] = []
         for write in writes {
-            let own: ArrowRecordBatch = try table.batch(write)
-                .select(table.keyPositions(in: write.layout))
-            keys.append((own, table.change(write.operation, write.layout)))
+            let decoded = try RowWrite(write, to: table)
+            keys.append((decoded.keys, decoded.change))
         }
         do throws(StoreError) { return try ReinsertedRows.find(in: keys) } catch {
             throw DatabaseError(error, table: table.name)
@@ -64,24 +62,17 @@ enum OrderedWrites {
         throws(DatabaseError) -> [ByteBuffer]
     {
         let batch: ArrowRecordBatch = try table.batch(insert)
-        guard rows.count < batch.rowCount else { return [command(.upsert, batch, table)] }
+        guard rows.count < batch.rowCount else {
+            return [CommandEncoder.write(.upsert, batch, to: table)]
+        }
         let others: [Int] = (0..<batch.rowCount).filter { !rows.contains($0) }
         do throws(ArrowError) {
             return [
-                command(.insert, try batch.take(rows: others), table),
-                command(.upsert, try batch.take(rows: rows.sorted()), table),
+                CommandEncoder.write(.insert, try batch.take(rows: others), to: table),
+                CommandEncoder.write(.upsert, try batch.take(rows: rows.sorted()), to: table),
             ]
         } catch {
             throw DatabaseError(error, in: "table \"\(table.name)\"")
         }
-    }
-
-    private static func command(
-        _ operation: CommandOperation, _ batch: ArrowRecordBatch, _ table: Table
-    ) -> ByteBuffer {
-        let (header, body) = ArrowIPC.encodeRecordBatch(batch).buffers
-        return CommandEncoder.write(
-            operation: operation, layout: .allColumns, tableID: table.writeID,
-            options: WriteOptions(), rowCount: batch.rowCount, header: header, body: body)
     }
 }

@@ -88,7 +88,7 @@ struct ReadSetValidator: Sendable {
     init(_ reads: ReadSet, _ database: Database) throws(DatabaseError) {
         self.database = database
         self.reads = reads
-        for (name, tableReads) in reads.tables.sorted(by: { $0.key < $1.key }) {
+        for (name, tableReads) in reads.sortedTables {
             guard let table = database.catalog.withLock({ $0.byName[name] }) else { continue }
             tests.append(try TableTest(tableReads, of: table))
         }
@@ -104,12 +104,10 @@ struct ReadSetValidator: Sendable {
         tests.contains { test in
             footprint.effects.contains { effect in
                 switch effect {
-                case .name(let name): name == test.table.name
-                case .names(let prefix): prefix.contains(test.table.name)
-                case .definition(let id): id == test.table.id
+                case .name, .names, .definition: effect.redefines(test.table)
                 case .unknownRows(let id): id == test.table.id && test.hasRows
                 case .expiry(let id):
-                    id == test.table.id && reads.tablesWithVerdicts[test.table.name] != nil
+                    id == test.table.id && reads.tablesWithVerdicts.contains(test.table.name)
                 case .rows(let rows):
                     rows.table.id == test.table.id && test.hasRows
                         && (rows.table.writeID != test.table.writeID
@@ -131,31 +129,29 @@ struct ReadSetValidator: Sendable {
     func checkApplied(after index: RaftIndex, in shards: ShardSet = [], of shardCount: Int = 0)
         throws(DatabaseError)
     {
-        for (name, tableReads) in reads.tables.sorted(by: { $0.key < $1.key }) {
+        for (name, tableReads) in reads.sortedTables {
             guard database.catalog.withLock({ $0.byName[name]?.writeID }) == tableReads.id,
                 let test = tests.first(where: { $0.table.writeID == tableReads.id })
-            else { throw conflict(name, "it was dropped, replaced, truncated or altered") }
-            if let unique = reads.tablesWithVerdicts[name],
-                unique
-                    != database.catalog.withLock({ $0.byName[name] })?.indexes.unique.map(\.columns)
+            else { throw reads.conflict(in: name) }
+            // A transaction continues after other changes, because the leader encodes its rows for the current definition.
+            let hasVerdict: Bool = reads.tablesWithVerdicts.contains(name)
+            if hasVerdict || reads.settings[name] != nil,
+                database.catalog.isRedefined(table: name, after: reads.index)
             {
-                throw conflict(name, "its UNIQUE constraints were changed")
-            }
-            if let settings = reads.settings[name],
-                settings != database.catalog.withLock({ $0.byName[name] })?.settings
-            {
-                throw conflict(name, "its options, indexes or partitioning were changed")
+                throw reads.conflict(in: name, "its options, indexes or partitioning were changed")
             }
             guard test.hasRows else { continue }
-            guard let changes = database.changeFeed.changes(of: tableReads.id, after: index) else {
+            guard
+                let changes = database.changeFeed.changes(
+                    of: tableReads.id, after: index, readAt: reads.index)
+            else {
                 guard test.table.store.capture().version > index else { continue }
-                throw conflict(
-                    name,
+                throw reads.conflict(
+                    in: name,
                     "the change history lacks some of those writes (they exceed changes_memory_bytes, a node has restarted, or a shard has moved), so row conflicts can't be ruled out"
                 )
             }
-            let countsExpiry: Bool = reads.tablesWithVerdicts[name] != nil
-            for change in changes where change.operation != .expire || countsExpiry {
+            for change in changes where change.operation != .expire || hasVerdict {
                 let isDelete = change.operation == .delete
                 let unseen =
                     test.isWhole || change.missingShards.isEmpty
@@ -166,8 +162,8 @@ struct ReadSetValidator: Sendable {
                     test.isWhole && !unseen.isEmpty
                     || change.batches.contains { test.overlaps($0, isDelete: isDelete) }
                 guard overlaps || !unseen.isEmpty else { continue }
-                throw conflict(
-                    name,
+                throw reads.conflict(
+                    in: name,
                     overlaps
                         ? "the write at index \(change.index) changed rows that this one depends on"
                         : "a shard has moved since the write at index \(change.index), so row conflicts can't be ruled out"
@@ -176,15 +172,14 @@ struct ReadSetValidator: Sendable {
         }
     }
 
-    private func conflict(_ table: String, _ cause: String) -> DatabaseError {
-        .conflict(
-            "\"\(table)\" has changed since index \(reads.index): \(cause). Retry the transaction")
-    }
 }
 
-extension Table {
-    fileprivate var settings: ReadSet.Settings {
-        ReadSet.Settings(options: options.texts, partitionBy: partitioning?.hashed(primaryKey))
+extension ReadSet {
+    /// The error that makes clients retry a transaction.
+    package func conflict(
+        in table: String, _ cause: String = "it was dropped, replaced, truncated or altered"
+    ) -> DatabaseError {
+        .conflict("\"\(table)\" has changed since index \(index): \(cause). Retry the transaction")
     }
 }
 
@@ -195,13 +190,5 @@ extension ReadSet.TableReads {
         do throws(ArrowError) { return try .concatenate(keys) } catch {
             throw DatabaseError(error, in: "the keys of a read set")
         }
-    }
-}
-
-extension Database {
-    /// Throws a conflict if a write that this node has applied overlaps a read set. Only the leader's check at commit is
-    /// conclusive; this one reports a conflict early.
-    package func checkApplied(against reads: ReadSet) throws(DatabaseError) {
-        try ReadSetValidator(reads, self).checkApplied(after: reads.index)
     }
 }

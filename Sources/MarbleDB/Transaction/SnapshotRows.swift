@@ -1,5 +1,4 @@
 package import MarbleArrow
-import MarbleJSON
 import MarbleStore
 
 /// Reads the tables of a snapshot wherever their shards are: on this node, and through `DatabaseState.remote` on others.
@@ -17,7 +16,7 @@ package struct SnapshotRows: Sendable {
     /// The number of rows in a table, if it is known without a scan. Otherwise `count` is only a lower bound.
     package func knownRowCount(of name: String) throws(DatabaseError) -> (count: Int, isExact: Bool)
     {
-        let (table, capture) = try captured(name)
+        let (table, capture) = try state.captured(name)
         guard let remote = state.remote(of: table) else { return (capture.rowCount, true) }
         let remoteCount = remote.rowCount(of: table.name)
         return (capture.rowCount + (remoteCount ?? 0), remoteCount != nil)
@@ -27,7 +26,7 @@ package struct SnapshotRows: Sendable {
     package func rowCount(of name: String) async throws -> Int {
         var (count, isExact) = try knownRowCount(of: name)
         guard !isExact else { return count }
-        let table = try captured(name).table
+        let table = try state.captured(name).table
         var request = ScanRequest(table: name)
         request.columns =
             table.isKeyed ? table.primaryKey : table.schema.fields.prefix(1).map(\.name)
@@ -39,7 +38,7 @@ package struct SnapshotRows: Sendable {
     package func scan(
         _ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void
     ) async throws {
-        let scan = try database.scan(request, of: state)
+        let scan = try database.reader.scan(request, of: state)
         while let batch = try scan.next() { try await body(batch) }
         try await scanRemote(request, body)
     }
@@ -48,7 +47,7 @@ package struct SnapshotRows: Sendable {
     package func scanRemote(
         _ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void
     ) async throws {
-        let table = try captured(request.table).table
+        let table = try state.captured(request.table).table
         guard let remote = state.remote(of: table) else { return }
         var request = request
         request.table = table.name
@@ -62,8 +61,8 @@ package struct SnapshotRows: Sendable {
     package func rows(
         withKeys keys: ArrowRecordBatch, of name: String
     ) async throws -> (rows: ArrowRecordBatch, found: [Int]) {
-        let table = try captured(name).table
-        let local = try database.rows(withKeys: keys, of: name, in: state)
+        let table = try state.captured(name).table
+        let local = try database.reader.rows(withKeys: keys, of: name, in: state)
         guard local.found.count < keys.rowCount, let remote = state.remote(of: table) else {
             return local
         }
@@ -79,25 +78,11 @@ package struct SnapshotRows: Sendable {
             throw DatabaseError(error, table: table.name)
         }
     }
-
-    private func captured(_ name: String) throws(DatabaseError) -> DatabaseState.Captured {
-        guard let captured = state.tables[name] else {
-            throw Catalog.noTable(JSONValue.quoted(name))
-        }
-        return captured
-    }
 }
 
 extension DatabaseState {
     /// The remote shards, if a table has any.
     func remote(of table: Table) -> (any RemoteShards)? {
         remote?.hasShards(of: table.name) == true ? remote : nil
-    }
-}
-
-extension Database {
-    /// Whether a table's rows may be on other nodes, so that this node's row count is only a lower bound.
-    package func isDistributed(table name: String) -> Bool {
-        isDistributed && isPartitioned(table: name)
     }
 }

@@ -60,29 +60,32 @@ struct WriteFootprint: Sendable {
                 if let table { effects.append(.unknownRows(tableID: table.id)) }
                 continue
             }
-            switch try? CommandDecoder.decode(payload) {
-            case .write(let write): add(write, catalog)
-            case .transaction(let transaction):
-                for truncation in transaction.truncations {
-                    add(definitionOf: truncation.tableID, catalog)
-                }
-                for write in transaction.writes { add(write, catalog) }
-            case .dropTable(let name): effects.append(.name(name))
-            case .changeObject(let change):
-                if let prefix = change.droppedContents { effects.append(.names(prefix)) }
-            case .publishTable(let command): effects.append(.name(command.name))
-            case .alterTable(let command), .addColumns(let command):
-                add(definitionOf: command.tableID, catalog)
-            case .redefineTable(let command), .changeColumns(let command):
-                add(definitionOf: command.tableID, catalog)
-            case .truncateTable(let id): add(definitionOf: id, catalog)
-            case .setOptions(let id, _): add(definitionOf: id, catalog)
-            case .expireRows(let id, _):
-                if let table = catalog.byID[id] { effects.append(.expiry(tableID: table.id)) }
-            case .partitionTable(let command): add(definitionOf: command.tableID, catalog)
-            case .createTable, .pin, .unpin, .compactTable, .compactUnkeyedTable, .setLayout,
-                .adoptShards, .rewriteRuns, .expireChanges, nil:
-                break
+            guard let command = try? CommandDecoder.decode(payload) else { continue }
+            // A single write needs no array.
+            if case .write(let write) = command {
+                add(write, catalog)
+            } else {
+                add(command, catalog)
+            }
+        }
+    }
+
+    private mutating func add(_ command: Command, _ catalog: Catalog) {
+        let (operation, id, name) = command.head
+        switch operation.traits.footprint {
+        case .nothing, .creation, .shards: break
+        case .rows:
+            for truncation in command.transaction?.truncations ?? [] {
+                add(definitionOf: truncation.tableID, catalog)
+            }
+            for write in command.writes { add(write, catalog) }
+        case .expiry:
+            if let id, let table = catalog.byID[id] { effects.append(.expiry(tableID: table.id)) }
+        case .definition: if let id { add(definitionOf: id, catalog) }
+        case .name: if let name { effects.append(.name(name)) }
+        case .contents:
+            if case .changeObject(let change) = command, let prefix = change.droppedContents {
+                effects.append(.names(prefix))
             }
         }
     }
@@ -98,5 +101,31 @@ struct WriteFootprint: Sendable {
 
     private mutating func add(definitionOf writeID: UInt64, _ catalog: Catalog) {
         if let table = catalog.byID[writeID] { effects.append(.definition(tableID: table.id)) }
+    }
+}
+
+extension WriteFootprint.Effect {
+    var tableID: UInt64? {
+        switch self {
+        case .rows(let rows): rows.table.id
+        case .unknownRows(let id), .expiry(let id), .definition(let id): id
+        case .name, .names: nil
+        }
+    }
+
+    var isRedefinition: Bool {
+        switch self {
+        case .name, .names, .definition: true
+        case .rows, .unknownRows, .expiry: false
+        }
+    }
+
+    func redefines(_ table: Table) -> Bool {
+        switch self {
+        case .name(let name): name == table.name
+        case .names(let prefix): prefix.contains(table.name)
+        case .definition(let id): id == table.id
+        case .rows, .unknownRows, .expiry: false
+        }
     }
 }

@@ -1,4 +1,4 @@
-import MarbleRaft
+package import MarbleRaft
 package import NIOCore
 import Synchronization
 
@@ -7,6 +7,9 @@ import Synchronization
 /// Every command that changes a table passes through the gate. The gate remembers a proposal until it is settled (applied or
 /// failed); after that its rows are in the change history. A commit is validated against both and proposed in one step, so a
 /// commit that conflicts never reaches the log.
+///
+/// The gate also compares definition versions. A proposal waits while a redefinition of one of its tables is unsettled, and is
+/// refused if it was prepared before one was applied. So it is applied to exactly the definitions that it was prepared for.
 ///
 /// A reservation holds back new writes that overlap a read set, which lets a statement that has conflicted succeed on its next
 /// attempt. Reservations only provide progress: safety never depends on one.
@@ -20,22 +23,26 @@ package final class WriteGate: Sendable {
         var owner: ObjectIdentifier
         var lastToken: UInt64
         var stream: ObjectIdentifier
-        var propose: @Sendable ([ByteBuffer]) -> Void
+        var preparedAt: RaftIndex
+        var propose: @Sendable ([ByteBuffer]?) -> Void
 
         /// - Parameters:
         ///   - owner: calls `settle` for the tokens `firstToken` and following, one for each payload.
         ///   - stream: proposals of the same stream keep their order when one of them is held back.
-        ///   - propose: appends the commands to the log, after those of all earlier calls. It receives them with their commit times.
-        ///     The gate calls it with its lock held, so it must not block or call the gate.
+        ///   - preparedAt: the index whose definitions the commands were made for; 0 if they suit any.
+        ///   - propose: appends the commands to the log, after those of all earlier calls. It receives them with their commit times,
+        ///     or nil if they are outdated and need no `settle`. The gate holds its lock, so it must not block or call the gate.
         package init(
             _ payloads: [ByteBuffer], owner: ObjectIdentifier, firstToken: UInt64,
-            stream: ObjectIdentifier, propose: @escaping @Sendable ([ByteBuffer]) -> Void
+            stream: ObjectIdentifier, preparedAt: RaftIndex = 0,
+            propose: @escaping @Sendable ([ByteBuffer]?) -> Void
         ) {
             precondition(!payloads.isEmpty, "a proposal needs at least one command")
             self.payloads = payloads
             self.owner = owner
             lastToken = firstToken + UInt64(payloads.count - 1)
             self.stream = stream
+            self.preparedAt = preparedAt
             self.propose = propose
         }
     }
@@ -57,6 +64,18 @@ package final class WriteGate: Sendable {
                     ?? WriteFootprint(proposal.payloads, in: database.catalog.current)
                 decoded = footprint
                 return footprint
+            }
+        }
+
+        /// Whether one of the tables that it changes meets a condition. A table that is gone is nil.
+        func hasTable(in database: Database, where test: (Table?, Catalog) -> Bool) -> Bool {
+            // The batches of a proposal belong to one table, so they need no decoding.
+            if let id = CommandFormat.tableID(ofWrite: proposal.payloads[0]) {
+                return database.catalog.withLock { test($0.byID[id], $0) }
+            }
+            let ids: [UInt64] = footprint(in: database).effects.compactMap(\.tableID)
+            return database.catalog.withLock { catalog in
+                ids.contains { test(catalog.byID[$0], catalog) }
             }
         }
     }
@@ -84,7 +103,9 @@ package final class WriteGate: Sendable {
         var lastNumber: UInt64 = 0
         /// In the order of their requests.
         var reservations: [Reservation] = []
-        /// Proposals that a reservation holds back, in the order of their arrival.
+        /// The unsettled proposals that change definitions.
+        var redefinitions: [Unsettled] = []
+        /// Proposals that a reservation or a redefinition holds back, in the order of their arrival.
         var held: [Entry] = []
 
         func unsettled(after number: UInt64) -> [Unsettled] {
@@ -113,33 +134,61 @@ package final class WriteGate: Sendable {
 
     private func propose(_ entry: Entry, _ state: inout State) {
         state.lastNumber += 1
-        state.unsettled.append(Unsettled(number: state.lastNumber, entry: entry))
+        let unsettled = Unsettled(number: state.lastNumber, entry: entry)
+        state.unsettled.append(unsettled)
+        if entry.proposal.payloads.last.flatMap(CommandFormat.tableID(ofWrite:)) == nil,
+            entry.footprint(in: database).effects.contains(where: \.isRedefinition)
+        {
+            state.redefinitions.append(unsettled)
+        }
         entry.proposal.propose(
             CommitTime.stamp(entry.proposal.payloads, in: database.catalog, now: clock))
     }
 
     // MARK: Writes
 
-    /// Proposes commands that depend on no read: immediately, or once no reservation holds them back.
+    /// Proposes commands that depend on no read: immediately, or once nothing holds them back.
     package func submit(_ proposal: Proposal) {
         let entry = Entry(proposal)
         state.withLock { submit(entry, &$0) }
     }
 
     private func submit(_ entry: Entry, _ state: inout State) {
-        if state.held.contains(where: { $0.proposal.stream == entry.proposal.stream })
-            || isReserved(entry, except: nil, state)
-        {
+        if mustWait(entry, reservation: nil, state) {
             state.held.append(entry)
+        } else if isOutdated(entry) {
+            entry.proposal.propose(nil)
         } else {
             propose(entry, &state)
         }
     }
 
-    private func isReserved(_ entry: Entry, except own: ReservationID?, _ state: State) -> Bool {
-        state.reservations.contains {
-            $0.isActive && $0.id != own && $0.reads.overlaps(entry.footprint(in: database))
-        }
+    private func submitHeld(_ state: inout State) {
+        for entry in exchange(&state.held, with: []) { submit(entry, &state) }
+    }
+
+    private func mustWait(_ entry: Entry, reservation own: ReservationID?, _ state: State) -> Bool {
+        state.held.contains { $0.proposal.stream == entry.proposal.stream }
+            || state.reservations.contains {
+                $0.isActive && $0.id != own && $0.reads.overlaps(entry.footprint(in: database))
+            }
+            || state.redefinitions.contains { redefinition in
+                let effects: [WriteFootprint.Effect] = redefinition.entry.footprint(in: database)
+                    .effects
+                return entry.proposal.preparedAt != 0
+                    && entry.hasTable(in: database) { table, _ in
+                        table.map { table in effects.contains { $0.redefines(table) } } ?? true
+                    }
+            }
+    }
+
+    /// Whether the gate would refuse a proposal, because one of its tables has been redefined since it was prepared.
+    package func isOutdated(_ proposal: Proposal) -> Bool { isOutdated(Entry(proposal)) }
+
+    private func isOutdated(_ entry: Entry) -> Bool {
+        let index: RaftIndex = entry.proposal.preparedAt
+        return index != 0 && database.catalog.lastRedefinition > index
+            && entry.hasTable(in: database) { $1.isRedefined($0, after: index) }
     }
 
     /// Forgets proposals that were applied or have failed. The owner calls it before it acts on their outcomes.
@@ -147,10 +196,14 @@ package final class WriteGate: Sendable {
         let grants = state.withLock { state -> [@Sendable () -> Void] in
             // Proposals are applied in order, but a later one may fail while earlier ones are still in the log.
             var earlier: [Unsettled] = []
+            let redefinitionCount: Int = state.redefinitions.count
             while let first = state.unsettled.popFirst() {
                 let isOwn: Bool = first.entry.proposal.owner == owner
                 let lastToken: UInt64 = first.entry.proposal.lastToken
                 if isOwn, tokens.contains(lastToken) {
+                    if redefinitionCount > 0 {
+                        state.redefinitions.removeAll { $0.number == first.number }
+                    }
                     for position in state.reservations.indices {
                         state.reservations[position].awaited.remove(first.number)
                     }
@@ -160,6 +213,7 @@ package final class WriteGate: Sendable {
                 if isOwn, lastToken >= tokens.upperBound { break }
             }
             for kept in earlier.reversed() { state.unsettled.prepend(kept) }
+            if state.redefinitions.count < redefinitionCount { submitHeld(&state) }
             return state.reservations.isEmpty ? [] : state.takeGrants()
         }
         for grant in grants { grant() }
@@ -172,7 +226,7 @@ package final class WriteGate: Sendable {
     /// - Parameter reservation: the caller's own reservation, which doesn't hold the commit back.
     /// - Returns: false if nothing was proposed, because an unsettled proposal overlaps the read set or a reservation overlaps
     ///   the commit. Reserve the read set, and call again once the reservation is granted.
-    /// - Throws: a conflict if an applied write overlaps the read set.
+    /// - Throws: a conflict if an applied write overlaps the read set; `outdatedDefinition`.
     package func commit(
         _ proposal: Proposal, reads: ReadSet, reservation: ReservationID?
     ) throws(DatabaseError) -> Bool {
@@ -200,8 +254,9 @@ package final class WriteGate: Sendable {
             }
             let arrived = state.unsettled(after: knownNumber)
             guard !validators.contains(where: { overlaps(arrived, $0.validator) }),
-                !entries.contains(where: { isReserved($0, except: reservation, state) })
+                !entries.contains(where: { mustWait($0, reservation: reservation, state) })
             else { return false }
+            if entries.contains(where: isOutdated) { throw .outdatedDefinition }
             for entry in entries { propose(entry, &state) }
             return true
         }
@@ -248,9 +303,7 @@ package final class WriteGate: Sendable {
             guard !released.isEmpty else { return [] }
             state.reservations.removeAll { isReleased($0.id) }
             // Held writes precede the next reservation, so that a series of reservations can't starve them.
-            let held = state.held
-            state.held = []
-            for entry in held { submit(entry, &state) }
+            submitHeld(&state)
             activateReservations(&state)
             return released.compactMap(\.granted) + state.takeGrants()
         }
@@ -269,5 +322,23 @@ package final class WriteGate: Sendable {
             state.reservations[position].isActive = true
             state.reservations[position].awaited = Set(awaited.map(\.number))
         }
+    }
+}
+
+extension DatabaseError {
+    /// The refusal of a proposal that must be prepared again.
+    package static let outdatedDefinition = DatabaseError(
+        .notFound,
+        "the table was dropped or altered before the change was committed; check its columns, then try again",
+        reason: .tableAltered)
+}
+
+extension CommandFormat {
+    /// Nil for any other command.
+    fileprivate static func tableID(ofWrite payload: ByteBuffer) -> UInt64? {
+        let command: ByteBuffer =
+            operation(of: payload) == .checked ? Verdict.command(in: payload) : payload
+        guard operation(of: command)?.isWrite == true else { return nil }
+        return command.getInteger(at: command.readerIndex + tableIDOffset, endianness: .little)
     }
 }

@@ -1,5 +1,4 @@
 import MarbleArrow
-import MarbleArrowNIO
 import NIOCore
 
 /// A delete from a table without a primary key, which names rows by their values (`docs/formats/commands.md`).
@@ -23,12 +22,8 @@ enum RowRemoval {
         -> ByteBuffer
     {
         try check(rows, of: table)
-        var options = WriteOptions()
-        options.sequence = isExhaustive(rows.schema) ? exhaustive : 0
-        let (header, body) = ArrowIPC.encodeRecordBatch(rows).buffers
         return CommandEncoder.write(
-            operation: .delete, layout: .allColumns, tableID: table.writeID, options: options,
-            rowCount: rows.rowCount, header: header, body: body)
+            .delete, rows, to: table, sequence: isExhaustive(rows.schema) ? exhaustive : 0)
     }
 
     /// Throws unless the rows have the table's columns.

@@ -86,10 +86,9 @@ final class RowStateMachine: Sendable {
             ?? partitioning.shardCount >> partitioning.splitCount
         // The leader doesn't propose such a record, but has the gateway divide the batch again.
         guard shardCount == partitioning.shardCount else {
-            throw DatabaseError(
-                .notFound,
-                "the shards of table \"\(table.name)\" were split before the batch was applied; write again",
-                reason: .tableAltered)
+            throw .tableAltered(
+                "the shards of table \"\(table.name)\" were split before the batch was applied; write again"
+            )
         }
         return try write(
             BatchPieces.decode(command, for: table), of: command, to: table, store, version: version
@@ -108,9 +107,11 @@ final class RowStateMachine: Sendable {
                 try merge.write(for: received, in: store)
             }
         }
-        if command.operation != .delete {
-            try storage.checkUnique(in: table) { (checker) throws(DatabaseError) in
-                try checker.check(write.pieces) { store.copies[$0]?.capture() ?? .empty }
+        try storage.checkUnique(in: table) { (checker) throws(DatabaseError) in
+            for (shard, pieces) in write.pieces.groups(by: \.shard) {
+                try checker.check(
+                    pieces.map { RowWrite(command.operation, $0.rows, to: table) },
+                    in: store.copies[shard]?.capture() ?? .empty)
             }
         }
         let shardCount: Int = store.shardCount
@@ -130,8 +131,7 @@ final class RowStateMachine: Sendable {
         if losesCopy { storage.distribution.noteCopies(in: catalog.current) }
         let rowCount = try rowCount(
             of: command, in: table, local: local, batchRowCount: write.rowCount)
-        guard rowCount > 0 else { return 0 }
-        confirmed = pending
+        if rowCount > 0 { confirmed = pending }
         if write.deferredMerge != nil {
             // This node doesn't know the whole rows of a shard that it doesn't hold.
             write.missingShards += write.pieces.map(\.shard).filter { !store.holds($0) }
@@ -148,21 +148,18 @@ final class RowStateMachine: Sendable {
                 write.byteCount
                 + TableChange.overhead(batchCount: command.pieces?.count ?? 0, of: table)
         }
-        changeFeed.add(change, to: table.writeID)
+        changeFeed.add(change, to: table.writeID, isVoid: rowCount == 0)
         return rowCount
     }
 
     /// The table that a write is for. Throws if it can't take the batch's columns.
     func table(for command: WriteCommand) throws(DatabaseError) -> Table {
         guard let table = catalog.withLock({ $0.byID[command.tableID] }) else {
-            throw DatabaseError(
-                .notFound,
+            throw .tableAltered(
                 """
                 the table was dropped, or got other columns, before the batch was applied; \
                 check its columns, then write again
-                """,
-                reason: .tableAltered
-            )
+                """)
         }
         guard table.accepts(command.operation, command.layout) else {
             throw DatabaseError(
@@ -181,51 +178,53 @@ final class RowStateMachine: Sendable {
         if command.operation == .merge {
             return try merge(batch, of: command, into: table, term, version: version)
         }
-        if let part = command.part {
-            return try write(part, of: command, batch, to: table, term, version: version)
-        }
-        try checkUnique([batch], of: command, in: table)
-        let pending: JournalWriter.Pending? = journal.prepare(
-            [batch], of: command, to: table, at: version)
+        var batches: [ArrowRecordBatch] = [batch]
+        if command.part == nil { try checkUnique(batches, of: command, in: table) }
         var confirmed: JournalWriter.Pending?
         defer { journal.append(confirmed, at: version) }
         let unsealedByteCount = table.store.changes.memoryByteCount
         defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
-        var rowCount = batch.rowCount
-        do throws(StoreError) {
-            switch command.operation {
-            case .delete:
-                rowCount = try table.store.delete(
-                    batch, keyColumns: table.keyPositions(in: command.layout), version: version)
-            case .insert: try table.store.insert(batch, version: version)
-            default:
-                if let store = table.partitioned {
-                    _ = try store.write(batch, as: .upsert, version: version)
-                } else if let byteCount = command.countedByteCount {
-                    table.ordinary?.upsert(
-                        JoinedRows(shard: 0, rows: batch, byteCount: byteCount, version: version))
-                } else {
-                    table.store.upsert(batch, version: version)
-                }
+        var batchRowCount: Int = batch.rowCount
+        if let part = command.part {
+            guard let staged = try stage(part, of: command, batch, for: table, term) else {
+                return batchRowCount
             }
+            (batches, batchRowCount) = (staged.parts, staged.parts.reduce(0) { $0 + $1.rowCount })
+            do throws(DatabaseError) { try checkUnique(batches, of: command, in: table) } catch {
+                staged.discard()
+                throw error
+            }
+        }
+        let pending: JournalWriter.Pending? = journal.prepare(
+            batches, of: command, to: table, at: version)
+        let local: Int
+        do throws(StoreError) {
+            local =
+                command.part != nil
+                ? try table.store.finishStaged(version: version)
+                : try RowWrite(command.operation, batch, layout: command.layout, to: table)
+                    .apply(to: table, version: version, byteCount: command.countedByteCount)
         } catch {
             throw DatabaseError(error, table: table.name)
         }
-        rowCount = try self.rowCount(
-            of: command, in: table, local: rowCount, batchRowCount: batch.rowCount)
-        guard rowCount > 0 else { return 0 }
-        confirmed = pending
-        noteChange([batch], command.operation, table, at: version)
+        let rowCount: Int = try rowCount(
+            of: command, in: table, local: local, batchRowCount: batchRowCount)
+        if rowCount > 0 { confirmed = pending }
+        changeFeed.add(
+            TableChange(batches, command.operation, of: table, at: version), to: table.writeID,
+            isVoid: rowCount == 0)
         return rowCount
     }
 
     /// Throws if the batches of a write would leave duplicates in their table.
     private func checkUnique(
-        _ batches: @autoclosure () -> [ArrowRecordBatch], of command: WriteCommand, in table: Table
+        _ batches: [ArrowRecordBatch], of command: WriteCommand, in table: Table
     ) throws(DatabaseError) {
-        guard command.operation != .delete, !command.isKnownUnique else { return }
+        guard !command.isKnownUnique else { return }
         try storage.checkUnique(in: table) { (checker) throws(DatabaseError) in
-            try checker.check(batches().map { ($0, .upsert) }, in: table.store.capture())
+            try checker.check(
+                batches.map { RowWrite(command.operation, $0, to: table) },
+                in: table.store.capture())
         }
     }
 
@@ -322,37 +321,6 @@ final class RowStateMachine: Sendable {
         return staged
     }
 
-    /// Adds a part to the staged batch; with the last one all of it is written.
-    private func write(
-        _ part: BatchPart, of command: WriteCommand, _ batch: ArrowRecordBatch, to table: Table,
-        _ term: RaftTerm, version: RaftIndex
-    ) throws(DatabaseError) -> Int {
-        var confirmed: JournalWriter.Pending?
-        defer { journal.append(confirmed, at: version) }
-        let unsealedByteCount = table.store.changes.memoryByteCount
-        defer { storage.changed(table, unsealedByteCount: unsealedByteCount) }
-        guard let staged = try stage(part, of: command, batch, for: table, term) else {
-            return batch.rowCount
-        }
-        do throws(DatabaseError) { try checkUnique(staged.parts, of: command, in: table) } catch {
-            staged.discard()
-            throw error
-        }
-        let pending: JournalWriter.Pending? = journal.prepare(
-            staged.parts, of: command, to: table, at: version)
-        let local: Int
-        do throws(StoreError) { local = try staged.finish(version: version) } catch {
-            throw DatabaseError(error, table: table.name)
-        }
-        let rowCount = try rowCount(
-            of: command, in: table, local: local,
-            batchRowCount: staged.parts.reduce(0) { $0 + $1.rowCount })
-        guard rowCount > 0 else { return 0 }
-        confirmed = pending
-        noteChange(staged.parts, command.operation, table, at: version)
-        return rowCount
-    }
-
     /// Forgets the staged batch if the condition holds.
     func dropStagedBatch(where isOver: (StagedBatch) -> Bool) {
         let dropped = stagedBatch.withLock { staged -> StagedBatch? in
@@ -364,25 +332,14 @@ final class RowStateMachine: Sendable {
     }
 
     /// - Parameter mergesUnkeyed: whether to merge also the files of a table without a key, as all members do.
-    func compact(
-        _ id: UInt64, _ entry: RaftEntry, mergesUnkeyed: Bool
-    ) throws(DatabaseError) -> AppliedOutcome {
+    func compact(_ id: UInt64, mergesUnkeyed: Bool) throws(DatabaseError) {
         guard let table = catalog.withLock({ $0.byID[id] }) else {
             throw DatabaseError(
                 .notFound, "the table was dropped before it was compacted", reason: .tableNotFound)
         }
-        let unsealedByteCount = table.store.changes.memoryByteCount
-        if table.isKeyed || mergesUnkeyed { table.store.compact() } else { table.store.seal() }
-        storage.changed(table, unsealedByteCount: unsealedByteCount)
-        return AppliedOutcome(index: entry.index, term: entry.term, rowCount: 0)
-    }
-
-    /// Keeps a write that took effect for those who follow the table.
-    private func noteChange(
-        _ batches: [ArrowRecordBatch], _ operation: CommandOperation, _ table: Table,
-        at index: RaftIndex
-    ) {
-        changeFeed.add(TableChange(batches, operation, of: table, at: index), to: table.writeID)
+        storage.changing(table) {
+            if table.isKeyed || mergesUnkeyed { table.store.compact() } else { table.store.seal() }
+        }
     }
 
     private static let promptByteCountMax: Int = 128 << 10

@@ -20,8 +20,6 @@ public final class TableWriter: Sendable {
         case raw
         /// They satisfy the table's checks.
         case tested
-        /// They are results of a `StreamEvaluator`, and have the table's columns.
-        case evaluated
     }
 
     /// What makes the table as the stream needs it; nil if it is. Until that has been applied, and another
@@ -32,11 +30,12 @@ public final class TableWriter: Sendable {
     let groupsBatches: Bool
     /// Nil if the table has no checks, or the batches have been tested.
     let enforcer: CheckEnforcer?
-    private let input: Input
-    private let configuration: DatabaseConfiguration
     private let target: Table
     private let columns: StreamColumns
+    private let continued: ContinuedColumns?
     private let binaryUUIDs: BinaryUUIDs?
+    /// Whether either of these two changes a batch's bytes.
+    private let alwaysConverts: Bool
     /// By the names of the columns that have declared types.
     private let declaredValues: [ExactText: DeclaredValues]
     private let mergeWay = Mutex<StreamColumns.Way?>(nil)
@@ -44,7 +43,7 @@ public final class TableWriter: Sendable {
     /// Whether the stream has types for columns that have none in the table.
     private let hasMissingTypes: Bool
     private let batchByteCountMax: Int
-    private let entryByteCountMax: Int
+    package let entryByteCountMax: Int
     private let streamSchema: ArrowSchema
     /// What has come of the stream's dictionaries.
     private let dictionaries: Mutex<ArrowDictionaries>
@@ -58,18 +57,18 @@ public final class TableWriter: Sendable {
     private let currentTable: @Sendable (UInt64) -> Table?
 
     init(
-        table: Table, schema: ArrowSchema, configuration: DatabaseConfiguration,
+        table: Table, schema stream: ArrowSchema, configuration: DatabaseConfiguration,
         preparation: TablePreparation? = nil, features: MemberFeatures? = nil, input: Input = .raw,
+        continued: ContinuedColumns? = nil,
         isRefused: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
         isApplied: @escaping @Sendable (String, UInt64) -> Bool = { _, _ in false },
         currentTable: @escaping @Sendable (UInt64) -> Table? = { _ in nil },
         tableIDs: @escaping @Sendable ([String]) throws(DatabaseError) -> [UInt64]
     ) throws(DatabaseError) {
+        let schema: ArrowSchema = continued?.schema ?? stream
         self.tableIDs = tableIDs
         self.isRefused = isRefused
         self.isApplied = isApplied
-        self.input = input
-        self.configuration = configuration
         enforcer =
             input == .raw
             ? CheckEnforcer(table.options.checks, schema: table.typedSchema, table: table.name)
@@ -80,7 +79,7 @@ public final class TableWriter: Sendable {
         target = table
         batchByteCountMax = min(configuration.batchByteCountMax, Table.batchByteCountMax)
         entryByteCountMax = min(configuration.entryByteCountMax ?? .max, batchByteCountMax)
-        streamSchema = schema
+        (streamSchema, self.continued) = (stream, continued)
         dictionaries = Mutex(ArrowDictionaries(byteCountMax: entryByteCountMax))
         if let primaryKey = TableDefinition.primaryKey(inMetadataOf: schema),
             primaryKey != table.primaryKey
@@ -94,20 +93,19 @@ public final class TableWriter: Sendable {
         try PartitionKey.check(schema, agreesWith: table)
         groupsBatches = try StreamDivider.groupsBatches(stream: schema, table: table)
         hasMissingTypes = table.schema.typed(as: schema) != nil
-        // The outline of former columns has no options.
-        let typed: ArrowSchema =
-            table.options.areDeclared
-            ? table.typedSchema : (currentTable(table.writeID) ?? table).options.typed(table.schema)
-        binaryUUIDs = BinaryUUIDs(schema, for: typed)
-        declaredValues = typed.fields.reduce(into: [:]) { values, field in
+        binaryUUIDs = BinaryUUIDs(schema, for: table.typedSchema)
+        alwaysConverts = binaryUUIDs != nil || schema.fields.count < stream.fields.count
+        declaredValues = table.typedSchema.fields.reduce(into: [:]) { values, field in
             if let declared = DeclaredValues(field) { values[field.name.exact] = declared }
         }
         columns = try StreamColumns(
-            binaryUUIDs?.schema ?? schema, of: table, isNew: preparation?.createsTable ?? false)
+            binaryUUIDs?.schema ?? schema, of: table, isNew: preparation?.createsTable ?? false,
+            writesRows: continued?.writesRows ?? false)
     }
 
     /// The ID by which the proposals name the table. It changes when the table is truncated, altered or replaced.
     package var writeID: UInt64 { target.writeID }
+    package var tableName: String { target.name }
 
     /// The table that is written to.
     public var table: TableDescription {
@@ -142,6 +140,13 @@ public final class TableWriter: Sendable {
         let checked = try check(
             (dataHeader, dataBody), appMetadata, byteCountMax: entryByteCountMax)
         guard let checked else { return nil }
+        return try command(of: checked, streamID: streamID)
+    }
+
+    /// The proposal of a batch that fits into one entry.
+    package func command(of checked: Checked, streamID: UInt64?) throws(DatabaseError) -> ByteBuffer
+    {
+        try checkByteCount(checked.message, rowCount: checked.batch.rowCount, entryByteCountMax)
         var options = checked.options
         options.streamID = streamID
         return CommandEncoder.write(
@@ -150,14 +155,16 @@ public final class TableWriter: Sendable {
             body: checked.message.body)
     }
 
-    /// The same, for a batch that may be too large for one entry: makes several proposals of it, of which
+    /// Like `encode`, for a batch that may be too large for one entry: makes several proposals of it, of which
     /// the last one makes all rows visible. Takes long; not for an event loop.
     package func parts(
         dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer, streamID: UInt64
     ) throws(DatabaseError) -> BatchParts? {
-        let checked = try check(
-            (dataHeader, dataBody), appMetadata, byteCountMax: batchByteCountMax)
-        guard let checked else { return nil }
+        try checked(dataHeader: dataHeader, dataBody: dataBody, appMetadata: appMetadata)
+            .map { parts(of: $0, streamID: streamID) }
+    }
+
+    package func parts(of checked: Checked, streamID: UInt64) -> BatchParts {
         var options = checked.options
         options.streamID = streamID
         return BatchParts(
@@ -172,18 +179,6 @@ public final class TableWriter: Sendable {
         target.partitioning.map { currentTable(writeID)?.partitioning ?? $0 }
     }
 
-    /// Like `parts`, for a batch of any size of a partitioned table: divides it among the shards.
-    ///
-    /// - Parameter seed: selects the shard of a table without a key; the same for all batches of a stream.
-    package func pieces(
-        dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer, streamID: UInt64,
-        seed: UInt64
-    ) throws(DatabaseError) -> LinkedWriteQueue.Write? {
-        try checked(dataHeader: dataHeader, dataBody: dataBody, appMetadata: appMetadata).map {
-            checked throws(DatabaseError) in try pieces(of: checked, streamID: streamID, seed: seed)
-        }
-    }
-
     /// Validates a batch of any size; nil for a dictionary batch.
     func checked(dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer)
         throws(DatabaseError) -> Checked?
@@ -191,6 +186,8 @@ public final class TableWriter: Sendable {
         try check((dataHeader, dataBody), appMetadata, byteCountMax: batchByteCountMax)
     }
 
+    /// Divides a batch of a partitioned table among the shards.
+    ///
     /// - Parameter rows: validated rows to write instead of the batch's own.
     func pieces(
         of checked: Checked, replacingRowsWith rows: ArrowRecordBatch? = nil, streamID: UInt64,
@@ -220,23 +217,17 @@ public final class TableWriter: Sendable {
             entryByteCountMax: entryByteCountMax)
     }
 
-    /// Whether the message is a batch, of any size, that can be written; false for a dictionary batch.
-    /// Throws as `encode` does. Takes long; not for an event loop.
-    package func check(
-        dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer
-    ) throws(DatabaseError) -> Bool {
-        try check((dataHeader, dataBody), appMetadata, byteCountMax: batchByteCountMax) != nil
-    }
-
     typealias Message = (header: ByteBuffer, body: ByteBuffer)
     /// A valid batch with the table's types, and its bytes.
-    struct Checked {
+    package struct Checked: Sendable {
         var batch: ArrowRecordBatch
         var message: Message
         var layout: BatchLayout
         var options: WriteOptions
         /// The checks that DuckDB has yet to evaluate.
         var untested: [TableCheck] = []
+
+        package var byteCount: Int { message.header.readableBytes + message.body.readableBytes }
     }
 
     /// False for an empty message. One that says something, but not about a batch, is refused.
@@ -278,7 +269,7 @@ public final class TableWriter: Sendable {
         }
         let way: StreamColumns.Way = try way(for: options.operation)
         var message = message
-        if way.conversion != nil || binaryUUIDs != nil, input != .evaluated {
+        if way.conversion != nil || alwaysConverts {
             if evaluatedDefaults == nil, let omitted = way.defaults.first(where: \.needsEngine) {
                 throw lacksEngine(for: "the DEFAULT of column \"\(omitted.field.name)\"")
             }
@@ -297,9 +288,7 @@ public final class TableWriter: Sendable {
         }
         var batch = try target.decode(
             header: header, body: ArrowBuffer(message.body), layout: way.layout)
-        if !declaredValues.isEmpty, input != .evaluated,
-            let normal = try normalized(batch, for: options.operation)
-        {
+        if !declaredValues.isEmpty, let normal = try normalized(batch, for: options.operation) {
             (batch, message) = (normal, ArrowIPC.encodeRecordBatch(normal).buffers)
             try checkByteCount(message, rowCount: batch.rowCount, byteCountMax)
         }
@@ -345,9 +334,9 @@ public final class TableWriter: Sendable {
             return try (operation == .delete ? columns.keys : columns.rows).get()
         }
         if let known = mergeWay.withLock({ $0 }) { return known }
-        try features?.require(.streamTables, for: "the operation merge")
+        try features?.require(command: .merge, for: "the operation merge")
         let way: StreamColumns.Way = try columns.mergeWay(
-            binaryUUIDs?.schema ?? streamSchema, of: target,
+            binaryUUIDs?.schema ?? continued?.schema ?? streamSchema, of: target,
             addsDefaults: features?.contains(.sqlObjects) ?? true)
         mergeWay.withLock { $0 = way }
         return way
@@ -374,9 +363,10 @@ public final class TableWriter: Sendable {
     ) throws(DatabaseError) -> Message {
         let header = try target.decode(header: ArrowBuffer(message.header))
         return try reading { (dictionaries) throws(ArrowError) in
-            let batch = try ArrowIPC.decodeRecordBatch(
+            var batch = try ArrowIPC.decodeRecordBatch(
                 header: header, body: ArrowBuffer(message.body), schema: streamSchema,
                 dictionaries: &dictionaries, uncompressedByteCountMax: byteCountMax)
+            if let continued { batch = try continued.convert(batch) }
             var byteCountMax = byteCountMax
             let rows: ArrowRecordBatch = try ColumnDefault.adding(
                 way.defaults, to: binaryUUIDs?.convert(batch) ?? batch,
@@ -440,14 +430,6 @@ extension TableWriter {
         columns.defaults.contains(where: \.needsEngine) || enforcer?.evaluated.isEmpty == false
     }
 
-    /// The writer for the results of this writer's `StreamEvaluator`.
-    package func afterEvaluation() throws(DatabaseError) -> TableWriter {
-        try TableWriter(
-            table: target, schema: streamSchema, configuration: configuration,
-            preparation: preparation, features: features, input: .evaluated, isRefused: isRefused,
-            currentTable: currentTable, tableIDs: tableIDs)
-    }
-
     var hasDictionaries: Bool { streamSchema.hasDictionaries }
 
     /// The omitted columns whose defaults need DuckDB.
@@ -484,14 +466,14 @@ extension TableWriter {
     }
 
     /// A batch without rows that gets the first outcome of a session's write; nil unless that write has taken effect.
-    func emptyRetry(of message: StreamEvaluator.Message) -> StreamEvaluator.Message? {
+    func emptyRetry(of message: StreamEvaluator.Message) -> Checked? {
         guard let options = try? options(of: message), let session = options.session,
             isApplied(session, options.sequence), let way = try? way(for: options.operation)
         else { return nil }
-        var empty: StreamEvaluator.Message = message
-        (empty.header, empty.body) =
-            ArrowIPC.encodeRecordBatch(.empty(target.schema(of: way.layout))).buffers
-        return empty
+        let empty: ArrowRecordBatch = .empty(target.schema(of: way.layout))
+        return Checked(
+            batch: empty, message: ArrowIPC.encodeRecordBatch(empty).buffers, layout: way.layout,
+            options: options)
     }
 
     private func options(of message: StreamEvaluator.Message) throws(DatabaseError) -> WriteOptions

@@ -68,19 +68,21 @@ import Testing
         #expect(failure(#""where": "id = \#(dropped[0].id)""#)?.reason == .shardUnavailable)
         #expect(try log.rows(request(#""where": "id = \#(kept[0].id)""#)) == [kept[0]])
         #expect(try log.rows(request(#""shards": [0, 2, 3], "shard_count": 4"#)) == kept)
-        #expect(throws: DatabaseError.self) { try database.rowCount(of: ScanRequest(table: "t")) }
-        let keys = DatabaseFixtures.batch([dropped[0]]).select([1])
-        let state = try database.state(of: ["t"])
         #expect(throws: DatabaseError.self) {
-            try database.rows(withKeys: keys, of: "t", in: state)
+            try database.reader.rowCount(of: ScanRequest(table: "t"))
+        }
+        let keys = DatabaseFixtures.batch([dropped[0]]).select([1])
+        let state = try database.reader.state(of: ["t"])
+        #expect(throws: DatabaseError.self) {
+            try database.reader.rows(withKeys: keys, of: "t", in: state)
         }
     }
 
     /// The plan of a request whose shards 0, 1 and 3 are on node 7, and whose shard 2 is local.
     private func plan(_ members: String) throws -> ShardedScanPlan {
-        let state = try database.state(of: ["t"])
+        let state = try database.reader.state(of: ["t"])
         let sizes = try #require(state.holdings["t"]).sizes
-        return try database.plan(
+        return try database.reader.plan(
             request(members), of: state,
             places: sizes.indices.map {
                 .init(node: $0 == 2 ? nil : 7, rowCount: sizes[$0]?.rowCount ?? 0)

@@ -25,7 +25,7 @@ import Testing
         try define(.view, "S.V", as: "second")
         let restored = Database()
         try restored.restore(from: SnapshotChunks(of: log.database), index: 3)
-        #expect(restored.catalogObjects.all(.view).map(\.definition) == ["second"])
+        #expect(restored.catalog.objects.all(.view).map(\.definition) == ["second"])
         #expect(restored.stateHash() == log.database.stateHash())
         #expect(restored.stateHash() != earlier)
     }
@@ -35,9 +35,9 @@ import Testing
         try leader.create("a")
         try leader.commit(leader.database.commands.renameTableCommand(name: "a", to: "b"))
         try log.create("a")
-        let earlier: Int = log.database.catalogVersion
+        let earlier: Int = log.database.catalog.version
         try log.database.restore(from: SnapshotChunks(of: leader.database), index: 2)
-        #expect(log.database.catalogVersion > earlier)
+        #expect(log.database.catalog.version > earlier)
     }
 
     @Test func `a table can't take the name of a view that was defined after its proposal`() throws
@@ -60,7 +60,7 @@ import Testing
         try log.create("t")
         try define(.session, second, as: "7")
         try commit(.drop(.session, name: first, isCascading: true))
-        #expect(log.database.temporarySessions == [second: 7])
+        #expect(log.database.catalog.temporarySessions == [second: 7])
         #expect(log.database.tables.map(\.name) == ["t"])
     }
 

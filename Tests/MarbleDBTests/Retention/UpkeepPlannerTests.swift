@@ -41,7 +41,7 @@ import Testing
         #expect(try run(&planner, table, 200..<201) == [])
         let change = try OptionChange([("retention", "80 s")], table: "t")
         let (command, options) = try table.database.commands.setOptionsCommand(name: "t", change)
-        let forecast = try table.database.forecastExpiry(
+        let forecast = try table.database.catalog.forecastExpiry(
             of: "t", under: options, at: TimedTable.time(201))
         if case .rowCount(let count) = forecast {
             #expect(count == 121)

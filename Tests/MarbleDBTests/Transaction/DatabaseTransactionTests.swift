@@ -32,7 +32,7 @@ import Testing
 
     private func rows(_ state: DatabaseState, _ table: String = "t") throws -> [Int64: Row] {
         var rows: [Int64: Row] = [:]
-        let scan = try log.database.scan(ScanRequest(table: table), of: state)
+        let scan = try log.database.reader.scan(ScanRequest(table: table), of: state)
         while let batch = try scan.next() {
             for row in DatabaseFixtures.rows(batch) {
                 #expect(rows.updateValue(row, forKey: row.id) == nil, "\(row.id) is there twice")
@@ -42,7 +42,7 @@ import Testing
     }
 
     private func contents(_ table: String = "t") throws -> [Int64: Row] {
-        try rows(log.database.state(of: [table]), table)
+        try rows(log.database.reader.state(of: [table]), table)
     }
 
     @Test func `a transaction sees its changes, and others see them once it is committed`() throws {
@@ -108,7 +108,7 @@ import Testing
         let error = #expect(throws: DatabaseError.self) { try publish(replacing: false) }
         #expect(error?.code == .alreadyExists)
         try publish(replacing: true)
-        #expect(log.database.tablesIncludingStaged.map(\.name) == ["t"])
+        #expect(log.database.catalog.tablesIncludingStaged.map(\.name) == ["t"])
         #expect(try contents().isEmpty)
         #expect(try log.database.table(named: "t").changedIndex == log.database.lastApplied)
     }
@@ -119,7 +119,7 @@ import Testing
     ) throws {
         try log.create(primaryKey: ["id"])
         var reads = ReadSet(index: log.database.lastApplied)
-        reads.add(settingsOf: try log.database.outline(of: "t"))
+        reads.add(settingsOf: try log.database.catalog.outline(of: "t"))
         let publication = Commit.Publication(stagingTable: "s", name: "t", isReplacing: true)
         reads = try Commit(decoding: Commit(reads: reads, publication: publication).encoded()).reads
         let validator = try ReadSetValidator(reads, log.database)

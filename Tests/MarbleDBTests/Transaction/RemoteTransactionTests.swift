@@ -25,7 +25,7 @@ import Testing
         }
 
         func rows(withKeys keys: ArrowRecordBatch, of table: String) throws -> ArrowRecordBatch {
-            try database.rows(withKeys: keys, of: table, in: state).rows
+            try database.reader.rows(withKeys: keys, of: table, in: state).rows
         }
     }
 
@@ -39,9 +39,9 @@ import Testing
             try log.create(primaryKey: primaryKey)
             try log.write(rows.filter { $0.id % 2 == parity })
         }
-        var snapshot = try local.database.state(of: nil)
+        var snapshot = try local.database.reader.state(of: nil)
         snapshot.remote = OtherNode(
-            database: remote.database, state: try remote.database.state(of: nil),
+            database: remote.database, state: try remote.database.reader.state(of: nil),
             hasFailed: hasFailed)
         return DatabaseTransaction(local.database, snapshot: snapshot)
     }

@@ -1,6 +1,13 @@
+import MarbleArrow
+import MarbleJSON
 import MarbleStore
 
 extension DatabaseError {
+    /// The refusal of a command whose table has changed since it was proposed.
+    static func tableAltered(_ message: String) -> DatabaseError {
+        DatabaseError(.notFound, message, reason: .tableAltered)
+    }
+
     /// Why a table's store refused a write.
     init(_ error: StoreError, table: String) {
         switch error.code {
@@ -34,6 +41,28 @@ extension DatabaseError {
             self.init(
                 .dataLoss, "table \"\(table)\": \(error.message); try again, or use another node",
                 cause: error)
+        }
+    }
+
+    /// What Arrow says about data from outside, with the name of what the data is for.
+    init(_ error: ArrowError, in subject: String) {
+        let code: Code =
+            switch error.code {
+            case .malformed, .invalidArgument: .invalidArgument
+            case .unsupportedType, .unsupportedFeature: .unimplemented
+            case .limitExceeded: .resourceExhausted
+            case .inputOutput: .internalError
+            }
+        self.init(code, "\(subject): \(error.message)", cause: error.cause)
+    }
+
+    /// What reading a ticket or `app_metadata` ended with.
+    init(reading error: any Error) {
+        switch error {
+        case let error as DatabaseError: self = error
+        case let error as JSONError:
+            self.init(.invalidArgument, error.message, cause: error)
+        default: self.init(.internalError, "the JSON can't be parsed: \(error)", cause: error)
         }
     }
 }

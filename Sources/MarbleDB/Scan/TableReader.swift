@@ -1,30 +1,64 @@
-public import MarbleArrow
-import MarbleJSON
+package import MarbleArrow
 import MarbleQuery
-import MarbleRaft
+package import MarbleRaft
 import MarbleReplication
 import MarbleStore
-import Synchronization
 
-extension Database {
-    /// Captures a table's current rows for reading in batches.
+/// Reads the tables on this node: their current rows, a pinned snapshot, or a `DatabaseState`. From any thread.
+package struct TableReader: Sendable {
+    let configuration: DatabaseConfiguration
+    let catalog: SharedCatalog
+    let files: DatabaseFiles?
+    let pins: PinRegistry
+    let progress: ApplyProgress
+    let conditions: ConditionCache
+
+    /// The rows of a table with some keys, and the positions of those among the keys that there are.
     ///
-    /// The caller is responsible for consistency. Before a `linearizable` read, it waits until
-    /// `lastApplied` reaches Raft's read index; for a ticket with an `index`, until it reaches that
-    /// index.
-    ///
-    /// - Throws: `notFound` for an unknown table, `invalidArgument` for an unknown column, or
-    ///   `failedPrecondition` for key order on a table without a primary key. If the request needs
-    ///   a shard that this node doesn't hold, the error has the reason `shardUnavailable`.
-    public func scan(_ request: ScanRequest) throws(DatabaseError) -> TableScan {
-        try scan(request, source: source(of: request))
+    /// - Parameter keys: a column for each of the primary key's, in its order, of the same types.
+    /// - Throws: the reason `shardUnavailable` if a key belongs to a shard that this node lacks, unless the state has `remote`.
+    package func rows(
+        withKeys keys: ArrowRecordBatch, of name: String, in state: DatabaseState
+    ) throws(DatabaseError) -> (rows: ArrowRecordBatch, found: [Int]) {
+        let (table, capture) = try state.captured(name)
+        if state.remote == nil, !capture.missingShards.isEmpty, let shards = capture.shards {
+            let missing = ShardSet(shards: shards.shards(withKeys: keys))
+                .intersection(capture.missingShards)
+            guard missing.isEmpty else { throw .notHeld(missing, of: table) }
+        }
+        do throws(StoreError) {
+            return try capture.rows(withKeys: keys, schema: table.schema)
+        } catch {
+            throw DatabaseError(error, table: name)
+        }
     }
 
-    /// The same, of tables that were captured before. If the state has `remote`, the scan returns the rows of this node's shards.
-    package func scan(
-        _ request: ScanRequest, of state: DatabaseState
-    ) throws(DatabaseError) -> TableScan {
-        try scan(request, source: source(of: request, in: state), isPartial: state.remote != nil)
+    /// Captures tables at one entry, which costs little: they share memory and files with what is written later.
+    ///
+    /// - Parameter names: as SQL has them: one that no table has exactly stands for the only one that differs in case.
+    ///   Names without a table are passed over. Nil for all tables.
+    /// - Throws: `invalidArgument` if two tables whose names differ only in case are wanted at once.
+    package func state(of names: [String]?) throws(DatabaseError) -> DatabaseState {
+        try progress.betweenEntries { () throws(DatabaseError) in
+            let tables = try DatabaseState.tables(names, in: catalog.current)
+            return DatabaseState(
+                index: progress.lastApplied, tables: tables.mapValues { ($0, $0.store.capture()) },
+                objects: catalog.objects)
+        }
+    }
+
+    /// Some tables of a pinned snapshot. Throws `notFound` if this node doesn't have the pin.
+    ///
+    /// - Parameter names: as for `state(of:)`.
+    package func state(
+        of names: [String]?, pinnedAt index: RaftIndex
+    ) throws(DatabaseError) -> DatabaseState {
+        let pin = try pins.pinned(index)
+        return DatabaseState(
+            index: index,
+            tables: try DatabaseState.tables(names, in: pin.catalog).compactMapValues { table in
+                pin.captures[table.id].map { (table, $0) }
+            }, objects: pin.catalog.objects)
     }
 
     private typealias Source = (table: Table, capture: TableCapture, index: RaftIndex)
@@ -47,16 +81,20 @@ extension Database {
         return order
     }
 
-    /// - Parameter isPartial: whether the caller reads the shards that this node lacks elsewhere.
-    private func scan(
-        _ request: ScanRequest, source: Source, isPartial: Bool = false
-    ) throws(DatabaseError) -> TableScan {
+    /// Like `Database.scan`. If the state has `remote`, the scan returns the rows of this node's shards.
+    ///
+    /// - Parameter state: nil for the current state, or the pinned snapshot that the request specifies.
+    package func scan(_ request: ScanRequest, of state: DatabaseState?) throws(DatabaseError)
+        -> TableScan
+    {
+        let source: Source = try source(of: request, in: state)
         let table = source.table
-        let columns = try Self.positions(of: request.columns, in: table)
+        let columns = try table.positions(of: request.columns)
         let schema = columns.map { table.schema.select($0) } ?? table.schema
         let order = try Self.order(of: request, in: table)
         let condition = try condition(of: request, in: table)
-        let capture = try Self.rows(of: request, condition, in: source, isPartial: isPartial)
+        let capture = try Self.rows(
+            of: request, condition, in: source, isPartial: state?.remote != nil)
         let scan: StoreScan
         do throws(StoreError) {
             scan = try StoreScan(
@@ -94,8 +132,7 @@ extension Database {
     package func demand(
         of request: ScanRequest, in state: DatabaseState? = nil
     ) throws(DatabaseError) -> ShardDemand? {
-        let (table, capture, _) =
-            if let state { try source(of: request, in: state) } else { try source(of: request) }
+        let (table, capture, _) = try source(of: request, in: state)
         return try ShardDemand(
             of: request, condition(of: request, in: table), table: table, capture: capture)
     }
@@ -109,22 +146,19 @@ extension Database {
         let table = try source(of: request, in: state).table
         if table.isKeyed, case .rows = request.part { throw ScanPart.misfit }
         return ShardedScanPlan(
-            request, table: table, columns: try Self.positions(of: request.columns, in: table),
+            request, table: table, columns: try table.positions(of: request.columns),
             order: try Self.order(of: request, in: table), places: places,
             configuration: configuration)
     }
 
-    private func source(
-        of request: ScanRequest, in state: DatabaseState
-    ) throws(DatabaseError) -> Source {
-        guard let (table, capture) = state.tables[request.table] else {
-            throw Catalog.noTable(JSONValue.quoted(request.table))
-        }
-        return (table, capture, state.index)
-    }
-
     /// The rows that a request reads, and the index of the entry that they are as of.
-    private func source(of request: ScanRequest) throws(DatabaseError) -> Source {
+    private func source(of request: ScanRequest, in state: DatabaseState? = nil)
+        throws(DatabaseError) -> Source
+    {
+        if let state {
+            let (table, capture) = try state.captured(request.table)
+            return (table, capture, state.index)
+        }
         if let index = request.pinnedIndex {
             let pin = try pins.pinned(index)
             let table = try pin.catalog.find(request.table)
@@ -133,20 +167,14 @@ extension Database {
             }
             return (table, capture, index)
         }
-        // A scan takes the lock only if it may have seen a part of a transaction.
-        let epoch = transactionEpoch.load(ordering: .sequentiallyConsistent)
-        let source = try currentSource(of: request)
-        if epoch.isMultiple(of: 2),
-            transactionEpoch.load(ordering: .sequentiallyConsistent) == epoch
-        {
-            return source
+        return try progress.readAtomically { () throws(DatabaseError) in
+            try currentSource(of: request)
         }
-        return try applying.withLock { (_) throws(DatabaseError) in try currentSource(of: request) }
     }
 
     private func currentSource(of request: ScanRequest) throws(DatabaseError) -> Source {
         // Before the table is found: what it has then is at least what this index says.
-        let applied = lastApplied
+        let applied = progress.lastApplied
         let table = try catalog.find(request.table)
         if let id = request.tableID, !catalog.withLock({ $0.isSame(table, asTableWithID: id) }) {
             throw DatabaseError(
@@ -189,11 +217,9 @@ extension Database {
 
     private static let dividedRowCountMin = 65536
 
-    /// Returns the schema of the batches that a scan would produce. Throws the same errors as
-    /// `scan`.
-    public func schema(of request: ScanRequest) throws(DatabaseError) -> ArrowSchema {
+    func schema(of request: ScanRequest) throws(DatabaseError) -> ArrowSchema {
         let (table, capture, _) = try source(of: request)
-        let columns = try Self.positions(of: request.columns, in: table)
+        let columns = try table.positions(of: request.columns)
         _ = try condition(of: request, in: table)
         if request.shards != nil {
             _ = try ShardDemand(of: request, nil, table: table, capture: capture)
@@ -207,34 +233,6 @@ extension Database {
         try conditions.bind(
             request.condition, parameters: request.parameters, to: table.typedSchema,
             table: table.name)
-    }
-
-    static func positions(
-        of columns: [String]?, in table: Table, schema former: ArrowSchema? = nil
-    ) throws(DatabaseError) -> [Int]? {
-        let schema = former ?? table.schema
-        guard let columns else { return nil }
-        guard !columns.isEmpty else {
-            throw DatabaseError(
-                .invalidArgument,
-                "\"columns\" names no column; name at least one, or omit it to read all columns")
-        }
-        var positions: [Int] = []
-        for column in columns {
-            guard let position = schema.index(of: column) else {
-                throw DatabaseError(
-                    .invalidArgument,
-                    "table \"\(table.name)\" has no column \(JSONValue.quoted(column)); it has: "
-                        + schema.fields.map(\.name).joined(separator: ", ")
-                        + (table.lookalike(of: column).map { "; \($0)" } ?? ""))
-            }
-            guard !positions.contains(position) else {
-                throw DatabaseError(
-                    .invalidArgument, "\"columns\" names \(JSONValue.quoted(column)) twice")
-            }
-            positions.append(position)
-        }
-        return positions
     }
 }
 

@@ -1,9 +1,8 @@
 package import MarbleArrow
+import MarbleJSON
 package import MarbleRaft
-import MarbleReplication
 import MarbleStore
 package import NIOCore
-import Synchronization
 
 /// Tables as they were between two entries of the log.
 package struct DatabaseState: Sendable {
@@ -34,7 +33,7 @@ package struct DatabaseState: Sendable {
         package var rowCount: Int
         package var options: TableOptions
 
-        fileprivate init(_ captured: Captured, askedName: String) {
+        init(_ captured: Captured, askedName: String) {
             self.askedName = askedName
             (name, id) = (captured.table.name, captured.table.writeID)
             (schema, primaryKey) = (captured.table.typedSchema, captured.table.primaryKey)
@@ -60,6 +59,12 @@ package struct DatabaseState: Sendable {
         return TableOutline(captured, askedName: name)
     }
 
+    /// The table with exactly this name. Throws `notFound`.
+    func captured(_ name: String) throws(DatabaseError) -> Captured {
+        guard let captured = tables[name] else { throw Catalog.noTable(JSONValue.quoted(name)) }
+        return captured
+    }
+
     /// The same tables by their own names, whatever names they were asked for by.
     package var byOwnNames: DatabaseState {
         DatabaseState(
@@ -70,7 +75,7 @@ package struct DatabaseState: Sendable {
 
     /// Some of the tables.
     ///
-    /// - Parameter names: as for `Database.state(of:)`.
+    /// - Parameter names: as for `TableReader.state(of:)`.
     package func only(_ names: [String]?) throws(DatabaseError) -> DatabaseState {
         guard let names else { return self }
         return DatabaseState(
@@ -82,7 +87,7 @@ package struct DatabaseState: Sendable {
     /// stand for nothing are passed over.
     ///
     /// - Throws: `invalidArgument` if two whose names differ only in case are wanted at once.
-    fileprivate static func select<Value>(
+    static func select<Value>(
         _ names: [String], from tables: [String: Value]
     ) throws(DatabaseError) -> [String: Value] {
         var selected: [String: Value] = [:]
@@ -120,57 +125,5 @@ package struct DatabaseState: Sendable {
         let lowercased = name.lowercased()
         let alike = names.filter { $0.lowercased() == lowercased }
         return alike.count == 1 ? alike.first : nil
-    }
-}
-
-extension Database {
-    /// The table that a name of SQL stands for now. Unlike `state(of:)`, it doesn't wait for entries that are being applied.
-    ///
-    /// - Throws: `notFound`.
-    package func outline(of name: String) throws(DatabaseError) -> DatabaseState.TableOutline {
-        guard
-            let table = try DatabaseState.select([name], from: catalog.withLock { $0.byName })[name]
-        else { throw catalogObjects.noTable(name) }
-        return DatabaseState.TableOutline((table, table.store.capture()), askedName: name)
-    }
-
-    /// The rows of a table with some keys, and the positions of those among the keys that there are.
-    ///
-    /// - Parameter keys: a column for each of the primary key's, in its order, of the same types.
-    /// - Throws: the reason `shardUnavailable` if a key belongs to a shard that this node lacks, unless the state has `remote`.
-    package func rows(
-        withKeys keys: ArrowRecordBatch, of name: String, in state: DatabaseState
-    ) throws(DatabaseError) -> (rows: ArrowRecordBatch, found: [Int]) {
-        guard let (table, capture) = state.tables[name] else {
-            throw Catalog.noTable("\"\(name)\"")
-        }
-        if state.remote == nil, !capture.missingShards.isEmpty, let shards = capture.shards {
-            let missing = ShardSet(shards: shards.shards(withKeys: keys))
-                .intersection(capture.missingShards)
-            guard missing.isEmpty else { throw .notHeld(missing, of: table) }
-        }
-        do throws(StoreError) {
-            return try capture.rows(withKeys: keys, schema: table.schema)
-        } catch {
-            throw DatabaseError(error, table: name)
-        }
-    }
-
-    /// Captures tables at one entry, which costs little: they share memory and files with what is written later.
-    ///
-    /// - Parameter names: as SQL has them: one that no table has exactly stands for the only one that differs in case.
-    ///   Names without a table are passed over. Nil for all tables.
-    /// - Throws: `invalidArgument` if two tables whose names differ only in case are wanted at once.
-    package func state(of names: [String]?) throws(DatabaseError) -> DatabaseState {
-        // Nothing is applied meanwhile.
-        let result = applying.withLock { _ in
-            Result { () throws(DatabaseError) in
-                let tables = try DatabaseState.tables(names, in: catalog.current)
-                return DatabaseState(
-                    index: lastApplied,
-                    tables: tables.mapValues { ($0, $0.store.capture()) }, objects: catalogObjects)
-            }
-        }
-        return try result.get()
     }
 }

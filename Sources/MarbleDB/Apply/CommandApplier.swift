@@ -1,0 +1,113 @@
+import MarbleRaft
+import MarbleReplication
+import MarbleStore
+
+/// Decodes an entry, and passes its command to the state machine for it.
+final class CommandApplier: Sendable {
+    private let state: ReplicatedState
+    private let pins: PinRegistry
+    private let catalog: SharedCatalog
+    private let storage: TableStorage
+    private let rows: RowStateMachine
+    private let definitions: CatalogStateMachine
+    private let transactions: TransactionStateMachine
+    private let columns: ColumnStateMachine
+    private let shards: ShardStateMachine
+    private let expiry: ExpiryStateMachine
+    private let journals: JournalStateMachine
+
+    init(_ state: ReplicatedState, pins: PinRegistry) {
+        (self.state, self.pins) = (state, pins)
+        (catalog, storage, rows) = (state.catalog, state.storage, state.rows)
+        let feed: ChangeFeed = state.changeFeed
+        definitions = .init(
+            configuration: state.configuration, catalog: catalog, storage: storage, rows: rows,
+            changeFeed: feed)
+        transactions = .init(definitions: definitions, rows: rows, progress: state.progress)
+        columns = .init(catalog: catalog, storage: storage, rows: rows, changeFeed: feed)
+        shards = .init(catalog: catalog, storage: storage, rows: rows)
+        expiry = .init(catalog: catalog, storage: storage, changeFeed: feed, journal: rows.journal)
+        journals = .init(catalog: catalog, storage: storage, writer: rows.journal)
+    }
+
+    func apply(_ entry: RaftEntry) -> AppliedOutcome {
+        rows.dropStagedBatch { $0.term != entry.term }
+        do throws(DatabaseError) {
+            let time: CommitTime? = try CommitTime.split(entry.payload).time
+            rows.journal.entryTime = time ?? CommitTime(microseconds: 0)
+            let (verdict, payload) = try Verdict.split(entry.payload)
+            switch try CommandDecoder.decode(unwrapped: payload, attachments: entry.attachments) {
+            case .write(var command):
+                command.verdict = verdict
+                return state.sequencer.apply(command, entry)
+            case let command: return try apply(command, entry, verdict: verdict)
+            }
+        } catch {
+            // That is no outcome: the other nodes, whose files are good, carry the command out.
+            if let cause = error.cause as? StoreError, cause.code == .damaged {
+                storage.fail(cause)
+            }
+            return AppliedOutcome(index: entry.index, term: entry.term, error: error)
+        }
+    }
+
+    private func apply(_ command: Command, _ entry: RaftEntry, verdict: Verdict?)
+        throws(DatabaseError) -> AppliedOutcome
+    {
+        let index: RaftIndex = entry.index
+        catalog.withLock { $0.versions.entryIndex = index }
+        let earlier: Catalog? =
+            command.operation.traits.footprint.changesTables ? catalog.current : nil
+        defer {
+            if let earlier {
+                journals.follow(command, at: index, since: earlier)
+                storage.distribution.noteCopies(in: catalog.current)
+            }
+        }
+        var count: Int = 0
+        switch command {
+        case .write: preconditionFailure("the sequencer applies writes")
+        case .transaction(let command): count = try transactions.apply(command, entry, verdict)
+        case .createTable(let command): try definitions.create(command, at: index)
+        case .dropTable(let name): try definitions.drop(name)
+        case .alterTable(let command): try definitions.alter(command, at: index, verdict: verdict)
+        case .truncateTable(let id):
+            count = try definitions.truncate(id, at: index, verdict: verdict)
+        case .redefineTable(let command):
+            count = try definitions.redefine(command, at: index, verdict: verdict)
+        case .publishTable(let command):
+            count = try definitions.publish(command, at: index, verdict: verdict)
+        case .setOptions(let id, let change):
+            try definitions.setOptions(change, ofTable: id, verdict: verdict)
+        case .changeColumns(let command): try columns.change(command, at: index)
+        case .addColumns(let command): try columns.add(command, at: index)
+        case .changeObject(let change):
+            try apply(ObjectPlan(change, in: catalog.current), at: index)
+        case .setLayout(let layout): try shards.setLayout(layout)
+        case .adoptShards(let adopted, let nodeID): shards.adopt(adopted, on: nodeID, at: index)
+        case .partitionTable(let command): try shards.partition(command, verdict: verdict)
+        case .compactTable(let id): try rows.compact(id, mergesUnkeyed: false)
+        case .compactUnkeyedTable(let id): try rows.compact(id, mergesUnkeyed: true)
+        case .expireRows(let id, let time): count = try expiry.expire(id, at: time, version: index)
+        case .rewriteRuns(let id, let runs): expiry.rewrite(runs, of: id)
+        case .expireChanges(let command): journals.expire(command, at: index)
+        case .pin(let command): pins.pin(command, entry, of: state)
+        case .unpin(let pinned): pins.unpin(pinned)
+        }
+        return AppliedOutcome(index: index, term: entry.term, rowCount: count)
+    }
+
+    private func apply(_ plan: ObjectPlan, at index: RaftIndex) throws(DatabaseError) {
+        for name in plan.droppedTables {
+            // Keeping the earlier catalog costs a copy of it.
+            let earlier: Catalog? = catalog.withLock { $0.journals.isEmpty ? nil : $0 }
+            try definitions.drop(name)
+            if let earlier { journals.follow(.dropTable(name: name), at: index, since: earlier) }
+        }
+        if !plan.droppedTables.isEmpty { storage.distribution.noteCopies(in: catalog.current) }
+        catalog.withLock { catalog in
+            for object in plan.removed { catalog.objects.remove(object) }
+            if let object = plan.added { catalog.objects.add(object) }
+        }
+    }
+}

@@ -1,0 +1,101 @@
+package import MarbleRaft
+package import MarbleReplication
+import MarbleStore
+package import NIOCore
+
+extension Database: RaftFileStateMachine {
+    package var snapshotByteCount: Int? {
+        storage.namesFiles ? storage.memtableByteCount : nil
+    }
+
+    package var unstoredByteCount: Int { storage.unstoredByteCount }
+
+    package var isWritingFiles: Bool { storage.isWritingFiles }
+
+    package func maintain() -> Bool {
+        progress.betweenEntries { storage.releaseDeadRows(at: lastApplied) }
+        return storage.maintain(at: lastApplied, pins: pins)
+    }
+
+    package static func spaceEffect(of command: ByteBuffer) -> RaftSpaceEffect {
+        CommandTraits.spaceEffect(of: command)
+    }
+
+    package func missingFiles(for snapshot: any RaftSnapshotSource) throws -> [RaftStateFile] {
+        guard let files else { return [] }
+        let named = try SnapshotReader.files(in: snapshot, for: storage.distribution.current.nodeID)
+        files.expect(named)
+        return try named.filter { file in
+            try !files.directory.has(file.name, byteCount: file.byteCount)
+        }
+    }
+
+    package func receivedByteCount(of file: RaftStateFile) throws -> UInt64 {
+        try files?.directory.receivedByteCount(of: file.name) ?? 0
+    }
+
+    package func receive(_ bytes: ByteBuffer, of file: RaftStateFile, at offset: UInt64) throws {
+        try files?.receive(bytes, of: file, at: offset)
+    }
+
+    package func finishReceiving(_ file: RaftStateFile) throws {
+        try files?.finishReceiving(file)
+    }
+
+    package func readFile(_ name: String, at offset: UInt64, byteCountMax: Int) throws -> ByteBuffer
+    {
+        guard let files else {
+            throw DatabaseError(.notFound, "this node stores no table files")
+        }
+        let bytes = try files.directory.read(name, at: offset, byteCountMax: byteCountMax)
+        return ByteBuffer(bytes: bytes)
+    }
+
+    package func whenDamaged(_ fetch: @escaping @Sendable (RaftStateFile) async -> Void) {
+        files?.directory.whenDamaged { name, byteCount in
+            await fetch(RaftStateFile(name: name, byteCount: byteCount))
+        }
+    }
+
+    package func snapshotsKept(_ indices: [RaftIndex]) { files?.keep(indices) }
+
+    package func close() {
+        files?.jobs.close()
+        storage.indexes?.close()
+    }
+
+    package var failure: (any Error)? { applier.failure }
+}
+
+extension Database: RaftShardedStateMachine {
+    package func setNodeID(_ nodeID: RaftNodeID) {
+        storage.distribution.update { $0.nodeID = nodeID }
+    }
+
+    package static func needsPlacement(_ command: ByteBuffer) -> Bool {
+        CommandTraits.entryKind(of: command) == .placement
+    }
+
+    package var skippedShards: ShardSet? {
+        let state = storage.distribution.current
+        return state.layout == nil ? nil : state.skipped
+    }
+}
+
+extension Database: RaftEvolvingStateMachine, RaftPromptStateMachine {
+    package static var features: RaftFeatures { .database }
+
+    package static func flaw(of command: ByteBuffer) -> String? {
+        CommandValidator.flaw(of: command)
+    }
+
+    package static func isIncompatible(_ command: ByteBuffer) -> Bool {
+        CommandTraits.entryKind(of: command) != .original
+    }
+
+    package static func isExtended(_ command: ByteBuffer) -> Bool {
+        CommandTraits.entryKind(of: command) == .extended
+    }
+
+    package func isPrompt(_ entries: [RaftEntry]) -> Bool { rows.isPrompt(entries) }
+}

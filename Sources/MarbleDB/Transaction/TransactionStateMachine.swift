@@ -1,0 +1,70 @@
+import MarbleArrow
+import MarbleRaft
+import MarbleReplication
+import MarbleStore
+
+/// Applies the command `transaction`. Nothing is changed before it is known that nothing will be refused.
+struct TransactionStateMachine: Sendable {
+    let definitions: CatalogStateMachine
+    let rows: RowStateMachine
+    let progress: ApplyProgress
+
+    /// Returns how many rows it changed.
+    ///
+    /// - Parameter verdict: counts the rows that are deleted from distributed tables, or that go when those are emptied.
+    func apply(_ command: TransactionCommand, _ entry: RaftEntry, _ verdict: Verdict?)
+        throws(DatabaseError) -> Int
+    {
+        if let condition = command.condition { try rows.check(condition) }
+        var checked: [(command: WriteCommand, table: Table, batch: RowWrite)] = []
+        var countedRows: Int?
+        for var write in command.writes {
+            let table = try rows.table(for: write)
+            (write.verdict, write.isKnownUnique) = (verdict, true)
+            if write.needsVerdict(in: table) {
+                countedRows = try rows.rowCount(by: verdict, for: table) ?? countedRows
+            }
+            try rows.journal.admit(write, to: table)
+            let batch = try RowWrite(write, to: table)
+            if write.operation == .insert {
+                do throws(StoreError) { try table.store.checkInsert(batch.rows) } catch {
+                    throw DatabaseError(error, table: table.name)
+                }
+            }
+            checked.append((write, table, batch))
+        }
+        let truncated = try definitions.tables(truncatedBy: command, at: entry.index)
+        for (table, _) in truncated {
+            countedRows = try rows.rowCount(by: verdict, for: table) ?? countedRows
+        }
+        var ordered = RowWrite.ordered(checked, by: \.command.operation)
+        var checkedIDs: Set<UInt64> = []
+        for (_, table, _) in checked {
+            try definitions.storage.checkUnique(in: table) { (checker) throws(DatabaseError) in
+                guard checkedIDs.insert(table.id).inserted else { return }
+                try checker.check(
+                    ordered.filter { $0.table === table }.map(\.batch),
+                    in: truncated.contains { $0.table === table } ? .empty : table.store.capture())
+            }
+        }
+        let hasSteps = truncated.count + checked.count > 1
+        if hasSteps { progress.toggleSteps() }
+        defer { if hasSteps { progress.toggleSteps() } }
+        var rowCount = countedRows ?? 0
+        for (table, newID) in truncated {
+            if !table.isDistributed { rowCount += table.store.capture().rowCount }
+            let empty = try definitions.empty(table, as: newID, at: entry.index)
+            rows.journal.append(.truncate, to: empty, at: entry.index)
+            for position in ordered.indices where ordered[position].table === table {
+                ordered[position].table = empty
+            }
+        }
+        for (write, table, batch) in ordered {
+            let changed = try rows.write(
+                batch.rows, of: write, to: table, entry.term, version: entry.index)
+            let isCounted: Bool = write.operation == .delete && table.isKeyed && table.isDistributed
+            if !isCounted { rowCount += changed }
+        }
+        return rowCount
+    }
+}
