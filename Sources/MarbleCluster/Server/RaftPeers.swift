@@ -348,7 +348,7 @@ extension RaftPeers: RaftGroupLink {
                 try snapshots.write(name, EmptySnapshot(), members: head.members)
             }
         }
-        try await shards?.custodian.waitUntilDispensable()
+        try await shards.map(RootSnapshots.init)?.waitUntilDispensable(atMost: group.changeTimeout)
         let others = replicas.filter { other in
             other != peer && state.withLockedValue { $0.reaches(other) }
         }

@@ -29,7 +29,6 @@ package final class RaftShards: @unchecked Sendable {
     private(set) var coordinator: ShardCoordinator?
     private var ticker: RepeatedTask?
     private var isOpening = false
-    private let movePace = NIOLockedValueBox(TransferPace())
 
     private static let pollInterval = Duration.milliseconds(5)
 
@@ -228,26 +227,6 @@ package final class RaftShards: @unchecked Sendable {
 
     // MARK: Requests, from any thread
 
-    /// Has the root record a pool, unless it has one. Returns once the shards run on this node.
-    ///
-    /// - Throws: as a membership change does; it needs the root's leader.
-    /// - Parameter placements: gives the nodes of each shard; nil if every shard is to be on every node.
-    package func create(
-        count: Int,
-        placements: @escaping @Sendable (RaftMembers) -> [ShardPlacement]? = { _ in nil }
-    ) async throws {
-        try await MemberChange(group: root, peers: peers).addShards(
-            count: count, placements: placements)
-        let deadline = ContinuousClock.now + root.changeTimeout
-        while self.count == 0 {
-            guard ContinuousClock.now < deadline else {
-                throw RaftError(
-                    .unavailable, "the shards haven't started on this node; check its log")
-            }
-            try await Task.sleep(for: Self.pollInterval)
-        }
-    }
-
     /// Appends payloads to shards that this node leads. The owner hears of each by its position, once it is committed.
     package func propose(
         _ pieces: [(shard: Int, payload: ByteBuffer)], owner: any RaftProposalOwner
@@ -272,15 +251,6 @@ package final class RaftShards: @unchecked Sendable {
         root.eventLoop.execute { self.coordinator?.hold(links) }
     }
 
-    /// Changes the pool, and returns once that is committed.
-    ///
-    /// - Throws: as a membership change does; it needs the root's leader.
-    package func changePool(_ edit: @escaping @Sendable (inout ShardPool) throws(RaftError) -> Void)
-        async throws
-    {
-        try await MemberChange(group: root, peers: peers).changePool(edit)
-    }
-
     /// Removes members without draining them. The planner then recovers the shards that have lost their majority.
     package func removeLost(_ nodeIDs: [RaftNodeID]) async throws {
         try await MemberChange(group: root, peers: peers).removeLost(nodeIDs)
@@ -295,13 +265,81 @@ package final class RaftShards: @unchecked Sendable {
             }
         }.get()
     }
+}
 
-    /// This node's part in placed shards, for the services that move them.
-    package var custodian: ShardCustodian {
-        ShardCustodian(shards: self, root: root, peers: peers, pace: movePace)
+extension RaftShards: ShardHost {
+    package var isSpaceLow: Bool { root.published.withLockedValue(\.isSpaceLow) }
+
+    package func withDrivers<Value: Sendable>(
+        _ body: @escaping @Sendable (RaftDriver, ShardCoordinator?, RaftInstant) throws -> Value
+    ) async throws -> Value {
+        try await root.eventLoop.submit { [self] in
+            guard !root.isStopped, let driver = root.driver else { throw RaftGroup.notRunning }
+            return try body(driver, coordinator, RaftGroup.now())
+        }.get()
     }
 
-    /// Takes the latest view from the root's leader.
+    package func sleep(for duration: Duration) async throws { try await Task.sleep(for: duration) }
+
+    package func create(
+        count: Int, placements: @escaping @Sendable (RaftMembers) -> [ShardPlacement]?
+    ) async throws {
+        try await MemberChange(group: root, peers: peers).addShards(
+            count: count, placements: placements)
+        let deadline = ContinuousClock.now + root.changeTimeout
+        while self.count == 0 {
+            guard ContinuousClock.now < deadline else {
+                throw RaftError(
+                    .unavailable, "the shards haven't started on this node; check its log")
+            }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+    }
+
+    package func changePool(_ edit: @escaping @Sendable (inout ShardPool) throws(RaftError) -> Void)
+        async throws
+    {
+        try await MemberChange(group: root, peers: peers).changePool(edit)
+    }
+
+    package func newestSnapshot(of shard: Int?, at peer: RaftNodeID) async throws -> (
+        name: SnapshotStore.Name, members: RaftMembers?
+    ) {
+        let head: SnapshotHead = try await peers.download(for: root).snapshotHead(
+            .newest, of: shard.map(ShardPool.groupID) ?? root.groupID, from: endpoint(of: peer))
+        return (head.name, head.members)
+    }
+
+    package func emptyLog(of shard: Int, through name: SnapshotStore.Name, members: RaftMembers?)
+        async throws
+    {
+        let group: RaftGroup = groups[shard]
+        guard try await withDrivers({ _, _, _ in group.driver.beginInstall(of: name) }) else {
+            return
+        }
+        var written: Result<RaftMembers?, any Error> = .success(members)
+        do { try await writeSnapshot(name, members, of: group) } catch { written = .failure(error) }
+        try await root.eventLoop.submit { [written] in group.didRestore(name, written) }.get()
+    }
+
+    private func writeSnapshot(
+        _ name: SnapshotStore.Name, _ members: RaftMembers?, of group: RaftGroup
+    ) async throws {
+        try await root.transferThread.run {
+            _ = try group.snapshots.write(name, EmptySnapshot(), members: members)
+        }
+    }
+
+    package func fetch(
+        _ file: RaftStateFile, from peer: RaftNodeID, pause: @escaping @Sendable (Int) -> Duration,
+        received: @escaping @Sendable (Int) -> Void
+    ) async throws {
+        guard let machine = root.fileStateMachine else { throw RaftGroup.notRunning }
+        var download: PeerDownload = peers.download(for: root)
+        download.pause = pause
+        try await download.fetch(file, of: machine, from: endpoint(of: peer), received: received)
+    }
+
     package func observe(_ view: ClusterView) {
         running.withLockedValue { $0.routes.observe(view, shardCount: $0.groups.count) }
         root.input { _ in self.coordinator?.observe(view, now: RaftGroup.now()) }
@@ -322,11 +360,19 @@ extension RaftShards: RaftGroupLink {
         root.input { _ in }
     }
 
+    /// A shard's snapshot is empty: the effect of the entries that it replaces is in the sender's root snapshot. So this node first needs
+    /// a root snapshot that is at least as new. A node of a distributed database fetches the shard's rows afterward instead.
     func fetchSnapshot(_ name: SnapshotStore.Name, group: RaftGroup, from peer: RaftNodeID)
         async throws
     {
-        let install = ShardSnapshotInstall(root: root, peers: peers, peer: peer)
-        try await install.fetch(name, of: group)
+        let head: SnapshotHead = try await peers.download(for: root).snapshotHead(
+            name, of: group.groupID, from: endpoint(of: peer))
+        if root.skippedShards != nil, let shard = ShardPool.shard(ofGroup: group.groupID) {
+            try await RootSnapshots(self).prepareToReplaceLog(of: shard)
+        } else if !root.isWitness {
+            try await RootSnapshots(self).coverNewest(of: peer)
+        }
+        try await writeSnapshot(name, head.members, of: group)
     }
 
     func diverged(at index: RaftIndex, from core: RaftCore) {

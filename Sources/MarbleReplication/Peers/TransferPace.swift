@@ -1,15 +1,17 @@
 /// Shares a number of bytes a second among all files that a node is sending, or receiving.
-struct TransferPace: Sendable {
+package struct TransferPace: Sendable {
     /// 0 for no limit.
-    var bytesPerSecond = 0
+    package var bytesPerSecond = 0
     /// When what was allowed so far has had its time.
     private var busyUntil: ContinuousClock.Instant?
 
     /// Each receiver must get something often enough, or it takes this node for gone.
     private static let partsPerSecond = 16
 
+    package init() {}
+
     /// How many of the bytes that are ready may be sent next, and how long to wait before.
-    mutating func take(
+    package mutating func take(
         upTo byteCount: Int, now: ContinuousClock.Instant
     ) -> (byteCount: Int, wait: Duration) {
         guard bytesPerSecond > 0 else { return (byteCount, .zero) }
@@ -20,7 +22,7 @@ struct TransferPace: Sendable {
     }
 
     /// How long a receiver waits after some bytes, before it takes more.
-    mutating func wait(after byteCount: Int, now: ContinuousClock.Instant) -> Duration {
+    package mutating func wait(after byteCount: Int, now: ContinuousClock.Instant) -> Duration {
         guard bytesPerSecond > 0 else { return .zero }
         // The time that these bytes took to arrive counts, up to a limit.
         let earliest = now - .seconds(1) / Self.partsPerSecond

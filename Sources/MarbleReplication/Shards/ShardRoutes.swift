@@ -1,7 +1,7 @@
-internal import MarbleRaft
+package import MarbleRaft
 
 /// Guesses the leaders of the shards that this node takes no part in, from the cluster's view and from failed calls.
-struct ShardRoutes: Sendable {
+package struct ShardRoutes: Sendable {
     private struct Route {
         var reported: RaftNodeID?
         var term: RaftTerm = 0
@@ -11,7 +11,9 @@ struct ShardRoutes: Sendable {
 
     private var routes = [Route](repeating: Route(), count: ShardPool.countMax)
 
-    mutating func observe(_ view: ClusterView, shardCount: Int) {
+    package init() {}
+
+    package mutating func observe(_ view: ClusterView, shardCount: Int) {
         for shard in 0..<shardCount {
             let leader = view.leader(of: shard)
             let term = leader?.report.term ?? routes[shard].term
@@ -21,16 +23,18 @@ struct ShardRoutes: Sendable {
     }
 
     /// The leader according to the latest view.
-    func leader(of shard: Int) -> RaftNodeID? { routes[shard].reported }
+    package func leader(of shard: Int) -> RaftNodeID? { routes[shard].reported }
 
     /// The node to call.
-    func target(for shard: Int, _ placement: ShardPlacement) -> RaftNodeID {
+    package func target(for shard: Int, _ placement: ShardPlacement) -> RaftNodeID {
         let guess = routes[shard].alternative ?? routes[shard].reported
         return guess.flatMap { placement.includes($0) ? $0 : nil } ?? placement.leader
     }
 
     /// Moves on to the next replica, beginning with the one that should lead.
-    mutating func noteFailure(of node: RaftNodeID, for shard: Int, _ placement: ShardPlacement) {
+    package mutating func noteFailure(
+        of node: RaftNodeID, for shard: Int, _ placement: ShardPlacement
+    ) {
         guard node == target(for: shard, placement) else { return }
         let isFirst = routes[shard].alternative == nil && node != placement.leader
         routes[shard].alternative =

@@ -1,0 +1,68 @@
+package import MarbleRaft
+
+/// Orders the root's snapshots and the replacement of shards' logs, so that a restart can always rebuild the node's copies.
+package struct RootSnapshots: Sendable {
+    private let host: any ShardHost
+
+    private static let pollInterval: Duration = .milliseconds(20)
+
+    package init(_ host: any ShardHost) { self.host = host }
+
+    /// Returns once a snapshot that began after the call is durable.
+    ///
+    /// - Parameter regained: the shards whose missed pieces no longer keep the root from making one.
+    /// - Throws: `unavailable` if none can begin, because of the missed pieces of other shards.
+    package func make(forgettingMissesOf regained: ShardSet) async throws {
+        let number: UInt64 = try await host.withDrivers { root, coordinator, _ in
+            coordinator?.forgetMisses(of: regained)
+            return root.demandSnapshot()
+        }
+        while try await !host.withDrivers({ root, coordinator, now in
+            if root.hasSnapshot(number, now: now) { return true }
+            guard let missed = coordinator?.duties.missed, !missed.isEmpty else { return false }
+            throw RaftError(
+                .unavailable,
+                "this node keeps its last snapshot until other nodes have secured \(missed)")
+        }) {
+            try await host.sleep(for: Self.pollInterval)
+        }
+    }
+
+    /// In a distributed database, returns once a shard's snapshot may replace its log.
+    package func prepareToReplaceLog(of shard: Int) async throws {
+        if try await host.duties({ $0.needsRootSnapshot(beforeReplacing: shard) }) {
+            try await make(forgettingMissesOf: ShardSet(shard: shard))
+        }
+    }
+
+    /// Returns once this node has a snapshot that is as new as a peer's: its own, or the peer's.
+    package func coverNewest(of peer: RaftNodeID) async throws {
+        let index: RaftIndex = try await host.newestSnapshot(of: nil, at: peer).name.index
+        while true {
+            switch try await host.withDrivers({ root, _, now in root.cover(index, now: now) }) {
+            case .covered: return
+            case .pending: break
+            case .behind:
+                // The peer keeps only its newest snapshot.
+                let name: SnapshotStore.Name = try await host.newestSnapshot(of: nil, at: peer).name
+                try await host.withDrivers { $0.skip(to: name, from: peer, now: $2) }
+            }
+            try await host.sleep(for: .milliseconds(100))
+        }
+    }
+
+    /// Returns once a peer's snapshot may replace this node's state, which makes its copies stale.
+    package func waitUntilDispensable(atMost limit: Duration) async throws {
+        var waited: Duration = .zero
+        while let needed = try? await host.duties({ $0.indispensable }), !needed.isEmpty {
+            guard waited < limit else {
+                throw RaftError(
+                    .unavailable,
+                    "this node's copy of \(needed) is needed for a majority, so it must catch up from the log; start the other replicas, or transfer the leadership to a node whose log reaches further back"
+                )
+            }
+            try await host.sleep(for: Self.pollInterval)
+            waited += Self.pollInterval
+        }
+    }
+}
