@@ -1,5 +1,4 @@
 package import MarbleArrow
-internal import MarbleArrowNIO
 package import MarbleDB
 package import MarbleFlight
 internal import NIOCore
@@ -24,7 +23,7 @@ package protocol SQLHost: Sendable {
 
     /// Captures tables at one log index, including their shards on other nodes.
     ///
-    /// - Parameter names: as for `Database.state(of:)`.
+    /// - Parameter names: as for `TableReader.state(of:)`.
     func state(of names: [String]?) async throws -> DatabaseState
 
     /// Pins a snapshot, and divides a scan of a distributed table by shard. Nil if the scan can't be divided.
@@ -75,48 +74,13 @@ package typealias ShardEndpoint = (
     request: ScanRequest, locations: [FlightLocation], expiration: FlightTimestamp?
 )
 
-/// A change of one table as a whole, or of a catalog object.
-package enum CatalogChange: Sendable {
-    case create(table: String, schema: ArrowSchema, primaryKey: [String])
-    case object(ObjectChange)
-    case drop(table: String)
-    case truncate(table: String)
-    case rename(table: String, to: String)
-    /// `by` is a value of the option `marble.partition_by`.
-    case partition(table: String, by: String)
-    /// An option without a text is reset.
-    case options(table: String, [(name: String, text: String?)])
-    case index(table: String, IndexChange)
-    /// `renamed` has the former names of columns by their new names; `defaults` has one row with the values of new columns.
-    /// `writeID` identifies the columns from which `schema` was derived.
-    case alter(
-        table: String, schema: ArrowSchema, renamed: [String: String], defaults: ArrowRecordBatch?,
-        writeID: UInt64)
-}
-
 extension CatalogChange {
     /// Throws if the leader would refuse to propose the change. Changes nothing.
     func check(in database: Database) throws(DatabaseError) {
-        switch self {
-        case .create(let table, let schema, let primaryKey):
-            _ = try database.createTableCommand(
-                name: table, schemaMessage: ByteBuffer(encapsulating: schema),
-                primaryKey: primaryKey)
-        case .rename(let table, let name):
-            _ = try database.commands.renameTableCommand(name: table, to: name)
-        case .partition(let table, let key):
-            _ = try database.commands.partitionTableCommand(name: table, partitionBy: key)
-        case .alter(let table, let schema, let renamed, let defaults, _):
-            _ = try database.commands.redefineTableCommand(
-                name: table, schemaMessage: ByteBuffer(encapsulating: schema), renamed: renamed,
-                defaults: defaults)
-        case .index(let table, let change):
-            _ = try database.commands.setOptionsCommand(name: table, OptionChange(change))
-        case .options(let table, let values):
-            _ = try database.commands.setOptionsCommand(
-                name: table, OptionChange(values, table: table))
-        case .object(let change): try database.check(change)
-        case .drop, .truncate: break
+        if case .object(let change) = self { return try database.check(change) }
+        // A change of outdated columns is derived again.
+        do { _ = try commands(database.commands) } catch {
+            if error.reason != .tableAltered { throw error }
         }
     }
 }

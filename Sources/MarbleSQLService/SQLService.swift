@@ -94,14 +94,16 @@ package struct SQLService: Sendable {
     }
 
     private var database: Database { host.database }
-    var parser: StatementParser { StatementParser(sql: self) }
+    func parser(in transaction: String?) -> StatementParser {
+        StatementParser(sql: self, transaction: transaction)
+    }
     var describer: StatementDescriber { StatementDescriber(sql: self) }
     var engine: EngineClient { EngineClient(sql: self) }
 
     /// The table that a statement means by a name. Throws `permissionDenied` if the caller may not read it.
     func table(_ name: String) throws(FlightError) -> DatabaseState.TableOutline {
         try StatementAccess(host).table(name) { () throws(DatabaseError) in
-            try database.outline(of: name)
+            try database.catalog.outline(of: name)
         }
     }
 
@@ -142,7 +144,7 @@ package struct SQLService: Sendable {
             try await engine.read(request, from: .endpoint(endpoint)) { try await writer.write($0) }
             return host.reportRead(ofEndpoint: endpoint, context)
         }
-        let statement = try await parser.statement(ticket.sql, context)
+        let statement = try await parser(in: ticket.transaction).statement(ticket.sql, context)
         guard statement.change == .query else {
             return try await writer.write(result: perform(statement, ticket, context))
         }

@@ -135,7 +135,7 @@ package final class SQLTables: FlightService {
         var scope: StatementScope?
         switch source {
         case .current: captured = try await host.state(of: names)
-        case .definitions: captured = try database.state(of: names)
+        case .definitions: captured = try database.reader.state(of: names)
         case .scope(let own):
             scope = own
             captured = try await own.snapshot(of: names).only(names)
@@ -229,7 +229,7 @@ package final class SQLTables: FlightService {
         else { return 0 }
         return try withStatus { () throws(DatabaseError) in
             try Self.begin(request, in: ScanRequest(table: request.table)) {
-                (request) throws(DatabaseError) in try database.scan(request, of: snapshot)
+                (request) throws(DatabaseError) in try database.reader.scan(request, of: snapshot)
             }.1.extent.rowCount
         }
     }
@@ -239,7 +239,7 @@ package final class SQLTables: FlightService {
         _ request: SQLScanRequest, of snapshot: DatabaseState, to writer: FlightWriter<FlightData>
     ) async throws {
         let (narrowed, scan) = try Self.begin(request, in: ScanRequest(table: request.table)) {
-            (request) throws(DatabaseError) in try database.scan(request, of: snapshot)
+            (request) throws(DatabaseError) in try database.reader.scan(request, of: snapshot)
         }
         try await writer.write(FlightData(schema: scan.schema))
         guard !request.isRemote else {
@@ -262,7 +262,7 @@ package final class SQLTables: FlightService {
                 try await writer.write(FlightData(batch: batch))
             case .stored(let place):
                 // The state keeps the file where it is.
-                let path: String = "\(database.tableDirectory ?? ".")/\(place.file)"
+                let path: String = "\(database.storage.tableDirectory ?? ".")/\(place.file)"
                 if pending?.path != path {
                     try await flush()
                     pending = SQLStoredRows(path: path, columns: place.columns)
@@ -287,7 +287,7 @@ package final class SQLTables: FlightService {
                 \.name)
         }
         let (narrowed, scan) = try Self.begin(read, in: ScanRequest(table: request.table)) {
-            (request) throws(DatabaseError) in try database.scan(request, of: snapshot)
+            (request) throws(DatabaseError) in try database.reader.scan(request, of: snapshot)
         }
         let rows = try NumberedRows(
             of: request.table, where: narrowed.condition, in: snapshot, of: database)

@@ -18,9 +18,9 @@ struct StatementAccess: Sendable {
     /// written, which may be in another schema.
     private func resolved(_ name: String, isType: Bool = false) -> [String] {
         guard !access.isUnrestricted else { return [name] }
-        let object: String? = database.catalogObjects.object(isType ? .type : .view, named: name)?
+        let object: String? = database.catalog.objects.object(isType ? .type : .view, named: name)?
             .name
-        guard !isType, let table = try? database.outline(of: name).name else {
+        guard !isType, let table = try? database.catalog.outline(of: name).name else {
             return [object ?? name]
         }
         return table.sqlKey == name.sqlKey && object == nil ? [table] : [table, object ?? name]
@@ -56,7 +56,8 @@ struct StatementAccess: Sendable {
     ///   - withheld: the names that the SQL process hasn't got, which may be those of common table expressions.
     func denial(ofReading tables: [String], withheld: [String]) -> FlightError? {
         let denied: [String] = tables.filter { !allows(.reader, table: $0) }
-        guard !denied.isEmpty || tables.allSatisfy({ (try? database.outline(of: $0)) != nil })
+        guard
+            !denied.isEmpty || tables.allSatisfy({ (try? database.catalog.outline(of: $0)) != nil })
         else { return nil }
         let names: [String] = Set(denied.isEmpty ? withheld : denied).sorted().map {
             JSONValue.quoted($0)

@@ -61,7 +61,7 @@ package struct TableAccess: Sendable {
         }
         guard let identity else { return true }
         guard let grants = identity.grants else { return identity.role >= role }
-        let name: QualifiedName = database.qualifiedName(ofStored: stored)
+        let name: QualifiedName = database.catalog.objects.qualifiedName(ofStored: stored)
         return !StagingTable.isName(stored)
             && grants.contains { $0.role >= role && covers($0.path, name) }
     }
@@ -74,10 +74,11 @@ package struct TableAccess: Sendable {
             name.name.utf8.contains(UInt8(ascii: "."))
         else { return true }
         // A name with a dot may belong to a schema that this node hasn't applied yet, or that only a snapshot still has.
-        let objects: CatalogObjects = database.catalogObjects
+        let objects: CatalogObjects = database.catalog.objects
         let exists: Bool =
-            database.hasTable(named: name.name) || objects.object(.view, named: name.name) != nil
-        return exists && database.qualifiedName(ofStored: name.name) == name
+            database.catalog.hasTable(named: name.name)
+            || objects.object(.view, named: name.name) != nil
+        return exists && database.catalog.objects.qualifiedName(ofStored: name.name) == name
     }
 
     /// Throws `permissionDenied` unless the caller has a role for a stored name.

@@ -45,7 +45,7 @@ struct IndexChangeRun {
     private func table(withIndex name: String, _ prefixes: [String]) throws(FlightError) -> String?
     {
         for prefix in prefixes {
-            let tables: [String] = database.tables(withIndex: name, prefix: prefix).filter {
+            let tables: [String] = database.catalog.tables(withIndex: name, prefix: prefix).filter {
                 (try? sql.table($0)) != nil
             }
             guard tables.count <= 1 else {

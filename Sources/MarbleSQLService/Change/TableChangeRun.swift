@@ -31,7 +31,7 @@ struct TableChangeRun: Sendable {
                 context: context
             ).perform()
         case .rename(let name, let other, let ifExists)
-        where host.database.catalogObjects.object(.view, named: name) != nil:
+        where host.database.catalog.objects.object(.view, named: name) != nil:
             try await perform(SQLObjectChange.renameView(name, to: other, ifExists: ifExists))
         case .drop(let name, let ifExists):
             try await ifThere(ifExists) { try await apply(.drop(table: sql.table(name).name)) }
@@ -98,7 +98,7 @@ struct TableChangeRun: Sendable {
 
     private func perform(_ creation: SQLCreation) async throws -> Int64 {
         let old = try? sql.table(creation.table)
-        let isView: Bool = host.database.catalogObjects.object(.view, named: creation.table) != nil
+        let isView: Bool = host.database.catalog.objects.object(.view, named: creation.table) != nil
         if creation.ifNotExists, old != nil || isView { return 0 }
         guard !isView else {
             throw FlightError(
@@ -244,8 +244,9 @@ struct TableChangeRun: Sendable {
             if case .addPrimaryKey(let columns)? = alteration.constraint {
                 return try altered.addingPrimaryKey(columns)
             }
-            guard case .alter(_, let schema, _, _, _)? = try await change(of: table, by: alteration)
-            else { return nil }
+            guard let schema = try await columns(of: table, by: alteration)?.schema else {
+                return nil
+            }
             return try altered.rebuilt(schema.fields, primaryKey: table.primaryKey)
         }
         let table: DatabaseState.TableOutline = try sql.table(alteration.table)
@@ -268,13 +269,26 @@ struct TableChangeRun: Sendable {
             return try await altered.settingDefault(of: column, to: expression)
         case .setNullable(let column, let isNullable)?:
             return try altered.settingNullable(column, to: isNullable)
-        case .addPrimaryKey?, nil: break
+        case .addPrimaryKey?, nil:
+            return try await columns(of: table, by: alteration).map {
+                .alter(
+                    table: table.name, schema: $0.schema, renamed: $0.renamed,
+                    defaults: $0.defaults, writeID: table.id)
+            }
         }
+    }
+
+    private func columns(of table: DatabaseState.TableOutline, by alteration: SQLAlteration)
+        async throws -> (
+            schema: ArrowSchema, renamed: [String: String], defaults: ArrowRecordBatch?
+        )?
+    {
         var defaultValue: String? = alteration.defaultValue
         if let text = defaultValue,
             (try? RowExpression(text)) == nil || sql.namedTypes.areUsed(in: text)
         {
-            defaultValue = try await altered.storedDefault(after: alteration.steps)
+            defaultValue = try await ConstraintAlteration(sql: sql, table: table).storedDefault(
+                after: alteration.steps)
         }
         let target = SQLChange.target
         func rows(_ steps: [String]) async throws -> ArrowRecordBatch {
@@ -301,10 +315,9 @@ struct TableChangeRun: Sendable {
         let defaults =
             after.rowCount > 0 && added.contains { !after.columns[$0].isNull(0) }
             ? after.select(added) : nil
-        return .alter(
-            table: table.name, schema: try await host.allowingTypes(of: schema, in: table, context),
-            renamed: columns.renamed, defaults: defaults,
-            writeID: table.id)
+        return (
+            try await host.allowingTypes(of: schema, in: table, context), columns.renamed, defaults
+        )
     }
 }
 

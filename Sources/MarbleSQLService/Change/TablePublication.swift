@@ -17,7 +17,7 @@ struct TablePublication: Sendable {
         _ fill: (_ stagingTable: String, StatementScope) async throws -> Int64
     ) async throws -> Int64 {
         var stagingTable: String?
-        let schema: String = host.database.qualifiedName(ofStored: name).schema
+        let schema: String = host.database.catalog.objects.qualifiedName(ofStored: name).schema
         do {
             return try await Autocommit(host: host, context: context).run { scope in
                 if let earlier = stagingTable { await discard(earlier) }
@@ -45,7 +45,7 @@ struct TablePublication: Sendable {
     private func checkExists(_ schema: String) async throws {
         guard schema != QualifiedName.defaultSchema else { return }
         try await host.linearize()
-        guard host.database.catalogObjects.object(.schema, named: schema) != nil else {
+        guard host.database.catalog.objects.object(.schema, named: schema) != nil else {
             throw SQLSearchPath.noSchema(schema)
         }
     }

@@ -48,7 +48,8 @@ package struct FlightSQLService: Sendable {
             }
             // A query is run when it is read. A statement that changes rows is run now, as some drivers send each one as a
             // query, and don't read its result.
-            let statement = try await sql.parser.statement(ticket.sql, context)
+            let statement = try await sql.parser(in: ticket.transaction).statement(
+                ticket.sql, context)
             guard statement.change == .query || statement.change.returning != nil else {
                 let result = runsChanges ? try await update(ticket, caller, context) : -1
                 return FlightInfo(
@@ -96,7 +97,7 @@ package struct FlightSQLService: Sendable {
         guard case .command(let json) = descriptor else {
             throw FlightError(.internal, "a statement comes as a command")
         }
-        let statement = try await sql.parser.statement(ticket.sql, context)
+        let statement = try await sql.parser(in: ticket.transaction).statement(ticket.sql, context)
         if let context,
             let divided = try await QueryEndpoints(sql: sql)
                 .info(statement, ticket, descriptor, context)
@@ -131,7 +132,7 @@ package struct FlightSQLService: Sendable {
                 // Drivers list the catalogs when they connect, which works without a leader.
                 if metadata != .catalogs { try await sql.host.linearize() }
                 catalog = try await CatalogBuilder(sql: sql, rebindsViews: metadata.needsColumns)
-                    .catalog(of: sql.host.database.state(of: nil))
+                    .catalog(of: sql.host.database.reader.state(of: nil))
             }
             let batch = try metadata.answer(catalog, version: sql.host.version)
             try await writer.write(contentsOf: [
@@ -156,7 +157,9 @@ package struct FlightSQLService: Sendable {
             guard let ticket = try query(command, caller) else {
                 throw FlightError(.invalidArgument, "this Flight SQL message isn't a ticket")
             }
-            guard try await sql.parser.statement(ticket.sql, context).change.controlsTransaction
+            guard
+                try await sql.parser(in: ticket.transaction).statement(ticket.sql, context).change
+                    .controlsTransaction
             else {
                 return try await sql.run(ticket, to: writer, context: context)
             }
@@ -206,7 +209,9 @@ package struct FlightSQLService: Sendable {
     ) async throws -> [FlightResult] {
         switch action {
         case .createPreparedStatement(let text, let transaction):
-            let statement = try await sql.parser.statement(text, context)
+            let statement = try await sql.parser(
+                in: transaction ?? sessions.transaction(of: caller)
+            ).statement(text, context)
             let change = statement.change
             // ROLLBACK must work when the transaction is no longer open.
             let description =
@@ -265,7 +270,8 @@ package struct FlightSQLService: Sendable {
     private func performUpdate(
         _ ticket: SQLTicket, _ caller: Caller, _ context: FlightCallContext
     ) async throws -> Int64 {
-        let statement: ParsedStatement = try await sql.parser.statement(ticket.sql, context)
+        let statement: ParsedStatement = try await sql.parser(in: ticket.transaction).statement(
+            ticket.sql, context)
         let change: SQLChange = statement.change
         guard change != .query else {
             try UnsupportedStatement.check(ticket.sql)

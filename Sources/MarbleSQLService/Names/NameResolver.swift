@@ -69,9 +69,10 @@ struct NameResolver: Sendable {
     init(_ database: Database, access: TableAccess) {
         session = access.session
         catalog = Catalog(
-            objects: database.catalogObjects, access: access,
+            objects: database.catalog.objects, access: access,
             table: { name in
-                database.hasTable(named: name) ? name : (try? database.outline(of: name))?.name
+                database.catalog.hasTable(named: name)
+                    ? name : (try? database.catalog.outline(of: name))?.name
             })
     }
 

@@ -60,7 +60,7 @@ struct ObjectChangeRun: Sendable {
                 .alreadyExists, "schema \"main\" exists already; choose another name",
                 reason: .objectExists)
         }
-        if ifExists == .replace, database.catalogObjects.object(.schema, named: name) != nil {
+        if ifExists == .replace, database.catalog.objects.object(.schema, named: name) != nil {
             // Only an empty schema can be replaced, and that changes nothing.
             return try withStatus { () throws(DatabaseError) in
                 try database.check(.drop(.schema, name: name, isCascading: false))
@@ -72,7 +72,7 @@ struct ObjectChangeRun: Sendable {
     }
 
     private func use(_ names: [String]) throws {
-        let objects: CatalogObjects = database.catalogObjects
+        let objects: CatalogObjects = database.catalog.objects
         let schemas: [String] = try names.map { name in
             guard !Self.isMain(name) else { return QualifiedName.defaultSchema }
             guard sql.host.access.shows(schema: name),
@@ -96,7 +96,7 @@ struct ObjectChangeRun: Sendable {
     private func create(_ view: SQLView, _ ifExists: SQLObjectChange.IfExists) async throws {
         let table: DatabaseState.TableOutline? = try? sql.table(view.name)
         let exists: Bool =
-            table != nil || database.catalogObjects.object(.view, named: view.name) != nil
+            table != nil || database.catalog.objects.object(.view, named: view.name) != nil
         if exists, ifExists == .keep { return }
         if let table { throw SQLService.tableExists(table.name, wanted: view.name) }
         if !exists { try TemporaryLimits.checkRoom(for: view.name, in: database) }

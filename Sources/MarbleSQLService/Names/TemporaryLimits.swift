@@ -15,7 +15,7 @@ enum TemporaryLimits {
                 "a temporary table or view needs all nodes to run this version; upgrade the others",
                 reason: .upgradeRequired)
         }
-        let names: [QualifiedName] = database.temporaryNames
+        let names: [QualifiedName] = database.catalog.temporaryNames
         let isSessionFull: Bool = names.count { $0.session == session } >= sessionCountMax
         guard isSessionFull || names.count >= clusterCountMax else { return }
         throw FlightError(

@@ -53,13 +53,16 @@ struct ViewBinder: Sendable {
         var tables: [String: DatabaseState.TableOutline] = [:]
         for read in names.views {
             for name in try SQLResolvedText(read.query, path: SQLSearchPath()).relations {
-                if let table = try? database.outline(of: name) { tables[table.name] = table }
+                if let table = try? database.catalog.outline(of: name) {
+                    tables[table.name] = table
+                }
             }
         }
         let views: [String] = names.views.map(\.name).filter { $0.sqlKey != view.name.sqlKey }
         let sources: [String] = tables.keys.sorted() + views
         let digest: String? = Self.digest(
-            of: sources, schemaMessages: tables.mapValues(\.schemaMessage), database.catalogObjects)
+            of: sources, schemaMessages: tables.mapValues(\.schemaMessage), database.catalog.objects
+        )
         return (sources, digest ?? "")
     }
 
@@ -83,7 +86,7 @@ struct ViewBinder: Sendable {
     /// The current columns of a view whose sources have changed since it was created. Nil if the caller can't query the view.
     func rebound(_ view: SQLView) async throws -> ViewDefinition? {
         let (cache, access) = (sql.resources.reboundViews, sql.host.access)
-        let version: Int = sql.host.database.catalogVersion
+        let version: Int = sql.host.database.catalog.version
         if let known = cache.find(view.name, for: access, catalogVersion: version) { return known }
         var found: ViewDefinition?
         do { found = try await definition(of: view) } catch let error as FlightError

@@ -47,7 +47,7 @@ struct DirectReads: Sendable {
     ) async throws -> Rows? {
         guard let query = statement.pointQuery else { return nil }
         if scope == nil, database.isDistributed, let table = try? sql.table(query.table),
-            database.isPartitioned(table: table.name)
+            database.catalog.isPartitioned(table: table.name)
         {
             return try await distributedPointRead(query, parameters, of: table)
         }
@@ -56,7 +56,7 @@ struct DirectReads: Sendable {
         else { return nil }
         let hasKey: Bool = query.hasKey(of: table)
         guard hasKey || state.remote?.hasShards(of: table.name) != true else { return nil }
-        let scan = try database.scan(request, of: state)
+        let scan = try database.reader.scan(request, of: state)
         // DuckDB streams a large result, and can be interrupted during a long scan.
         guard hasKey || scan.extent.rowCount <= 1 << 16 && scan.extent.byteCount <= 16 << 20 else {
             return nil

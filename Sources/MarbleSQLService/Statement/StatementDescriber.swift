@@ -30,14 +30,17 @@ struct StatementDescriber: Sendable {
         // Only the columns of a result must be current; the types of parameters are hints.
         let hasResult = statement.change == .query || statement.change.returning != nil
         let isCurrent = transaction.map { $0.hasSnapshot && !$0.hasOlderCatalog } ?? false
-        if !hasResult || isCurrent, let known = known(database.catalogVersion) {
+        if !hasResult || isCurrent, let known = known(database.catalog.version) {
             return known
         }
         try await host.linearize()
         if let transaction, transaction.hasOlderCatalog {
-            return try await describe(ticket, in: StatementScope(host, in: transaction))
+            let scope = try await StatementScope(host, in: transaction)
+            do { return try await describe(ticket, in: scope) } catch {
+                throw await scope.diagnose(error)
+            }
         }
-        let version = database.catalogVersion
+        let version = database.catalog.version
         if let known = known(version) { return known }
         let found = try await describe(ticket, in: nil)
         if !hasResult || ticket.parameters == nil {
@@ -50,7 +53,8 @@ struct StatementDescriber: Sendable {
     private func describe(_ ticket: SQLTicket, in scope: StatementScope?) async throws
         -> StatementDescription
     {
-        let statement: ParsedStatement = try sql.parser.described(ticket.sql, in: scope)
+        let statement: ParsedStatement = try sql.parser(in: ticket.transaction).described(
+            ticket.sql, in: scope)
         return try await StatementDescriber(sql: sql.bound(to: statement.names)).describe(
             statement, parameters: ticket.parameters, in: scope)
     }
@@ -69,7 +73,7 @@ struct StatementDescriber: Sendable {
             return StatementDescription(parameterSchema: parameterSchema)
         }
         // The table's own columns, as they would be written.
-        let table = try sql.table(returning.table)
+        let table = try scope?.table(returning.table) ?? sql.table(returning.table)
         let name = returning.alias ?? table.name.sqlName
         var source: String = "\(table.name.sqlName) AS \(name)"
         if case .edit(let edit) = change, edit.hasMergeAction(in: table) {

@@ -6,6 +6,8 @@ internal import MarbleSQL
 /// Resolves the names in a caller's statements, and reads what they do.
 struct StatementParser: Sendable {
     let sql: SQLService
+    /// The name of the transaction that the statements belong to.
+    let transaction: String?
 
     private var host: any SQLHost { sql.host }
     private var database: Database { host.database }
@@ -32,7 +34,7 @@ struct StatementParser: Sendable {
 
     /// What a statement does with the tables that this node knows. Throws `notFound` if it changes rows of another one.
     func parse(_ text: String) throws(FlightError) -> ParsedStatement {
-        let version: Int = database.catalogVersion
+        let version: Int = database.catalog.version
         let cache: StatementCache<ParsedStatement> = sql.resources.statements
         if let known = cache.find(text, for: host.access, catalogVersion: version) { return known }
         let statement: ParsedStatement = try resolve(text, in: nil, catalogVersion: version)
@@ -47,7 +49,7 @@ struct StatementParser: Sendable {
         if let snapshot = olderSnapshot(of: scope) {
             return try resolve(ticket.sql, in: snapshot, catalogVersion: nil)
         }
-        return statement.catalogVersion == database.catalogVersion
+        return statement.catalogVersion == database.catalog.version
             ? statement : try parse(ticket.sql)
     }
 
@@ -60,9 +62,20 @@ struct StatementParser: Sendable {
     /// The snapshot of a transaction if it may have other names than the catalog; nil for any other scope.
     private func olderSnapshot(of scope: StatementScope?) -> DatabaseState? {
         guard let snapshot = scope?.olderSnapshot,
-            sql.session != nil || !snapshot.objects.isEmpty || !database.catalogObjects.isEmpty
+            sql.session != nil || !snapshot.objects.isEmpty || !database.catalog.objects.isEmpty
         else { return nil }
         return snapshot
+    }
+
+    /// Throws a conflict for a table that has been dropped or renamed since the transaction's snapshot.
+    private func primaryKey(of name: String) throws(FlightError) -> [String] {
+        do { return try sql.table(name).primaryKey } catch {
+            guard error.code == .notFound, let transaction,
+                let snapshot = try? sql.resources.transactions.find(transaction).snapshot,
+                (try? snapshot.outline(of: name)) != nil
+            else { throw error }
+            throw ReadSet(index: snapshot.index).conflict(in: name).status
+        }
     }
 
     /// - Parameter snapshot: nil for the catalog as it is now.
@@ -79,7 +92,7 @@ struct StatementParser: Sendable {
             defaults: { name, column in
                 (try? sql.table(name))?.schema.fields.first { $0.name.sqlKey == column.sqlKey }?
                     .sqlDefault
-            }, keys: { name throws(FlightError) in try sql.table(name).primaryKey })
+            }, keys: primaryKey)
         var names: StatementNames = try resolver.names(of: text)
         names.typeOwner = change.definedTable
         return ParsedStatement(

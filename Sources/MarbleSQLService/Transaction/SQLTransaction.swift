@@ -41,6 +41,8 @@ final class SQLTransaction: Sendable {
 
     var hasSnapshot: Bool { state.withLockedValue { $0.transaction != nil } }
 
+    var snapshot: DatabaseState? { state.withLockedValue { $0.transaction?.state } }
+
     var hasChanges: Bool { state.withLockedValue { $0.transaction?.isEmpty == false } }
 
     /// The size of the rows that it has changed.
@@ -54,7 +56,7 @@ final class SQLTransaction: Sendable {
     /// Whether the snapshot may have other tables or columns than the catalog has now.
     var hasOlderCatalog: Bool {
         state.withLockedValue {
-            $0.transaction != nil && $0.catalogVersion != database.catalogVersion
+            $0.transaction != nil && $0.catalogVersion != database.catalog.version
         }
     }
 
@@ -75,7 +77,7 @@ final class SQLTransaction: Sendable {
                 return (state.transaction, state.version)
             }
             if let transaction { return Copy(transaction: transaction, version: version) }
-            let catalogVersion = database.catalogVersion
+            let catalogVersion = database.catalog.version
             let snapshot = try await host.state(of: nil)
             state.withLockedValue { state in
                 // A concurrent statement may have taken a snapshot meanwhile, or even committed it.

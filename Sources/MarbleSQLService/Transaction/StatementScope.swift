@@ -26,11 +26,13 @@ final class StatementScope: Sendable {
     private var database: Database { host.database }
     private let parent: (transaction: SQLTransaction, copy: SQLTransaction.Copy)?
     private let state: NIOLockedValueBox<State>
+    /// The index whose definitions the statement is planned for.
+    private let plannedAt: UInt64
 
     /// The scope of a statement outside a transaction.
     init(_ host: any SQLHost) {
         self.host = host
-        parent = nil
+        (parent, plannedAt) = (nil, host.database.lastApplied)
         state = NIOLockedValueBox(State(buffersWrites: false))
     }
 
@@ -38,7 +40,7 @@ final class StatementScope: Sendable {
     init(_ host: any SQLHost, in transaction: SQLTransaction) async throws {
         let copy = try await transaction.copy(from: host)
         self.host = host
-        parent = (transaction, copy)
+        (parent, plannedAt) = ((transaction, copy), copy.transaction.state.index)
         state = NIOLockedValueBox(State(transaction: copy.transaction, buffersWrites: true))
     }
 
@@ -62,7 +64,7 @@ final class StatementScope: Sendable {
                 if let snapshot {
                     try snapshot.outline(of: name)
                 } else {
-                    try database.outline(of: name)
+                    try database.catalog.outline(of: name)
                 }
             }
             if state.plannedIDs[table.name] == nil { state.plannedIDs[table.name] = table.id }
@@ -70,11 +72,21 @@ final class StatementScope: Sendable {
         }
     }
 
-    /// Whether a table that the statement was planned for has since been altered, replaced or dropped.
-    var hasStalePlan: Bool {
-        state.withLockedValue { $0.plannedIDs }.contains { name, id in
-            (try? database.outline(of: name))?.id != id
+    /// A statement that was planned for an outdated definition can fail in many ways. This returns a conflict for all of them, and
+    /// any other error as it is.
+    func diagnose(_ error: any Error) async -> any Error {
+        guard let status = error as? FlightError ?? (error as? DatabaseError)?.status,
+            [.notFound, .failedPrecondition, .invalidArgument].contains(status.code),
+            (try? await host.linearize()) != nil
+        else { return error }
+        // A transaction continues after a change of options.
+        let outdated: [String: UInt64] = state.withLockedValue { $0.plannedIDs }.filter {
+            name, id in
+            (try? database.catalog.outline(of: name))?.id != id
+                || parent == nil && database.catalog.isRedefined(table: name, after: plannedAt)
         }
+        return outdated.keys.min().map { ReadSet(index: plannedAt).conflict(in: $0).status }
+            ?? error
     }
 
     /// The tables as the statement sees them. Outside a transaction, the first call takes the snapshot, of these tables only.
@@ -178,8 +190,10 @@ final class StatementScope: Sendable {
         _ rows: ArrowRecordBatch, _ operation: RowOperation, to table: DatabaseState.TableOutline
     ) async throws -> Int? {
         guard rows.rowCount > 0 else { return 0 }
-        let write: TableWrite = try await database.enforcingConstraints(
-            on: TableWrite(table: table.name, operation: operation, rows: rows), to: table,
+        let write: TableWrite = try await TableWrite(
+            table: table.name, operation: operation, rows: rows
+        ).enforcingConstraints(
+            of: table, in: database,
             engine: host.expressions)
         guard state.withLockedValue({ $0.buffersWrites }) else {
             state.withLockedValue { $0.write = (write, table) }

@@ -99,7 +99,7 @@ struct ColumnTypeRun: Sendable {
 
     /// The table's name without its schema, which `USING` may qualify columns with.
     private func ownName(of table: DatabaseState.TableOutline) -> String {
-        host.database.qualifiedName(ofStored: table.name).name.sqlName
+        host.database.catalog.objects.qualifiedName(ofStored: table.name).name.sqlName
     }
 
     private func statement(for table: DatabaseState.TableOutline) -> String {

@@ -16,7 +16,7 @@ struct TypeChangeRun: Sendable {
 
     private var host: any SQLHost { sql.host }
     private var old: CatalogObject? {
-        host.database.catalogObjects.object(.type, named: change.name)
+        host.database.catalog.objects.object(.type, named: change.name)
     }
 
     /// The caller has linearized, and checked the client's role for the name.
@@ -54,7 +54,7 @@ struct TypeChangeRun: Sendable {
 
     /// The type as DuckDB prints it, which names no other type and no table.
     private func expanded(_ definition: String, query: String?) async throws -> String {
-        let name: String = host.database.qualifiedName(ofStored: change.name).name
+        let name: String = host.database.catalog.objects.qualifiedName(ofStored: change.name).name
         let search = SQLRowChange(
             preparations: [],
             result: """

@@ -1,6 +1,7 @@
 internal import Logging
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleSQL
 internal import NIOConcurrencyHelpers
@@ -17,11 +18,12 @@ final class LiveSettings: Sendable {
     private let logger: Logger
 
     init(
-        _ database: Database, router: LeaderRouter, sqlProcess: SQLProcess,
+        _ running: NIOLockedValueBox<NodeConfiguration>, router: LeaderRouter,
+        sqlProcess: SQLProcess,
         statements: RunningStatements, logging: NodeLogging, callLog: CallLog
     ) {
-        runningConfiguration = NIOLockedValueBox(router.configuration)
-        self.database = database
+        runningConfiguration = running
+        database = router.node.database
         self.router = router
         self.sqlProcess = sqlProcess
         self.statements = statements
@@ -65,8 +67,8 @@ final class LiveSettings: Sendable {
             let result = try body(&configuration)
             running = configuration
             logging.setLevels(configuration.logLevel, ofComponents: configuration.logLevels)
-            database.setMemoryLimit(byteCount: configuration.memoryByteCountMax)
-            database.setChangesLimit(byteCount: configuration.changesByteCountMax)
+            database.storage.setMemoryLimit(byteCount: configuration.memoryByteCountMax)
+            database.changes.setChangesLimit(byteCount: configuration.changesByteCountMax)
             sqlProcess.change(configuration.sql)
             statements.setTimeout(configuration.sql.timeout)
             try? router.raft().change(
