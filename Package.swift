@@ -195,6 +195,14 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(
+            name: "MarbleEngine",
+            dependencies: [
+                "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleEnvironment", "MarbleJSON",
+                "MarbleQuery", "MarbleRaft", "MarbleReplication", "MarbleStore", locks, logging,
+                nioCore,
+            ],
+            swiftSettings: settings),
+        .target(
             name: "MarbleSQLService",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleFlight", "MarbleJSON",
@@ -212,7 +220,7 @@ let package = Package(
         .target(
             name: "MarbleServer",
             dependencies: [
-                "MarbleArrow", "MarbleArrowNIO", auth, "MarbleCluster", "MarbleDB",
+                "MarbleArrow", "MarbleArrowNIO", auth, "MarbleCluster", "MarbleDB", "MarbleEngine",
                 "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics", "MarbleRaft",
                 "MarbleSQL", "MarbleSQLService", "MarbleStore",
                 configuration,
@@ -259,8 +267,9 @@ let package = Package(
         .target(
             name: "MarbleSimulator",
             dependencies: [
-                "MarbleArrow", "MarbleDB", "MarbleEnvironment", "MarbleRaft", "MarbleReplication",
-                "MarbleStore", locks, nioCore,
+                "MarbleArrow", "MarbleDB", "MarbleEngine", "MarbleEnvironment", "MarbleJSON",
+                "MarbleRaft", "MarbleReplication",
+                "MarbleStore", locks, logging, nioCore,
             ],
             swiftSettings: settings),
         .executableTarget(
@@ -384,6 +393,12 @@ let package = Package(
             dependencies: [
                 "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleEnvironment", "MarbleRaft",
                 "MarbleStore", nioCore,
+            ],
+            swiftSettings: testSettings),
+        .testTarget(
+            name: "MarbleEngineTests",
+            dependencies: [
+                "MarbleArrow", "MarbleDB", "MarbleEngine", "MarbleReplication", nioCore,
             ],
             swiftSettings: testSettings),
         .testTarget(

@@ -1,0 +1,176 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleEngine
+internal import MarbleEnvironment
+internal import MarbleRaft
+
+/// A transaction that uses the engine as the SQL service does. Its snapshot can stay open across steps.
+struct WorkloadTransaction {
+    private struct Statement {
+        var table: KnownTable
+        /// What the commit validates besides the written rows.
+        var validated: ModelFilter?
+        var claim: ClaimTicket
+        var change: CommitRequest.Change
+    }
+
+    private let context: WorkloadContext
+    private let node: SimulatedCluster.Node
+    private let table: String
+    private let snapshot: DatabaseState
+    private let reservation: WriteGate.ReservationID?
+
+    init?(
+        on table: KnownTable, reserves: Bool = false, node: SimulatedCluster.Node,
+        _ context: WorkloadContext
+    ) async {
+        let begun: (WriteGate.ReservationID?, DatabaseState)? = await context.read(
+            "begin", on: node
+        ) { engine in
+            var reads = ReadSet(index: table.index)
+            reads.add(scanOf: table.outline, condition: nil)
+            let reservation =
+                reserves ? try await engine.commits.reserve(reads, for: .milliseconds(300)) : nil
+            try await engine.node.barrier.linearize()
+            return (reservation, try await engine.reads.state(of: nil))
+        }
+        guard let begun else { return nil }
+        (self.context, self.node, self.table) = (context, node, table.name)
+        (reservation, snapshot) = begun
+    }
+
+    /// Runs a statement on one or both tables, and commits.
+    func finish(_ draws: inout WorkloadDraws) async {
+        let isSerializable: Bool = draws.oneIn(2)
+        var statements: [Statement] = []
+        for outline in snapshot.outlines where outline.name == table || draws.oneIn(3) {
+            if let statement = await draw(
+                on: KnownTable(outline, at: snapshot.index), isSerializable: isSerializable, &draws)
+            {
+                statements.append(statement)
+            }
+        }
+        guard statements.contains(where: { if case .none = $0.change { false } else { true } })
+        else {
+            if let reservation {
+                _ = await context.read("release", on: node) {
+                    await $0.commits.release(reservation)
+                }
+            }
+            return
+        }
+        var start: WorkloadHistory.Start = context.start(on: node)
+        start.seenIndex = snapshot.index
+        let answer: WorkloadContext.Answer<RaftIndex?> = await node.perform(
+            timeout: WorkloadContext.timeout
+        ) { [statements] engine in
+            var transaction = DatabaseTransaction(engine.node.database, snapshot: snapshot)
+            for statement in statements { try await execute(statement, in: &transaction, engine) }
+            _ = try await engine.commits.commit(
+                transaction.commit(reads: transaction.completedReads()), reservation: reservation)
+            return nil
+        }
+        // Several writes must fit into one entry.
+        if case .failure(let error) = answer, error.reason == ErrorReason(.resourceExhausted),
+            draws.features.contains(.smallEntries)
+        {
+            return
+        }
+        if context.record(
+            CommitRequest(statements: statements.map { ($0.claim, $0.change) }), since: start,
+            answer)
+        {
+            context.history.count("commits")
+        }
+    }
+
+    private func draw(on table: KnownTable, isSerializable: Bool, _ draws: inout WorkloadDraws)
+        async -> Statement?
+    {
+        let definition: ModelDefinition = table.definition
+        let filter: ModelFilter = draws.oneIn(8) ? ModelFilter() : draws.filter(on: definition)
+        guard let rows = await read(table, where: filter) else { return nil }
+        var change: CommitRequest.Change
+        var (validated, claimed): (ModelFilter?, [ModelRow]) = (isSerializable ? filter : nil, rows)
+        if filter.ranges.isEmpty, !definition.isKeyed {
+            (change, validated) = (.empty, filter)
+        } else if rows.isEmpty || draws.oneIn(4) {
+            change = .insert(
+                draws.batch(
+                    .insert, draws.columns(of: definition, for: .insert), for: definition,
+                    mayBeLarge: true))
+            if table.name != self.table, draws.oneIn(2) { change = .none }
+            if !isSerializable { claimed = [] }
+        } else if let role = draws.pick([nil, nil, "a", "a", "c", "u", "id"]),
+            definition[role] != nil
+        {
+            change = .replace(
+                rows,
+                with: rows.map {
+                    $0.merging([role: 0]) { old, _ in role == "a" ? (old + 1) % 9 : old + 1 }
+                })
+        } else {
+            change = .replace(rows, with: [])
+        }
+        return Statement(
+            table: table, validated: validated,
+            claim: context.history.claim(
+                .reads(claimed, validated), on: table.name, at: table.index), change: change)
+    }
+
+    private func read(_ table: KnownTable, where filter: ModelFilter) async -> [ModelRow]? {
+        let rows: [ModelRow]? = await context.read(
+            "a transaction's read of \(table.name)", on: node
+        ) { engine in
+            var request = ScanRequest(table: table.name)
+            (request.condition, request.isUnordered) = (
+                filter.condition(in: table.definition), true
+            )
+            var rows: [ModelRow] = []
+            if let remote = snapshot.remote, remote.hasShards(of: table.name) {
+                try await remote.scan(request) { rows += $0.modelRows }
+            }
+            let scan: TableScan = try engine.node.database.reader.scan(request, of: snapshot)
+            while let batch = try scan.next() { rows += batch.modelRows }
+            return rows
+        }
+        if let rows {
+            context.history.observe(
+                rows, of: table.name, where: filter, at: table.index, by: "snapshot", on: node.id)
+        }
+        return rows
+    }
+
+    private func execute(
+        _ statement: Statement, in transaction: inout DatabaseTransaction, _ engine: Engine
+    ) async throws {
+        let (table, definition): (KnownTable, ModelDefinition) = (
+            statement.table, statement.table.definition
+        )
+        transaction.reads.add(definitionOf: table.outline)
+        if let filter = statement.validated {
+            transaction.reads.add(
+                scanOf: table.outline, condition: filter.condition(in: definition))
+        }
+        var batches: [ModelBatch] = []
+        switch statement.change {
+        case .none: break
+        case .empty: try transaction.empty(table.name)
+        case .insert(let batch): batches = [batch]
+        case .replace(let old, let new)
+        where definition.isKeyed && old.map(\.key) == new.map(\.key):
+            batches = [ModelBatch(operation: .upsert, columns: definition.columns, rows: new)]
+        case .replace(let old, let new):
+            batches = [
+                ModelBatch(operation: .delete, columns: definition.columns, rows: old),
+                ModelBatch(operation: .insert, columns: definition.columns, rows: new),
+            ]
+        }
+        for batch in batches where !batch.rows.isEmpty {
+            let write: TableWrite = try await TableWrite(batch, to: table.name)
+                .enforcingConstraints(
+                    of: table.outline, in: engine.node.database, engine: engine.node.expressions)
+            _ = try transaction.apply(await transaction.prepare(write))
+        }
+    }
+}

@@ -1,0 +1,104 @@
+internal import MarbleEnvironment
+
+/// The steps of a run, drawn from its seed before it starts. Each action has its own seed, so any can be removed.
+///
+/// A run enables a random subset of the features and actions (swarm testing), so that those few meet often.
+struct WorkloadPlan {
+    enum Feature: CaseIterable {
+        case keys, noKeys, partitions, defaults, times, notNull, untypedColumns, checks, unique,
+            indexes, retention, keptChanges, addedColumns, groupCommit, sessions, smallEntries
+    }
+
+    enum WriteKind: CaseIterable {
+        case put, openStream, continueStreams, retriedPut, conditionalPut, writeTables, statement,
+            reservedStatement, begin, commit
+    }
+
+    enum AlterKind: CaseIterable {
+        case addColumn, dropColumn, renameColumn, setDefault, nullability, columnType, partition,
+            index, unique, retention, keepChanges, addsColumns
+    }
+
+    enum CatalogKind: CaseIterable {
+        case recreate, truncate, compact, swap, publish, view, adoptShards
+    }
+
+    enum ReadKind: CaseIterable { case lookup, pin, readPin, restore, subscribe, resumeFeeds }
+
+    enum Kind: Equatable {
+        case write(WriteKind)
+        case alter(AlterKind)
+        case catalog(CatalogKind)
+        case read(ReadKind)
+        /// Leaves time for expiry, other upkeep and the moves of shards.
+        case pause
+    }
+
+    struct Action {
+        /// The actions of a step run concurrently.
+        var step: Int
+        var kind: Kind
+        var table: String
+        var seed: UInt64
+    }
+
+    static let tables: [String] = ["p", "q"]
+
+    let seed: UInt64
+    let features: [Feature]
+    let hasFaults: Bool
+    var actions: [Action] = []
+
+    init(seed: UInt64, stepCount: Int) {
+        var random = SplitMix64(seed: ~seed)
+        self.seed = seed
+        hasFaults = !seed.isMultiple(of: 4)
+        features = Feature.allCases.filter {
+            random.chance($0 == .partitions ? 3 : $0 == .addedColumns ? 1 : 2, in: 4)
+        }
+        let kinds: [Kind] = drawKinds(&random)
+        for step in 1...stepCount {
+            for _ in 0..<random.pick([1, 1, 2, 3, 4, 5]) {
+                actions.append(
+                    Action(
+                        step: step, kind: random.pick(kinds),
+                        table: Self.tables[random.chance(1, in: 6) ? 1 : 0], seed: random.next()))
+            }
+            if random.chance(1, in: 16) {
+                actions.append(
+                    Action(step: step, kind: .pause, table: Self.tables[0], seed: random.next()))
+            }
+        }
+    }
+
+    /// Frequent kinds are repeated.
+    private func drawKinds(_ random: inout SplitMix64) -> [Kind] {
+        var groups: [[Kind]] = [
+            [
+                .write(.openStream), .write(.openStream), .write(.continueStreams),
+                .write(.continueStreams), .write(.continueStreams),
+            ],
+            [.write(.begin), .write(.begin), .write(.commit), .write(.commit)],
+            [.write(.statement), .write(.statement), .write(.reservedStatement)],
+            [.write(.conditionalPut), .write(.writeTables)],
+            [.write(.retriedPut)],
+            [.read(.pin), .read(.readPin), .read(.restore)],
+            [.read(.subscribe), .read(.resumeFeeds)],
+        ].flatMap { repeatElement($0, count: random.pick([0, 1, 1, 2])) }
+        groups.append(
+            AlterKind.allCases.filter { random.chance(1, in: 2) && allows($0) }.map(Kind.alter))
+        groups.append(
+            CatalogKind.allCases.filter { _ in random.chance(1, in: 3) }.map(Kind.catalog))
+        return [.write(.put), .write(.put), .write(.put), .read(.lookup)] + groups.joined()
+    }
+
+    private func allows(_ kind: AlterKind) -> Bool {
+        switch kind {
+        // A stream could add a column under its former name, and two columns would have one role.
+        case .renameColumn: !features.contains(.addedColumns)
+        case .addsColumns: features.contains(.addedColumns)
+        case .unique: features.contains(.unique)
+        default: true
+        }
+    }
+}
