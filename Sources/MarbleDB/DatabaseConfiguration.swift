@@ -33,6 +33,8 @@ public struct DatabaseConfiguration: Sendable {
 
     /// The file in which a node keeps `EffectiveEntries` across restarts; nil for none.
     package var effectiveEntriesPath: String?
+    /// The clock by which pins and holds of changes expire.
+    package var now: @Sendable () -> ContinuousClock.Instant = { .now }
 
     /// Creates a configuration with the default limits.
     public init() {}

@@ -60,7 +60,13 @@ import Testing
         let writer = try BackupWriter(
             in: directory, index: snapshot.index, term: snapshot.term,
             time: Date(timeIntervalSince1970: 1_800_000_000), tables: snapshot.tables)
-        try snapshot.write { try writer.append($0) }
+        let encoder = PinnedSnapshot.FileEncoder(snapshot)
+        try snapshot.write {
+            if case .chunk(let chunk) = $0, let part = encoder.add(chunk) {
+                try writer.append(part)
+            }
+        }
+        try writer.append(encoder.finish())
         for file in try writer.finishSnapshot() {
             let received = ReceivedTableFile(file)
             var offset: UInt64 = 0

@@ -1,4 +1,5 @@
 internal import MarbleCluster
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleRaft
 
@@ -37,22 +38,18 @@ struct WitnessProxy: Sendable {
     func atLeader<Answer>(
         _ body: (FlightClient, FlightCallOptions) async throws -> Answer
     ) async throws -> Answer {
-        let deadline = router.leaderDeadline
-        var options = FlightCallOptions()
-        options.metadata.add(Forwarding.header, String(router.nodeID))
+        let locator: LeaderLocator = router.node.leader
+        let deadline: Instant = locator.deadline
         while true {
-            if case .there(let client, _) = try await router.findLeader(
-                until: deadline, isForwarded: false)
+            if case .there(let leader) = try await locator.find(until: deadline, isForwarded: false)
             {
                 do {
-                    return try await body(client, options)
+                    return try await body(router.peers.client(of: leader), router.peers.options())
                 } catch let error as FlightError {
-                    guard error.code == .unavailable, ContinuousClock.now < deadline else {
-                        throw error.ofLeader
-                    }
+                    guard error.code == .unavailable, .now < deadline else { throw error.ofPeer }
                 }
             }
-            try await router.pauseForLeader(until: deadline)
+            try await locator.pause(until: deadline)
         }
     }
 

@@ -1,17 +1,17 @@
 internal import Foundation
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
-internal import MarbleJSON
 internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOCore
 
 /// Pins the snapshot of a flight with several endpoints, and extends and releases that pin.
 struct FlightPins: Sendable {
-    let database: Database
-    let barrier: ReadBarrier
-    let admin: AdminService
+    let engine: Engine
+
+    private var database: Database { engine.node.database }
 
     /// The actions that Flight defines, and that generic clients call.
     static let standardActions = [
@@ -36,9 +36,7 @@ struct FlightPins: Sendable {
                     .compactMap { try? pinnedIndex(of: $0) })
             guard !indices.isEmpty else { return FlightResult(FlightCancelStatus.notCancellable) }
             for index in indices {
-                let body = JSONWriter.object { $0.member("index", index) }
-                _ = try await admin.performOnLeader(
-                    .unpin, FlightAction(type: ServerAction.unpin.rawValue, body: body), context)
+                try await PinActions(engine: engine, context: context).unpin(index, .client)
             }
             return FlightResult(FlightCancelStatus.cancelled)
         case .renewFlightEndpoint(let endpoint):
@@ -61,14 +59,10 @@ struct FlightPins: Sendable {
         else { return }
         var read = ScanRequest(table: request.table)
         (read.part, read.shards) = (request.part, request.shards)
-        let body = JSONWriter.object { writer in
-            writer.member("index", index)
-            writer.member("read", read.json)
-        }
-        Task {
+        Task { [read] in
             // If this fails, as with a leader of an earlier release, the pin expires.
-            _ = try? await admin.performOnLeader(
-                .unpin, FlightAction(type: ServerAction.unpin.rawValue, body: body), context)
+            try? await PinActions(engine: engine, context: context).unpin(
+                index, .client, read: read)
         }
     }
 
@@ -80,28 +74,12 @@ struct FlightPins: Sendable {
     ) async throws -> (index: UInt64, end: Date)? {
         guard database.membersHave(.pins) else { return nil }
         let end = Date(timeIntervalSinceNow: TimeInterval(PinActions.pinSecondsDefault))
-        func pin(isFlight: Bool) async throws -> [FlightResult] {
-            let body = JSONWriter.object { writer in
-                writer.member("seconds", PinActions.pinSecondsDefault)
-                if let index { writer.member("index", index) }
-                if isFlight { writer.member("flight", true) }
-            }
-            return try await admin.performOnLeader(
-                .pin, FlightAction(type: ServerAction.pin.rawValue, body: body), context)
+        return try await answering {
+            let pinned: UInt64 = try await PinActions(engine: engine, context: context)
+                .pin(for: PinActions.pinSecondsDefault, extending: index, .flight)
+            try await engine.node.barrier.waitUntilApplied(pinned)
+            return (pinned, end)
         }
-        let results: [FlightResult]
-        do {
-            results = try await pin(isFlight: true)
-        } catch let error as FlightError where error.code == .invalidArgument {
-            // A leader of an earlier release doesn't know the key.
-            results = try await pin(isFlight: false)
-        }
-        let answer = try results.first.map { try JSONValue(parsing: $0.body, subject: "the pin") }
-        guard let pinned = answer?["index"]?.integerValue else {
-            throw FlightError(.internal, "the leader returned no pinned snapshot")
-        }
-        try await barrier.waitUntilApplied(UInt64(pinned))
-        return (UInt64(pinned), end)
     }
 
     private func pinnedIndex(of endpoint: FlightEndpoint) throws -> UInt64? {

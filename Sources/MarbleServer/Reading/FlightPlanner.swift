@@ -2,25 +2,24 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import NIOCore
 
 /// Describes the flights of tables: their schemas, tickets and locations.
 struct FlightPlanner: Sendable {
-    let database: Database
     let router: LeaderRouter
     let pins: FlightPins
 
     private var configuration: NodeConfiguration { router.configuration }
-    var cluster: ClusterReads {
-        ClusterReads(database: database, router: router, barrier: pins.barrier)
-    }
+    private var database: Database { router.node.database }
+    var cluster: ReadView { ReadView(router.node) }
 
     /// The flight of a table's change feed.
     func info(
         _ request: ChangesRequest, _ descriptor: FlightDescriptor, at locations: [FlightLocation]
     ) throws -> FlightInfo {
-        let subscription = try database.subscribe(
+        let subscription = try database.changes.subscribe(
             to: request.table, columns: request.columns, after: request.index,
             options: request.options)
         return FlightInfo(
@@ -38,21 +37,13 @@ struct FlightPlanner: Sendable {
         _ context: FlightCallContext
     ) async throws -> FlightInfo? {
         guard request.endpointCountMax > 1 else { return nil }
-        if database.isDistributed, try database.demand(of: request) != nil {
+        if database.isDistributed, try database.reader.demand(of: request) != nil {
             return try await shardedInfo(request, descriptor, context)
         }
-        var pinned = request
-        pinned.endpointCountMax = 1
-        guard try database.parts(of: pinned, count: request.endpointCountMax).count > 1 else {
-            return nil
-        }
-        var expiration: FlightTimestamp?
-        if request.pinnedIndex == nil {
-            guard let (index, end) = try await pinStateIfPossible(for: context) else { return nil }
-            pinned.pinnedIndex = index
-            expiration = FlightTimestamp(seconds: Int64(end.timeIntervalSince1970))
-        }
-        let parts = try database.parts(of: pinned, count: request.endpointCountMax)
+        guard try database.reader.parts(of: request, count: request.endpointCountMax).count > 1,
+            let (pinned, expiration) = try await pinning(request, for: context)
+        else { return nil }
+        let parts = try database.reader.parts(of: pinned, count: request.endpointCountMax)
         var info = try info(
             pinned, descriptor, at: locations, rowCount: await cluster.rowCount(of: pinned))
         let (own, tiers) = (locations.filter { $0 == .reuseConnection }, locationTiers())
@@ -94,19 +85,13 @@ struct FlightPlanner: Sendable {
     )]? {
         guard request.endpointCountMax > 1, database.isDistributed, request.limit == nil,
             request.offset == 0, request.order == nil, request.part == nil,
-            try database.demand(of: request)?.needed.count ?? 0 > 1
+            try database.reader.demand(of: request)?.needed.count ?? 0 > 1
         else { return nil }
         // An invalid request must not leave a pin behind.
         _ = try database.schema(of: request)
-        var pinned = request
-        pinned.endpointCountMax = 1
-        var expiration: FlightTimestamp?
-        if request.pinnedIndex == nil {
-            guard let (index, end) = try await pinStateIfPossible(for: context) else { return nil }
-            pinned.pinnedIndex = index
-            expiration = FlightTimestamp(seconds: Int64(end.timeIntervalSince1970))
-        }
-        guard let demand = try database.demand(of: pinned), !demand.needed.isEmpty else {
+        guard let (pinned, expiration) = try await pinning(request, for: context),
+            let demand = try database.reader.demand(of: pinned), !demand.needed.isEmpty
+        else {
             return nil
         }
         func restricted(to shards: ShardSet) -> ScanRequest {
@@ -140,15 +125,18 @@ struct FlightPlanner: Sendable {
         }
     }
 
-    /// Nil also where as many states are pinned as may be.
-    private func pinStateIfPossible(
-        for context: FlightCallContext
-    ) async throws -> (index: UInt64, end: Date)? {
+    /// The request for one endpoint of a pinned snapshot, and the expiration if the pin is new. Nil if no snapshot can be pinned.
+    private func pinning(
+        _ request: ScanRequest, for context: FlightCallContext
+    ) async throws -> (ScanRequest, FlightTimestamp?)? {
+        var pinned: ScanRequest = request
+        pinned.endpointCountMax = 1
+        if request.pinnedIndex != nil { return (pinned, nil) }
         do {
-            return try await pins.pinState(for: context)
-        } catch let error as FlightError where error.code == .resourceExhausted {
-            return nil
-        } catch let error as DatabaseError where error.code == .resourceExhausted {
+            guard let (index, end) = try await pins.pinState(for: context) else { return nil }
+            pinned.pinnedIndex = index
+            return (pinned, FlightTimestamp(seconds: Int64(end.timeIntervalSince1970)))
+        } catch  where FlightError(answering: error).code == .resourceExhausted {
             return nil
         }
     }

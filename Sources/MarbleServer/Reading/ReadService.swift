@@ -1,6 +1,7 @@
 internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQLService
@@ -8,35 +9,33 @@ internal import NIOCore
 
 /// Answers `do_get`, `get_flight_info` and `list_flights`, by passing each kind of request to its component.
 final class ReadService: Sendable {
-    private let database: Database
     private let router: LeaderRouter
     private let barrier: ReadBarrier
-    private let tables: TableReads
+    private let engine: Engine
     private let pins: FlightPins
     private let system: SystemFlightSources
     private let flightSQL: FlightSQLService
     private let callLog: CallLog
     private let planner: FlightPlanner
     private let witness: WitnessProxy
-    let history: HistoryService
+    let leases: LeaseForwarder
 
     init(
-        tables: TableReads, pins: FlightPins, system: SystemFlightSources,
+        engine: Engine, pins: FlightPins, system: SystemFlightSources,
         flightSQL: FlightSQLService, callLog: CallLog
     ) {
-        (database, router, barrier) = (system.database, system.router, system.barrier)
-        self.tables = tables
+        (self.engine, router, barrier) = (engine, system.router, engine.node.barrier)
         self.pins = pins
         self.system = system
         self.flightSQL = flightSQL
         self.callLog = callLog
-        planner = FlightPlanner(database: database, router: router, pins: pins)
+        planner = FlightPlanner(router: router, pins: pins)
         witness = WitnessProxy(router: router)
-        history = HistoryService(database: database, router: router, barrier: barrier)
+        leases = LeaseForwarder(router: router)
     }
 
     private func access(_ context: FlightCallContext) -> CallAccess {
-        CallAccess(context.identity, database: database, router: router, barrier: barrier)
+        CallAccess(context.identity, router: router)
     }
 
     // MARK: Rows
@@ -44,7 +43,9 @@ final class ReadService: Sendable {
     func read(
         _ ticket: FlightTicket, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
     ) async throws {
-        if try await history.answer(ticket, to: writer, context) { return }
+        if let (kind, request) = try PeerRead.parse(ticket, context) {
+            return try await engine.answer(kind, request, to: FlightSink(writer: writer))
+        }
         let request = try FlightRequest(json: ticket.bytes, subject: "the ticket")
         try request.refuseTemporaryTable()
         try await access(context).check(request)
@@ -61,24 +62,21 @@ final class ReadService: Sendable {
     private func read(
         _ request: FlightRequest, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
     ) async throws {
+        let sink = FlightSink(writer: writer)
         switch request {
         case .system(let request): try await write(request, to: writer, context)
         case .scan(let request):
-            try await tables.write(request, to: writer)
+            try await engine.scans.write(request, to: sink)
             pins.reportRead(request, context)
         case .sql(let ticket):
             try await flightSQL.serving(context).sql.run(ticket, to: writer, context: context)
         case .flightSQL(let command):
             try await flightSQL.serving(context).read(command, to: writer, context: context)
         case .changes(let request):
-            try await ChangeStream(
-                database: database, router: router, barrier: barrier, holds: history.holds
-            )
-            .write(request, to: writer, context)
+            try await engine.history.subscribe(request, to: sink, expires: context.identity != nil)
         case .backup(let index):
             try context.require(.admin, for: "a backup")
-            try await BackupStream(database: database, router: router, barrier: barrier)
-                .write(stateAt: index, to: writer)
+            try await engine.history.backup(at: index, to: sink)
         }
     }
 

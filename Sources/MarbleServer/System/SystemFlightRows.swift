@@ -2,6 +2,7 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleMetrics
@@ -12,11 +13,11 @@ internal import NIOCore
 
 /// The components that system flights describe.
 struct SystemFlightSources: Sendable {
-    let database: Database
     let router: LeaderRouter
-    let barrier: ReadBarrier
     let observations: NodeObservations
     let statements: RunningStatements
+
+    var database: Database { router.node.database }
 }
 
 /// Makes the rows of the system flights, batch after batch.
@@ -67,7 +68,7 @@ struct SystemFlightRows {
             var names = LogTableNames(database: sources.database)
             // Looking back reads the whole log, which an archiver would pay for with every request.
             var hasLookedBack = start == status.firstIndex || schema.index(of: "table") == nil
-            var log = InlinedLog(from: start, through: status.lastIndex, router: sources.router)
+            var log = InlinedLog(from: start, through: status.lastIndex, on: sources.router.node)
             while remaining > 0, let entries = try await log.next(countMax: remaining) {
                 let rows = names.rows(of: entries)
                 if !hasLookedBack, rows.contains(where: names.isUnknown) {
@@ -155,10 +156,8 @@ struct SystemFlightRows {
     }
 
     private func tables() async throws -> ArrowRecordBatch {
-        try await sources.barrier.linearize()
-        let tables = await ClusterReads(
-            database: sources.database, router: sources.router, barrier: sources.barrier
-        ).descriptions(of: access.readableTables)
+        try await sources.router.node.barrier.linearize()
+        let tables = await ReadView(sources.router.node).descriptions(of: access.readableTables)
         var builder = ArrowRecordBatchBuilder(schema: SystemFlight.tables.schema)
         let columns = builder.columns
         for table in tables {

@@ -1,0 +1,177 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleJSON
+internal import MarbleRaft
+internal import MarbleReplication
+internal import NIOCore
+
+/// Sends one subscriber its rows, from a snapshot, the table's journal, memory or the log, and tracks its position.
+struct ChangeDelivery {
+    /// All changes up to this entry have been sent.
+    private(set) var index: RaftIndex
+    private let subscription: ChangeSubscription
+    private let hold: ChangeHolds.Hold
+    private let sink: any MessageSink
+    private let node: NodeContext
+    /// The index in the last message.
+    private var reportedIndex: RaftIndex?
+    private var reportTime: Instant?
+    /// Whether the current call of `sendChanges` has found any.
+    private var hasChanges: Bool = false
+
+    /// A subscriber whose condition matches nothing learns its position this often.
+    private static let filteredInterval: Duration = .seconds(1)
+
+    init(
+        _ subscription: ChangeSubscription, hold: ChangeHolds.Hold, to sink: any MessageSink,
+        _ node: NodeContext
+    ) {
+        index = subscription.startIndex
+        (self.subscription, self.hold, self.sink, self.node) = (subscription, hold, sink, node)
+    }
+
+    /// Whether the last message had the current position.
+    var isIndexReported: Bool { reportedIndex == index }
+
+    /// Sends a message without rows.
+    mutating func sendProgress(columnsChanged: RaftIndex? = nil) async throws {
+        let summary: ByteBuffer = report(index, columnsChanged: columnsChanged)
+        try await sink.write(
+            StreamMessage(batch: .empty(subscription.schema), appMetadata: summary))
+    }
+
+    private mutating func report(_ index: RaftIndex, columnsChanged: RaftIndex? = nil) -> ByteBuffer
+    {
+        (reportedIndex, reportTime) = (index, node.runtime.now)
+        return JSONWriter.object { writer in
+            writer.member("index", index)
+            if let columnsChanged { writer.member("columns_changed", columnsChanged) }
+        }
+    }
+
+    /// Sends what remains of some changes after the condition, and advances the position.
+    private mutating func send(_ batches: [ChangeSubscription.Batch], through end: RaftIndex)
+        async throws
+    {
+        for batch in batches {
+            try await sink.write(StreamMessage(batch: batch.rows, appMetadata: report(batch.index)))
+        }
+        (index, hasChanges) = (end, true)
+        guard batches.isEmpty else { return }
+        try Task.checkCancellation()
+        await Task.yield()
+        if reportTime.map({ node.runtime.now - $0 >= Self.filteredInterval }) ?? true {
+            try await sendProgress()
+        }
+    }
+
+    // MARK: The snapshot
+
+    /// Sends the table's current rows. Their messages have no `index`, because a subscriber can't resume among them.
+    mutating func sendSnapshot(_ request: ScanRequest) async throws {
+        var route = ScanRouter(request, ReadView(node))
+        let scan: ScanRouter.Scan = try await route.start()
+        try await node.barrier.waitUntilApplied(scan.head.index)
+        do {
+            index = try subscription.start(afterSnapshotAt: scan.head.index)
+        } catch ChangeFeedError.interrupted(let reason) {
+            throw EngineError(.unavailable, "\(reason); subscribe again on any node")
+        }
+        let metadata: ByteBuffer = JSONWriter.object { $0.member("snapshot", index) }
+        while let rows = try await scan.next() {
+            for batch in try subscription.batches(ofSnapshot: rows, at: index) {
+                try await sink.write(StreamMessage(batch: batch.rows, appMetadata: metadata))
+            }
+        }
+        try await sendProgress()
+    }
+
+    // MARK: Changes
+
+    /// Sends all changes that this node has applied, and returns whether there were any, even if none met the condition.
+    mutating func sendChanges() async throws -> Bool {
+        hasChanges = false
+        while true {
+            let start: RaftIndex = index
+            do {
+                switch try subscription.source(after: start) {
+                case .memory(let window): try await sendFromMemory(window)
+                case .journal(let merge): try await sendFromJournal(merge)
+                }
+            } catch ChangeFeedError.forgotten(let after, let begin) {
+                try await sendFromLog(through: begin)
+                if index == start { throw ChangeFeedError.forgotten(after: after, begin: begin) }
+            }
+            if index == start { return hasChanges }
+        }
+    }
+
+    private mutating func send(_ window: ChangeWindow) async throws {
+        hold.advance(to: window.end)
+        guard !window.isEmpty else { return index = window.end }
+        try await send(subscription.batches(of: window), through: window.end)
+    }
+
+    /// Adds the rows of the shards that this node lacks first.
+    private mutating func sendFromMemory(_ incomplete: ChangeWindow) async throws {
+        guard incomplete.gap != nil else { return try await send(incomplete) }
+        var window: ChangeWindow = incomplete
+        var search = ShardSearch(node)
+        try await RemoteChanges.fill(&window, of: subscription, &search)
+        guard let gap = window.gap else { return try await send(window) }
+        // The other nodes discard the changes of a table that is dropped or renamed, and may be ahead of this node.
+        try await node.barrier.linearize()
+        _ = try subscription.window(after: index)
+        if let outage = search.outage(of: gap.shards) { throw resumable(outage) }
+        try await sendFromLog(through: window.end)
+        guard index == window.start else { return }
+        throw EngineError(
+            .outOfRange,
+            "the nodes no longer retain all changes of table \(JSONValue.quoted(subscription.table)) in \(gap.shards) after index \(index); read the table, then resume after the index of that read",
+            reason: .changesUnavailable)
+    }
+
+    /// Sends the changes up to an entry, as far as this node's log determines them.
+    private mutating func sendFromLog(through end: RaftIndex) async throws {
+        guard var changes = subscription.loggedChanges(after: index, through: end) else { return }
+        var log = InlinedLog(from: changes.nextIndex, through: end, on: node)
+        while !changes.isStopped, let entries = try await log.next(countMax: .max),
+            let window = changes.window(of: entries)
+        {
+            try await send(window)
+        }
+    }
+
+    /// Continues from memory if the journal is dropped between two entries.
+    private mutating func sendFromJournal(_ range: JournalMerge) async throws {
+        var merge: JournalMerge = range
+        // The other nodes needn't keep in memory what their journals have.
+        hold.advance(to: merge.range.end)
+        var search = ShardSearch(node)
+        var lastRowIndex: RaftIndex = 0
+        while true {
+            let missing: ShardSet = try await JournalReader.fill(&merge, &search)
+            guard missing.isEmpty else {
+                // Other nodes may be ahead in expiring or dropping the journal.
+                try await node.barrier.linearize()
+                if case .memory(let window) = try subscription.source(after: index) {
+                    if lastRowIndex > index { throw ChangeFeedError.journalRemoved }
+                    return try await sendFromMemory(window)
+                }
+                throw resumable(search.outage(of: missing) ?? node.directory.unavailable(missing))
+            }
+            guard let rows = try merge.next() else { break }
+            lastRowIndex = rows.columns[0].uint64(at: rows.rowCount - 1)
+            let end: RaftIndex = merge.completeIndex
+            try await send(
+                subscription.batches(ofJournal: rows, from: index, through: end), through: end)
+        }
+        index = merge.range.end
+    }
+
+    private func resumable(_ outage: EngineError) -> EngineError {
+        var error: EngineError = outage
+        error.message += "; then resume after index \(index) on any node"
+        return error
+    }
+}

@@ -1,0 +1,71 @@
+package import MarbleDB
+package import MarbleJSON
+package import NIOCore
+
+/// A ticket or command for what is written to a table (`docs/usage/changes.md`).
+package struct ChangesRequest: Sendable {
+    package var table: String
+    /// The entry of the log after which the changes begin; 0 for the table's beginning, nil for now.
+    package var index: UInt64?
+    package var columns: [String]?
+    /// Whether to go on with what is written from now on.
+    package var follows: Bool = true
+    /// Whether the table's current rows precede the changes.
+    package var includesSnapshot: Bool = false
+    package var options = ChangeOptions()
+    private var parameters: JSONValue?
+
+    package init(table: String) { self.table = table }
+
+    package init(_ reader: JSONObjectReader) throws {
+        var reader = reader
+        table = try reader.requiredString("changes")
+        index = try reader.count("after").map(UInt64.init)
+        columns = try reader.strings("columns")
+        follows = try reader.bool("follow") ?? true
+        includesSnapshot = try reader.bool("snapshot") ?? false
+        options.condition = try reader.string("where")
+        parameters = reader.value("params")
+        options.parameters = try ScanRequest.parameters(parameters)
+        options.includesPrevious = try reader.bool("previous") ?? false
+        options.includesCommitTime = try reader.bool("commit_time") ?? false
+        try reader.finish()
+        guard follows || index != nil || includesSnapshot else {
+            throw EngineError(
+                .invalidArgument,
+                "\"follow\": false needs \"after\": the index after which to return changes")
+        }
+        guard !includesSnapshot || index == nil else {
+            throw EngineError(
+                .invalidArgument,
+                "\"snapshot\" starts with the table's current rows, so it can't be combined with \"after\"; omit \"snapshot\" to resume a subscription"
+            )
+        }
+    }
+
+    /// The read of the rows that precede the changes.
+    var snapshot: ScanRequest {
+        var request = ScanRequest(table: table)
+        request.columns = columns
+        (request.condition, request.parameters) = (options.condition, options.parameters)
+        return request
+    }
+
+    /// The request as a ticket's text.
+    package var json: ByteBuffer {
+        JSONWriter.object { writer in
+            writer.member("changes", table)
+            if let index { writer.member("after", index) }
+            if let columns {
+                writer.key("columns")
+                writer.array(columns) { $0.value($1) }
+            }
+            if !follows { writer.member("follow", false) }
+            if includesSnapshot { writer.member("snapshot", true) }
+            if let condition = options.condition { writer.member("where", condition) }
+            if let parameters { writer.member("params", parameters) }
+            if options.includesPrevious { writer.member("previous", true) }
+            if options.includesCommitTime { writer.member("commit_time", true) }
+        }
+    }
+}

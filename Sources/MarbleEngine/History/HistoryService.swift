@@ -1,0 +1,114 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleJSON
+package import MarbleRaft
+internal import NIOCore
+
+/// Serves the past of tables to clients: change feeds and backups.
+package struct HistoryService: Sendable {
+    private let node: NodeContext
+    let holds: ChangeHolds
+
+    /// How often a subscriber receives its position while nothing changes.
+    private static let progressInterval = Duration.seconds(5)
+    /// A client that had to authenticate does so again after this time.
+    private static let durationMax = Duration.seconds(30 * 60)
+
+    init(_ node: NodeContext) { (self.node, holds) = (node, ChangeHolds(node)) }
+
+    /// Sends a pinned snapshot: its summary as JSON in the first metadata, then the bytes of a snapshot file in the bodies.
+    /// The client reads the table files that it names separately.
+    package func backup(at index: RaftIndex, to sink: any MessageSink) async throws {
+        try await BackupStream(at: index, on: node).write(to: sink)
+    }
+
+    /// Sends a table's changes. The metadata of each message has the entry up to which nothing is missing, so that a client can
+    /// resume after it on any node.
+    ///
+    /// - Parameter expires: whether the client has authenticated.
+    package func subscribe(
+        _ request: ChangesRequest, to sink: any MessageSink, expires: Bool = false
+    ) async throws {
+        try await node.barrier.linearize()
+        let subscription = try node.database.changes.subscribe(
+            to: request.table, columns: request.columns, after: request.index,
+            options: request.options)
+        let hold = await holds.begin(table: request.table, after: subscription.startIndex)
+        defer { hold.end() }
+        var delivery = ChangeDelivery(subscription, hold: hold, to: sink, node)
+        try await sink.write(StreamMessage(schema: subscription.schema.forRows))
+        do {
+            if request.includesSnapshot { try await delivery.sendSnapshot(request.snapshot) }
+            guard !request.follows else {
+                return try await follow(subscription, &delivery, expires: expires)
+            }
+            _ = try await delivery.sendChanges()
+            if !delivery.isIndexReported { try await delivery.sendProgress() }
+        } catch let error as ChangeFeedError {
+            // A stream has one schema. Who wants the other one, too, learns where it begins.
+            if case .columnsChanged(let changed) = error {
+                try await delivery.sendProgress(columnsChanged: changed)
+            }
+            throw EngineError.ending(
+                error, table: request.table, index: delivery.index, nodeID: node.id)
+        }
+    }
+
+    private func follow(
+        _ subscription: ChangeSubscription, _ delivery: inout ChangeDelivery, expires: Bool
+    ) async throws {
+        let end: Instant? = expires ? node.runtime.now + Self.durationMax : nil
+        let timer = node.runtime.spawn {
+            while (try? await node.runtime.sleep(for: Self.progressInterval)) != nil {
+                subscription.wake()
+            }
+        }
+        defer { timer.cancel() }
+        subscription.wake()
+        for await _ in subscription.signals {
+            if let end, node.runtime.now > end {
+                throw ChangeFeedError.interrupted("the subscription must authenticate again")
+            }
+            if try await delivery.sendChanges() { continue }
+            // Nothing is new only if the other nodes say so, too.
+            try await node.barrier.linearize()
+            if try await delivery.sendChanges() { continue }
+            try await delivery.sendProgress()
+        }
+        try Task.checkCancellation()
+    }
+}
+
+extension EngineError {
+    /// - Parameter index: how far the subscriber is.
+    fileprivate static func ending(
+        _ error: ChangeFeedError, table: String, index: UInt64, nodeID: UInt64
+    ) -> Self {
+        let table = JSONValue.quoted(table)
+        let message: String
+        switch error {
+        case .forgotten(_, let begin):
+            message =
+                "node \(nodeID) no longer retains all changes of table \(table) after index \(index), only those after \(begin); read the table, then resume after the index of that read"
+        case .unknown(_, let end):
+            message =
+                "the log ends at index \(end), before \(index): the index is from another cluster, or this cluster was restored from a backup; read table \(table) again, then resume after the index of that read"
+        case .renamed(let changed):
+            message =
+                "table \(table) was renamed at index \(changed); read the table again, then resume after the index of that read, or, if it has the option keep_changes, resume after index \(index) under its new name"
+        case .columnsChanged(let changed):
+            message =
+                "the columns of table \(table) changed at index \(changed); subscribe again after that index, or read the table, then resume after the index of that read"
+        case .expired(let begin):
+            message =
+                "table \(table) keeps only its changes after index \(begin), not all after \(index); subscribe again with \"snapshot\": true, and raise keep_changes or keep_changes_bytes if subscribers need more time"
+        case .journalRemoved:
+            message =
+                "the option keep_changes of table \(table) was reset, which discarded the changes that this subscription was reading after index \(index); subscribe again with \"snapshot\": true"
+        case .dropped: return Self(.notFound, "table \(table) was dropped", reason: .tableNotFound)
+        case .interrupted(let reason):
+            return Self(.unavailable, "\(reason); resume after index \(index) on any node")
+        }
+        return Self(.outOfRange, message, reason: .changesUnavailable)
+    }
+}

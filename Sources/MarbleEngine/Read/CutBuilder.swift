@@ -1,0 +1,197 @@
+internal import MarbleDB
+internal import MarbleRaft
+internal import MarbleReplication
+internal import Synchronization
+
+/// Establishes cuts (`docs/internals/distributed-reads.md`). A shard without a reachable holder is missing from the cut, and is not an error.
+struct CutBuilder: Sendable {
+    let reads: ReadView
+    /// As for `TableReader.state(of:)`.
+    let names: [String]?
+    /// The request whose shards are needed; nil for all shards of the tables.
+    var request: ScanRequest?
+    /// Nodes that have failed this read.
+    var avoided: Set<RaftNodeID> = []
+
+    private static let attemptCountMax = 4
+
+    private var database: Database { reads.database }
+    private var peers: ShardPeers { reads.peers }
+
+    /// A cut at an index that is at least this node's applied index.
+    ///
+    /// Each node begins a watch at its own applied index. The highest of these indexes is committed and within every watch, so
+    /// each node can reconstruct its state at that index.
+    mutating func consistent() async throws -> ShardCut {
+        for attempt in 1...Self.attemptCountMax {
+            let current = try await reads.watch(names, includesOrdinaryTables: false).first
+            let lease = CutLease(peers)
+            let sought = try shards(missingFrom: current)
+            let opened = await open(.watch, sought, at: current.index, in: current, lease)
+            lease.keep(only: opened.answers.keys)
+            let watch = try await reads.watch(names)
+            let index = opened.answers.values.reduce(watch.first.index) { max($0, $1.index) }
+            async let fixing = fix(lease.id, at: index, on: opened.answers.keys, attempt: attempt)
+            try await reads.barrier.reach(committed: index, in: database)
+            let state = try await watch.state(at: index)
+            let fixed = await fixing
+            try Task.checkCancellation()
+            avoided.formUnion(opened.answers.keys.filter { fixed[$0] == nil })
+            guard let state else { continue }
+            let cut = ShardCut(
+                state, holders: fixed, standbys: opened.standbys, lease: lease,
+                refusal: opened.refusal)
+            // A shard that was not found is not sought again. Any other was lost to a failure, a move or a new table.
+            let lost = try shards(missingFrom: state, cut)
+            let excused = opened.uncovered.shards(inMapOf: lost.shardCount) ?? []
+            if lost.shards.isSubset(of: excused) || attempt == Self.attemptCountMax { return cut }
+        }
+        throw EngineError(
+            .unavailable,
+            "node \(reads.node.id) is catching up with the log, and could not take a snapshot for this read; try again, or use another node"
+        )
+    }
+
+    /// A cut in which each node contributes its own state, at `index` or later.
+    ///
+    /// - Returns: nil if shards are missing because the nodes disagree about a table's definition or shard count.
+    func stale(from index: RaftIndex) async throws -> ShardCut? {
+        let state = try await reads.watch(names).first
+        let lease = CutLease(peers)
+        let opened = await open(.stale, try shards(missingFrom: state), at: index, in: state, lease)
+        try Task.checkCancellation()
+        guard opened.uncovered.shards.isEmpty || !opened.hasMismatch else { return nil }
+        return opened.cut(of: state, lease)
+    }
+
+    /// A cut of a pinned snapshot. Each node has the shards that it held when the snapshot was pinned.
+    func pinned(at index: RaftIndex) async throws -> ShardCut {
+        let state = try database.reader.state(of: names, pinnedAt: index)
+        let lease = CutLease(peers)
+        let opened = await open(.pin, try shards(missingFrom: state), at: index, in: state, lease)
+        try Task.checkCancellation()
+        return opened.cut(of: state, lease)
+    }
+
+    /// The needed shards that this node lacks, or that no node of a cut has, in the finest map of the tables.
+    private func shards(
+        missingFrom state: DatabaseState, _ cut: ShardCut? = nil
+    ) throws -> ShardSelection {
+        let holdings = state.holdings
+        let count = holdings.values.map(\.shardCount).max() ?? 1
+        var missing: ShardSet = []
+        for (table, holding) in holdings {
+            var shards = cut?.unavailableShards(of: table) ?? holding.missing
+            if let request, let demand = try database.reader.demand(of: request, in: state) {
+                shards.formIntersection(demand.needed)
+            }
+            missing.formUnion(shards.converted(from: holding.shardCount, to: count))
+        }
+        return ShardSelection(missing, of: count)
+    }
+
+    private struct Opened {
+        var answers: [RaftNodeID: CutContents]
+        /// The nodes among `answers` that serve shards only if another node fails.
+        var standbys: Set<RaftNodeID>
+        var uncovered: ShardSelection
+        var refusal: EngineError?
+        /// Whether a node had another definition or shard count of a table.
+        var hasMismatch: Bool
+
+        func cut(of state: DatabaseState, _ lease: CutLease) -> ShardCut {
+            ShardCut(state, holders: answers, standbys: standbys, lease: lease, refusal: refusal)
+        }
+    }
+
+    private func open(
+        _ kind: CutOpening.Kind, _ sought: ShardSelection, at index: RaftIndex,
+        in state: DatabaseState, _ lease: CutLease
+    ) async -> Opened {
+        let own = state.holdings
+        let opening = CutOpening(cut: lease.id, kind: kind, index: index, tables: names)
+        // Only a watch can still reach this node's definition of a table.
+        let isExact = kind != .watch
+        let mismatch = MismatchFlag()
+        let (answers, refusal) = await peers.search(for: sought.shards, avoiding: avoided) {
+            [peers] node in
+            lease.add(node)
+            let contents = try CutContents(answer: await peers.call(.openCut, opening, at: node))
+            if isExact, !contents.matches(own) {
+                mismatch.isSet.store(true, ordering: .relaxed)
+                return (contents, [])
+            }
+            return (contents, contents.held(inMapOf: sought.shardCount))
+        }
+        var uncovered = sought
+        for contents in answers.values {
+            uncovered.shards.subtract(contents.held(inMapOf: sought.shardCount))
+        }
+        let nodes = uncovered.shards.isEmpty ? standbys(for: answers, in: state) : []
+        for node in nodes { lease.add(node) }
+        let standbys = await contents(.openCut, opening, on: nodes, timeout: Standbys.timeout)
+        return Opened(
+            answers: answers.merging(standbys) { first, _ in first }, standbys: Set(standbys.keys),
+            uncovered: uncovered, refusal: refusal,
+            hasMismatch: mismatch.isSet.load(ordering: .relaxed))
+    }
+
+    /// The further nodes that a long read needs in order to outlast the failure of any one holder.
+    private func standbys(
+        for answers: [RaftNodeID: CutContents], in state: DatabaseState
+    ) -> [RaftNodeID] {
+        guard let request, let table = try? state.outline(of: request.table),
+            let demand = try? database.reader.demand(of: request, in: state)
+        else { return [] }
+        let shards = Standbys.shards(
+            for: request, isKeyed: !table.primaryKey.isEmpty, demand,
+            holdings: answers.values.compactMap { $0.tables[table.name] })
+        guard !shards.isEmpty else { return [] }
+        return Array(
+            peers.directory.assign(shards, excluding: avoided.union(answers.keys)).nodes.keys)
+    }
+
+    /// Returns the answers of the nodes that have the state at the index.
+    private func fix(
+        _ cut: UInt64, at index: RaftIndex, on nodes: some Collection<RaftNodeID> & Sendable,
+        attempt: Int
+    ) async -> [RaftNodeID: CutContents] {
+        // The first attempt soon moves on to other holders. Later ones wait longer, in case all nodes are slow.
+        let timeout =
+            peers.timeout * (attempt * attempt) / (Self.attemptCountMax * Self.attemptCountMax)
+        return await contents(
+            .fixCut, CutReference(cut: cut, index: index), on: nodes, timeout: timeout)
+    }
+
+    /// Calls several nodes at once, and returns the answers of those that succeed.
+    ///
+    /// - Parameter timeout: how long a node may take, apart from the network's delay.
+    private func contents(
+        _ action: PeerRequest, _ body: some Encodable & Sendable,
+        on nodes: some Collection<RaftNodeID> & Sendable, timeout: Duration
+    ) async -> [RaftNodeID: CutContents] {
+        guard !nodes.isEmpty else { return [:] }
+        let timeout = timeout + peers.networkDelay
+        let results = await concurrently(on: nodes) { [peers] node in
+            try CutContents(answer: await peers.call(action, body, at: node, timeout: timeout))
+        }
+        return results.reduce(into: [:]) { $0[$1.node] = try? $1.result.get() }
+    }
+}
+
+private final class MismatchFlag: Sendable {
+    let isSet = Atomic(false)
+}
+
+extension CutContents {
+    /// The shards of a map whose rows the node holds entirely, in all tables.
+    fileprivate func held(inMapOf count: Int) -> ShardSet {
+        tables.values.reduce(.all(count)) {
+            $0.subtracting($1.missing.converted(from: $1.shardCount, to: count))
+        }
+    }
+
+    fileprivate func matches(_ own: [String: ShardHolding]) -> Bool {
+        own.allSatisfy { tables[$0]?.isCompatible(with: $1) == true }
+    }
+}

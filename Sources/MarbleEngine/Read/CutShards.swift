@@ -1,0 +1,85 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleRaft
+internal import MarbleReplication
+
+/// The shards of a cut that are on other nodes, for SQL statements and transactions.
+struct CutShards: RemoteShards {
+    private let cut: ShardCut
+    /// This node's part of the cut, by the tables' own names.
+    private let state: DatabaseState
+    private let reads: ReadView
+    private let failure: @Sendable (EngineError) -> any Error
+
+    init(
+        _ cut: ShardCut, _ reads: ReadView, failure: @escaping @Sendable (EngineError) -> any Error
+    ) {
+        (self.cut, self.reads, self.failure) = (cut, reads, failure)
+        state = cut.state.byOwnNames
+    }
+
+    func hasShards(of table: String) -> Bool { !cut.remoteShards(of: table).isEmpty }
+
+    func rowCount(of table: String) -> Int? {
+        guard cut.unavailableShards(of: table).isEmpty else { return nil }
+        return cut.size(of: cut.remoteShards(of: table), in: table).rowCount
+    }
+
+    func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
+    {
+        precondition(request.order == nil && request.offset == 0, "remote rows have no order")
+        guard let shards = try reads.database.reader.demand(of: request, in: state)?.missing,
+            !shards.isEmpty
+        else { return }
+        try await convertingErrors {
+            let scan = try await ShardedScan(request, of: shards, in: cut, state: state, reads)
+            while let batch = try await scan.next() { try await body(batch) }
+        }
+    }
+
+    func rows(withKeys keys: ArrowRecordBatch, of table: String) async throws -> ArrowRecordBatch {
+        let (shards, schema) = try state.shards(ofKeys: keys, in: table)
+        let wanted = ShardSet(shards: shards).intersection(cut.remoteShards(of: table))
+        let batches: [ArrowRecordBatch] = try await convertingErrors {
+            let places = try cut.places(of: wanted, in: table, reads.node.directory)
+            let rowsByNode = Dictionary(grouping: shards.indices) { places[shards[$0]]?.node }
+            return try await withThrowingTaskGroup(of: [ArrowRecordBatch].self) { group in
+                for case (let node?, let rows) in rowsByNode.sorted(by: {
+                    $0.value[0] < $1.value[0]
+                }) {
+                    group.addTask {
+                        try await lookUp(
+                            keys.take(rows: rows), of: ShardSet(shards: rows.map { shards[$0] }),
+                            in: table, schema: schema, at: node)
+                    }
+                }
+                return try await group.reduce(into: []) { $0 += $1 }
+            }
+        }
+        return batches.count > 1 ? try .concatenate(batches) : batches.first ?? .empty(schema)
+    }
+
+    private func convertingErrors<Value>(_ body: () async throws -> Value) async throws -> Value {
+        do { return try await body() } catch
+            where error is EngineError || error is RemoteRows.Failure
+        {
+            throw failure(EngineError(answering: error))
+        }
+    }
+
+    private func lookUp(
+        _ keys: ArrowRecordBatch, of shards: ShardSet, in table: String, schema: ArrowSchema,
+        at node: RaftNodeID
+    ) async throws -> [ArrowRecordBatch] {
+        var batches: [ArrowRecordBatch] = []
+        let byteCountMax = min(1 << 20, reads.node.messageByteCountMax / 2)
+        for part in keys.parts(byteCountMax: byteCountMax) {
+            var rows = try await RemoteRows(
+                .lookUp(table: table, keys: StreamMessage(batch: part), cut: cut.lease.id),
+                of: shards,
+                at: node, schema: schema, reads.peers)
+            while let batch = try await rows.next() { batches.append(batch) }
+        }
+        return batches
+    }
+}
