@@ -35,6 +35,8 @@ final class ChangeFeed: Sendable {
         /// Nothing is forgotten before there is so much.
         var shrinksAt: Int
         var subscribers: [UInt64: Subscriber] = [:]
+        /// The keys of `subscribers`, ascending. They are woken in this order, so that a simulation replays.
+        var order: [UInt64] = []
         var nextSubscriberID: UInt64 = 0
         var holds: [RaftNodeID: Hold] = [:]
         /// Tables with changes that their subscribers haven't heard of.
@@ -52,9 +54,14 @@ final class ChangeFeed: Sendable {
     private static let stepCount: Int = 64
 
     private let state: Mutex<State>
+    private let now: @Sendable () -> ContinuousClock.Instant
 
     /// - Parameter byteCountMax: about how much memory all changes together may take that no subscriber waits for.
-    init(byteCountMax: Int) {
+    init(
+        byteCountMax: Int,
+        now: @escaping @Sendable () -> ContinuousClock.Instant = { ContinuousClock.now }
+    ) {
+        self.now = now
         state = Mutex(State(byteCountMax: byteCountMax, shrinksAt: byteCountMax))
     }
 
@@ -65,8 +72,25 @@ final class ChangeFeed: Sendable {
 
     // MARK: Applying
 
-    func add(_ change: TableChange, to tableID: UInt64) {
+    /// - Parameter isVoid: the write has changed no rows.
+    func add(_ change: TableChange, to tableID: UInt64, isVoid: Bool = false) {
+        guard !isVoid else { return addVoid(change, to: tableID) }
         add(record: ChangeHistory.Record(change), from: change.index, to: tableID)
+        if change.operation == .expire {
+            state.withLock { $0.histories[tableID]?.lastExpiry = change.index }
+        }
+    }
+
+    /// A transaction that read a row before it expired conflicts with a later delete of it.
+    private func addVoid(_ change: TableChange, to tableID: UInt64) {
+        state.withLock { state in
+            guard change.operation == .delete, state.histories[tableID]?.lastExpiry ?? 0 > 0 else {
+                return
+            }
+            state.histories[tableID]?.append(ChangeHistory.Record(change, isVoid: true))
+            state.byteCount += change.byteCount
+            if state.byteCount > state.shrinksAt { shrink(&state) }
+        }
     }
 
     func add(_ changes: JoinedChanges, to tableID: UInt64) {
@@ -80,35 +104,37 @@ final class ChangeFeed: Sendable {
             state.histories[tableID, default: ChangeHistory(after: state.begin)].append(change)
             state.byteCount += change.byteCount
             if !state.subscribers.isEmpty { state.unannounced.insert(tableID) }
-            if state.byteCount > state.shrinksAt { Self.shrink(&state) }
+            if state.byteCount > state.shrinksAt { shrink(&state) }
         }
     }
 
     /// The table with the most loses its oldest changes, so that one which is written all the time doesn't drive out what
     /// others have. The steps are small, because freeing delays commits. Its subscribers may still take what they haven't yet, as long as that isn't too much; the last entry in
     /// any case, or nobody could follow a table that is written in large batches.
-    private static func shrink(_ state: inout State) {
+    private func shrink(_ state: inout State) {
         // Its ID alone: were its changes held here too, removing some would copy them all.
-        let largest = state.histories.max { $0.value.byteCount < $1.value.byteCount }?.key
+        let largest = state.histories.max {
+            ($0.value.byteCount, $0.key) < ($1.value.byteCount, $1.key)
+        }?.key
         guard let largest, let before = state.histories[largest]?.byteCount else { return }
         var lastRemovable = RaftIndex.max
         let needed = state.subscribers.values.lazy.filter { $0.tableID == largest }
             .map(\.index).min()
         if let needed {
-            let isTooMuch = state.byteCount / unreadFactor > state.byteCountMax
+            let isTooMuch = state.byteCount / Self.unreadFactor > state.byteCountMax
             lastRemovable = (isTooMuch ? state.histories[largest]?.indexBeforeLast : nil) ?? needed
         }
-        state.holds = state.holds.filter { $0.value.expiration > .now }
+        state.holds = state.holds.filter { $0.value.expiration > now() }
         let held = state.holds.values.compactMap { $0.indexes[largest] }.min()
-        let step: Int = state.byteCountMax / stepCount
+        let step: Int = state.byteCountMax / Self.stepCount
         state.histories[largest]?.shrink(
             to: max(before / 2, before - (state.byteCount - state.byteCountMax) - step),
             keepingAfter: min(lastRemovable, held ?? .max))
-        if held != nil, state.byteCount / unreadFactor > state.byteCountMax,
+        if held != nil, state.byteCount / Self.unreadFactor > state.byteCountMax,
             let indexBeforeLast = state.histories[largest]?.indexBeforeLast
         {
             // A hold trails its subscribers. Discarding more could remove what one that keeps up is about to fetch.
-            let excess = state.byteCount - state.byteCountMax * unreadFactor
+            let excess = state.byteCount - state.byteCountMax * Self.unreadFactor
             state.histories[largest]?.shrink(to: before - excess, keepingAfter: indexBeforeLast)
         }
         state.byteCount -= before - (state.histories[largest]?.byteCount ?? 0)
@@ -121,9 +147,9 @@ final class ChangeFeed: Sendable {
         state.withLock { state in
             state.end = index
             guard !state.unannounced.isEmpty else { return }
-            for subscriber in state.subscribers.values
-            where state.unannounced.contains(subscriber.tableID) {
-                subscriber.signal.yield()
+            for id in state.order {
+                guard let subscriber = state.subscribers[id] else { continue }
+                if state.unannounced.contains(subscriber.tableID) { subscriber.signal.yield() }
             }
             state.unannounced.removeAll(keepingCapacity: true)
         }
@@ -161,9 +187,9 @@ final class ChangeFeed: Sendable {
 
     /// A table gets other columns with the entry at `index`, and writes name it by another ID from now on. Subscribers get
     /// what was written before it.
-    func redefine(
-        _ tableID: UInt64, _ columns: ArrowSchema, to newID: UInt64, at index: RaftIndex
-    ) {
+    func redefine(_ table: Table, to newID: UInt64, at index: RaftIndex) {
+        let tableID: UInt64 = table.writeID
+        let columns = JournalColumns(table.schema, primaryKey: table.primaryKey)
         state.withLock { state in
             var old = state.histories[tableID] ?? ChangeHistory(after: state.begin)
             var new = ChangeHistory(after: index)
@@ -185,7 +211,7 @@ final class ChangeFeed: Sendable {
     /// By what ID the changes after an entry are known, and with which columns; nil if it is the table's own one.
     func former(
         of tableID: UInt64, after index: RaftIndex
-    ) -> (id: UInt64, columns: ArrowSchema)? {
+    ) -> (id: UInt64, columns: JournalColumns)? {
         state.withLock { state in
             for id in state.histories[tableID]?.predecessors ?? [] {
                 guard let former = state.histories[id]?.former, index < former.end else { continue }
@@ -238,7 +264,7 @@ final class ChangeFeed: Sendable {
     private static func end(
         _ state: inout State, _ error: ChangeFeedError, where isMeant: (Subscriber) -> Bool
     ) {
-        for (id, subscriber) in state.subscribers
+        for (id, subscriber) in state.subscribers.sorted(by: { $0.key < $1.key })
         where subscriber.end == nil && isMeant(subscriber) {
             state.subscribers[id]?.end = error
             subscriber.signal.yield()
@@ -246,11 +272,18 @@ final class ChangeFeed: Sendable {
     }
 
     /// All changes of a table after an entry, including those of an entry that is being applied; nil if some are no longer kept.
-    func changes(of tableID: UInt64, after index: RaftIndex) -> [TableChange]? {
+    ///
+    /// - Parameter snapshot: if rows have expired since this index, the deletes that found no rows are included.
+    func changes(of tableID: UInt64, after index: RaftIndex, readAt snapshot: RaftIndex = .max)
+        -> [TableChange]?
+    {
         state.withLock { state in
             let history = state.histories[tableID] ?? ChangeHistory(after: state.begin)
             guard history.reachesBack(to: index) else { return nil }
-            return history.changes(after: index, through: .max, byteCountMax: .max).changes
+            return history.changes(
+                after: index, through: .max, byteCountMax: .max,
+                includesVoid: history.lastExpiry > snapshot
+            ).changes
         }
     }
 
@@ -290,12 +323,16 @@ final class ChangeFeed: Sendable {
             let id = state.nextSubscriberID
             let start = index ?? state.end
             state.subscribers[id] = Subscriber(tableID: tableID, index: start, signal: signal)
+            state.order.append(id)
             return (id, start)
         }
     }
 
     func unsubscribe(_ id: UInt64) {
-        let subscriber = state.withLock { $0.subscribers.removeValue(forKey: id) }
+        let subscriber = state.withLock { state in
+            state.order.removeAll { $0 == id }
+            return state.subscribers.removeValue(forKey: id)
+        }
         subscriber?.signal.finish()
     }
 

@@ -37,7 +37,7 @@ struct TableChange: Sendable {
 struct ChangeHistory {
     /// What a table had until it got other columns.
     struct Former {
-        var columns: ArrowSchema
+        var columns: JournalColumns
         /// The entry that gave it the others.
         var end: RaftIndex
     }
@@ -47,6 +47,8 @@ struct ChangeHistory {
         enum Content {
             case single(TableChange)
             case joined(JoinedChanges)
+            /// A delete that found no rows, possibly because they had expired. Subscribers don't receive it.
+            case void(TableChange)
         }
 
         let content: Content
@@ -54,8 +56,9 @@ struct ChangeHistory {
         let index: RaftIndex
         let byteCount: Int
 
-        init(_ change: TableChange) {
-            (content, index, byteCount) = (.single(change), change.index, change.byteCount)
+        init(_ change: TableChange, isVoid: Bool = false) {
+            content = isVoid ? .void(change) : .single(change)
+            (index, byteCount) = (change.index, change.byteCount)
         }
 
         init(_ changes: JoinedChanges) {
@@ -77,6 +80,8 @@ struct ChangeHistory {
     private(set) var isWhole: Bool
     /// About what they take in memory.
     private(set) var byteCount = 0
+    /// The index of the last expiry; 0 if there was none.
+    var lastExpiry: RaftIndex = 0
 
     init(after begin: RaftIndex, isWhole: Bool = false) {
         self.begin = begin
@@ -107,7 +112,8 @@ struct ChangeHistory {
     /// The changes after one entry and up to another, all of an entry or none: about `limit` bytes of them, but at
     /// least those of one entry.
     func changes(
-        after index: RaftIndex, through end: RaftIndex, byteCountMax limit: Int
+        after index: RaftIndex, through end: RaftIndex, byteCountMax limit: Int,
+        includesVoid: Bool = false
     ) -> (changes: [TableChange], isAll: Bool) {
         // The first one that is later.
         var (low, high) = (0, changes.count)
@@ -122,7 +128,8 @@ struct ChangeHistory {
         }
         for position in low..<changes.count {
             switch self[position].content {
-            case .single(let change):
+            case .void where !includesVoid: break
+            case .single(let change), .void(let change):
                 guard change.index <= end else { return (found, true) }
                 if isFull(before: change.index) { return (found, false) }
                 found.append(change)

@@ -50,9 +50,13 @@ struct ChangeSelection: Sendable {
         of table: JournalColumns, named name: String, positions: [Int]?, options: ChangeOptions,
         conditions: ConditionCache, tableOptions: TableOptions
     ) throws(DatabaseError) {
+        // The option may have changed since the table had these columns, but not while they had declared types.
+        let sqlTypes: String? = table.table.metadata[TableOptions.Name.sqlTypes.metadataKey]
+        let isTyped: Bool = tableOptions.declaresConstraints && sqlTypes?.lowercased() == "true"
         func bind(to schema: ArrowSchema) throws(DatabaseError) -> RowCondition? {
             try conditions.bind(
-                options.condition, parameters: options.parameters, to: tableOptions.typed(schema),
+                options.condition, parameters: options.parameters,
+                to: isTyped ? schema : schema.withoutDeclaredTypes,
                 table: name)
         }
         let subscribed: [Int] = positions ?? Array(table.table.fields.indices)

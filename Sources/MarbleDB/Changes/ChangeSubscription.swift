@@ -28,7 +28,7 @@ package final class ChangeSubscription: Sendable {
     /// Has an element whenever `source(after:)` may have something new.
     package let signals: AsyncStream<Void>
 
-    private let table: String
+    package let table: String
     private let selection: ChangeSelection
     private let feed: ChangeFeed
     private let catalog: SharedCatalog

@@ -1,0 +1,163 @@
+import MarbleArrow
+package import MarbleRaft
+import MarbleStore
+
+/// Reads the changes of a database's tables, from memory and from journals, for the subscribers of this and other nodes.
+package struct TableChanges: Sendable {
+    let configuration: DatabaseConfiguration
+    let catalog: SharedCatalog
+    let changeFeed: ChangeFeed
+    let conditions: ConditionCache
+    let progress: ApplyProgress
+
+    /// About how much one read takes from all shards together, and from one.
+    private static let journalByteCountMax: Int = 4 << 20
+    private static let shardByteCountMax: Int = 1 << 20
+
+    /// Subscribes to what is written to a table, up to where it gets other columns than it has after `index`.
+    ///
+    /// - Parameters:
+    ///   - columns: those wanted, in this order; nil for all.
+    ///   - index: the entry of the log after which the changes begin; 0 for the table's beginning, nil for now.
+    /// - Throws: `notFound` if there is no such table, `invalidArgument` for columns that it doesn't have.
+    package func subscribe(
+        to name: String, columns: [String]?, after index: RaftIndex?,
+        options: ChangeOptions = ChangeOptions()
+    ) throws(DatabaseError) -> ChangeSubscription {
+        // Nothing is applied meanwhile: a table that went before the feed knows of the subscription would never end it.
+        try progress.betweenEntries { () throws(DatabaseError) in
+            let table = try catalog.find(name)
+            let (id, inMemory) = history(of: table, after: index)
+            let stored: JournalColumns = formerJournalColumns(of: table, after: index) ?? inMemory
+            let selection = try ChangeSelection(
+                of: stored, named: table.name,
+                positions: table.positions(of: columns, in: stored.table),
+                options: options, conditions: conditions, tableOptions: table.options)
+            if let option = selection.journalOption, table.options.keepChanges == nil {
+                throw DatabaseError(
+                    .failedPrecondition,
+                    "\(option) requires the option keep_changes, which table \"\(table.name)\" doesn't have; set it, for example with ALTER TABLE … SET (keep_changes = '1 hour')"
+                )
+            }
+            return ChangeSubscription(
+                to: table.name, id: id, selection, after: index, feed: changeFeed,
+                catalog: catalog,
+                limit: configuration.scanLimit(columnCount: stored.table.fields.count + 2))
+        }
+    }
+
+    /// The columns of the changes after an entry, if the table's journal has them and the columns have changed since.
+    private func formerJournalColumns(of table: Table, after index: RaftIndex?) -> JournalColumns? {
+        let catalog: Catalog = catalog.current
+        guard let index, let journal = catalog.journals[table.name], journal.reachesBack(to: index),
+            journal.segments.dropFirst().contains(where: { $0.begin > index && $0.changesColumns })
+        else { return nil }
+        return catalog.byID[journal.segment(after: index).segment.tableID]
+            .map { JournalColumns(ofSegment: $0.schema) }
+    }
+
+    /// The ID under which a table's changes after an entry are retained, and their columns.
+    private func history(
+        of table: Table, after index: RaftIndex?
+    ) -> (id: UInt64, columns: JournalColumns) {
+        index.flatMap { changeFeed.former(of: table.writeID, after: $0) }
+            ?? (table.writeID, JournalColumns(table.schema, primaryKey: table.primaryKey))
+    }
+
+    /// What this node retains of the rows that another node's subscriber lacks.
+    ///
+    /// - Parameter columns: the subscribed columns, in order; nil for all.
+    package func shardChanges(
+        of name: String, filling gap: ChangeGap, columns: [String]?
+    ) throws -> [ShardChange] {
+        func find() -> (table: Table, columns: ArrowSchema, changes: [TableChange])? {
+            guard let table = try? catalog.find(name) else { return nil }
+            let (id, columns) = history(of: table, after: max(gap.entries.lowerBound, 1) - 1)
+            return changeFeed.retainedChanges(of: id, in: gap.entries).map {
+                (table, columns.table, $0)
+            }
+        }
+        // The catalog and the feed disagree while an entry gives the table another ID.
+        var found = find()
+        if found?.changes.isEmpty != false { found = progress.betweenEntries { find() } }
+        guard let (table, schema, changes) = found, !changes.isEmpty else { return [] }
+        let positions = try table.positions(of: columns, in: schema)
+        let selected = positions.map { schema.select($0) } ?? schema
+        return try zip(ChangeID.of(changes), changes).compactMap { id, change in
+            try ShardChange(change, id: id, shards: gap.shards, columns: selected)
+        }
+    }
+
+    /// Reads the next rows of those shards of a journal that this node has. It must have applied the range's entries.
+    ///
+    /// - Returns: nothing for a shard whose rows at the position have expired, or whose journal is gone.
+    package func journalRows(
+        in range: JournalRange, at positions: [JournalPosition]
+    ) throws(DatabaseError) -> [JournalRows] {
+        guard let segment = catalog.withLock({ $0.byID[range.segmentID] }),
+            segment.isJournalSegment
+        else { return [] }
+        guard range.columns.first == JournalColumns.index, range.end < .max,
+            range.columns.allSatisfy(segment.schema.fields.indices.contains)
+        else { throw DatabaseError(.invalidArgument, "a read of a change journal is malformed") }
+        let capture: TableCapture = segment.store.capture()
+        // Expiry changes the journal before it removes rows, so the capture has all that this leaves.
+        let expiredIndex: RaftIndex? = catalog.withLock { catalog in
+            catalog.journals.values.first { $0.segments.contains { $0.tableID == segment.id } }?
+                .expiredIndex
+        }
+        guard let expiredIndex else { return [] }
+        let shards: [TableCapture?] =
+            capture.shards.map { zip($0.captures, $0.held).map { $1 ? $0 : nil } } ?? [capture]
+        let byteCountMax: Int = min(Self.journalByteCountMax / shards.count, Self.shardByteCountMax)
+        var found: [JournalRows] = []
+        for position in positions where position.index > expiredIndex {
+            guard shards.indices.contains(position.shard), let rows = shards[position.shard]
+            else { continue }
+            let read: (batches: [ArrowRecordBatch], isAll: Bool)
+            do throws(StoreError) {
+                read = try rows.rows(
+                    from: position.index, offset: position.offset, schema: segment.schema,
+                    columns: range.columns, byteCountMax: byteCountMax)
+            } catch {
+                throw DatabaseError(error, table: segment.name)
+            }
+            var part = JournalRows(shard: position.shard, batches: [], isAll: read.isAll)
+            for batch in read.batches {
+                let count: Int = batch.columns[0].count(below: range.end + 1)
+                if count > 0 { part.batches.append(batch.slice(offset: 0, length: count)) }
+                if count < batch.rowCount { part.isAll = true }
+            }
+            found.append(part)
+        }
+        return found
+    }
+
+    /// Retains changes for the subscribers of another node, in place of that node's previous hold.
+    ///
+    /// - Parameter positions: the entries after which changes are needed.
+    package func holdChanges(
+        _ positions: [(table: String, index: RaftIndex)], for node: RaftNodeID, duration: Duration
+    ) {
+        var indexes: [UInt64: RaftIndex] = [:]
+        for (name, index) in positions {
+            guard let table = try? catalog.find(name) else { continue }
+            let id = history(of: table, after: index).id
+            indexes[id] = min(indexes[id] ?? .max, index)
+        }
+        changeFeed.hold(indexes, for: node, until: configuration.now() + duration)
+    }
+
+    /// Changes about how much memory the newest changes may take that subscribers can go back to.
+    package func setChangesLimit(byteCount: Int) {
+        changeFeed.setLimit(byteCount: byteCount)
+    }
+
+    /// How many subscriptions there are.
+    package var subscriptionCount: Int { changeFeed.subscriberCount }
+
+    /// Ends all subscriptions, as the node stops.
+    package func endSubscriptions(_ reason: String) {
+        changeFeed.endAll(.interrupted(reason))
+    }
+}
