@@ -2,6 +2,7 @@ internal import Foundation
 internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleReplication

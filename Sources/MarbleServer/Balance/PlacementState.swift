@@ -1,4 +1,5 @@
 internal import MarbleCluster
+internal import MarbleEngine
 internal import MarbleFlight
 
 /// What a node knows about the placement of shards at one time. Reading it requires no quorum.

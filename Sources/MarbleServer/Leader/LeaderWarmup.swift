@@ -20,7 +20,7 @@ struct LeaderWarmup {
             raft.distance(to: leader.nodeID).roundTrip ?? .zero > NearestFirst.tolerance,
             last.map({ $0.leader != leader.nodeID || .now - $0.time >= Self.renewalInterval })
                 ?? true,
-            let client = try? router.client(for: leader.endpoint)
+            let client = try? router.peers.client(for: leader.endpoint)
         else { return }
         last = (leader.nodeID, .now)
         let options = FlightCallOptions(timeout: Self.renewalInterval)

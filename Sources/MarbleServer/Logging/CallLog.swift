@@ -1,5 +1,7 @@
 internal import Logging
+internal import MarbleDB
 internal import MarbleFlight
+internal import MarbleJSON
 internal import NIOCore
 
 /// What a node logs of single calls: those that took long, and those that changed more than rows.
@@ -44,8 +46,21 @@ struct CallLog: Sendable {
         return try await auditing(action: kind.rawValue, request, context, body)
     }
 
-    /// The same for a change that isn't one of the public actions.
+    /// The same for a statement's change, which is logged like the equivalent action.
     func auditing<Result: Sendable>(
+        _ change: CatalogChange, _ context: FlightCallContext, _ body: () async throws -> Result
+    ) async throws -> Result {
+        guard case .object(let object) = change else {
+            let action = try CatalogAction(change)
+            return try await auditing(action.kind, action.body, context, body)
+        }
+        let request: ByteBuffer = JSONWriter.object {
+            $0.member("\(object.subject.kind)", object.subject.name)
+        }
+        return try await auditing(action: object.name, request, context, body)
+    }
+
+    private func auditing<Result: Sendable>(
         action: String, _ request: ByteBuffer, _ context: FlightCallContext,
         _ body: () async throws -> Result
     ) async throws -> Result {

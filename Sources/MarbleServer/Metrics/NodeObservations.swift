@@ -1,5 +1,6 @@
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleMetrics
 internal import MarbleRaft
@@ -14,7 +15,7 @@ struct NodeObservations: Sendable {
     let router: LeaderRouter
     let metrics: MetricsRegistry
     let backups: BackupMonitor
-    let tableReads: TableReads
+    let tableReads: ScanService
     let statements: RunningStatements
     let settings: LiveSettings
     let stalledReads: StalledReads
@@ -100,7 +101,7 @@ struct NodeObservations: Sendable {
             counter("table_write_pause_seconds", load.writePauses / .seconds(1)),
             counter("read_rows_scanned", Double(reads.scannedCount)),
             counter("read_rows_returned", Double(reads.returnedCount)),
-            MetricObservation("change_subscriptions", Double(database.subscriptionCount)),
+            MetricObservation("change_subscriptions", Double(database.changes.subscriptionCount)),
             MetricObservation("sql_statements_running", Double(statements.count)),
         ]
         let indexes = database.storage.indexProgress

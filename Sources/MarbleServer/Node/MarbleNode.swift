@@ -25,7 +25,6 @@ public final class MarbleNode: Service {
     private let raft: RaftServer
     private let services: NodeServices
     private let credentials: NodeCredentials
-    private let shardAgent: ShardAgent
 
     /// Creates a node. No data is opened and no port is bound until `start()`.
     ///
@@ -73,8 +72,6 @@ public final class MarbleNode: Service {
             configuration: configuration, database: database,
             peerConfiguration: peerConfiguration, metrics: metrics,
             logging: logging, eventLoopGroup: group)
-        shardAgent = ShardAgent(
-            writes: services.writes, settings: services.settings, logger: logging.logger(.node))
         var serverConfiguration = FlightServerConfiguration()
         serverConfiguration.host = configuration.listenHost ?? configuration.endpoint.host
         serverConfiguration.port = configuration.endpoint.port
@@ -121,7 +118,7 @@ public final class MarbleNode: Service {
             joining: configuration.joinedEndpoint?.description,
             isWitness: configuration.isWitness, logger: logging.logger(.raft),
             logLogger: logging.logger(.log))
-        services.router.attach(raft, localClient: makeLocalClient())
+        services.router.peers.raft.attach(raft)
         database.setMemberFeatures { [weak raft] in raft?.memberFeatures ?? RaftFeatures() }
         let logger = logging.logger(.node)
         database.storage.onFilesFailure { failure in
@@ -164,13 +161,8 @@ public final class MarbleNode: Service {
             try await raft.start()
             services.backups.loadLeases(
                 into: raft, byteCountMax: configuration.archiveLogByteCountMax)
-            shardAgent.start(raft)
-            services.upkeep.start(raft)
             credentials.start(on: MultiThreadedEventLoopGroup.singleton.next())
-            Task { [services] in
-                await services.readiness.becomeReady()
-                await services.writes.shardSetup.ensureShardsOfExistingTables()
-            }
+            services.start()
         } catch let error as RaftError {
             throw ServerError(Self.code(of: error), error.message, cause: error)
         } catch {
@@ -200,7 +192,6 @@ public final class MarbleNode: Service {
     /// Transfers leadership, finishes the open calls, and closes the data directory.
     public func stop() async {
         services.prepareToStop()
-        shardAgent.stop()
         await raft.stop()
         await services.stop()
         credentials.stop()
@@ -215,7 +206,6 @@ public final class MarbleNode: Service {
         } onCancelOrGracefulShutdown: {
             Task { await self.stop() }
         }
-        shardAgent.stop()
         guard let failure else { return await services.stop() }
         await stop()
         throw ServerError(Self.code(of: failure), failure.message, cause: failure)

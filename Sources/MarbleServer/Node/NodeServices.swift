@@ -1,29 +1,30 @@
 internal import Logging
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleMetrics
 internal import MarbleSQL
 internal import MarbleSQLService
+internal import MarbleStore
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// Creates and connects the components that serve a node's clients. Each depends only on those created before it.
 final class NodeServices: Sendable {
     let callLog: CallLog
     let router: LeaderRouter
-    let writes: WriteService
+    let engine: Engine
     let settings: LiveSettings
     let readiness: NodeReadiness
     let resources: NodeResources
     let backups: BackupMonitor
-    let upkeep: TableUpkeep
+    let stalledReads = StalledReads()
     let admin: AdminService
     let pins: FlightPins
-    let commits: CommitRouter
     let flightSQL: FlightSQLService
     let reads: ReadService
-    let shardReads: ShardReadService
     private let sqlProcess: SQLProcess
-    private let temporaryUpkeep: Task<Void, Never>
+    private let sql: SQLResources
 
     init(
         configuration: NodeConfiguration, database: Database,
@@ -32,77 +33,91 @@ final class NodeServices: Sendable {
     ) {
         let logger = logging.logger(.node)
         callLog = CallLog(logging)
-        let clients = LeaderClients(
-            peerConfiguration, group: eventLoopGroup,
+        let peers = FlightPeers(
+            peerConfiguration, raft: ServerRaft(nodeID: configuration.nodeID),
+            group: eventLoopGroup,
             messageByteCountMax: configuration.messageByteCountMax,
             electionTimeout: configuration.electionTimeout, metrics: metrics,
             logger: logging.logger(.flightClient))
-        router = LeaderRouter(configuration: configuration, clients: clients)
-        let barrier = ReadBarrier(router)
         let sqlMetrics = SQLMetrics(factory: metrics)
         let statements = RunningStatements(timeout: configuration.sql.timeout) {
             sqlMetrics.record($0, $1)
         }
-        let sql = SQLResources(database, running: statements) { [weak router] in router?.nodeID ?? 0
+        sql = SQLResources(database, running: statements) { [weak peers] in peers?.raft.nodeID ?? 0
         }
         sqlProcess = SQLProcess(
             configuration.sql, dataDirectory: configuration.dataDirectory, tables: sql.tables,
             logger: logger)
 
-        writes = WriteService(
-            database, router: router, barrier: barrier,
+        let running = NIOLockedValueBox(configuration)
+        let ports = EnginePorts(
+            runtime: SystemRuntime(), raft: peers.raft, peers: peers,
+            replicas: ServerReplicas(raft: peers.raft, settings: running),
             expressions: SQLExpressionEngine(tables: sql.tables, process: sqlProcess),
-            logger: logger)
-        let clusterReads = ClusterReads(database: database, router: router, barrier: barrier)
-        let tableReads = TableReads(clusterReads)
-        shardReads = ShardReadService(clusterReads, tables: tableReads)
+            sessions: sql.nameSessions)
+        let node = NodeContext(
+            database: database, ports: ports, electionTimeout: configuration.electionTimeout,
+            messageByteCountMax: configuration.messageByteCountMax, logger: logger)
+        engine = Engine(node)
+        router = LeaderRouter(configuration: configuration, peers: peers, node: node)
 
         settings = LiveSettings(
-            database, router: router, sqlProcess: sqlProcess, statements: statements,
+            running, router: router, sqlProcess: sqlProcess, statements: statements,
             logging: logging, callLog: callLog)
         readiness = NodeReadiness(database, router: router, logger: logger)
         backups = BackupMonitor(dataDirectory: configuration.dataDirectory, logger: logger)
-        upkeep = TableUpkeep(writes: writes, sql: sql, settings: settings, logger: logger)
         let observations = NodeObservations(
             database: database, router: router, metrics: metrics, backups: backups,
-            tableReads: tableReads, statements: statements, settings: settings,
-            stalledReads: upkeep.stalledReads)
+            tableReads: engine.scans, statements: statements, settings: settings,
+            stalledReads: stalledReads)
         resources = NodeResources(router: router, readiness: readiness, observations: observations)
         let diagnostics = DiagnosticActions(
             router: router, readiness: readiness, observations: observations, settings: settings,
             logging: logging, statements: statements)
         admin = AdminService(
-            writes: writes, diagnostics: diagnostics, backups: backups, callLog: callLog)
+            engine: engine, router: router, diagnostics: diagnostics, backups: backups,
+            callLog: callLog)
 
-        pins = FlightPins(database: database, barrier: barrier, admin: admin)
-        commits = CommitRouter(writes: writes, admin: admin)
-        temporaryUpkeep = Task { [commits] in
-            var upkeep = TemporaryUpkeep(router: commits, sessions: sql.nameSessions)
-            await upkeep.run()
-        }
+        pins = FlightPins(engine: engine)
         let host = NodeSQLHost(
-            router: commits, settings: settings, sqlProcess: sqlProcess, callLog: callLog)
+            engine: engine, router: router, settings: settings, sqlProcess: sqlProcess,
+            callLog: callLog)
         flightSQL = FlightSQLService(sql: SQLService(host: host, resources: sql))
         let system = SystemFlightSources(
-            database: database, router: router, barrier: barrier, observations: observations,
-            statements: statements)
+            router: router, observations: observations, statements: statements)
         reads = ReadService(
-            tables: tableReads, pins: pins, system: system, flightSQL: flightSQL, callLog: callLog)
+            engine: engine, pins: pins, system: system, flightSQL: flightSQL, callLog: callLog)
+    }
+
+    /// Starts the background work, once Raft is running.
+    func start() {
+        engine.start()
+        engine.jobs.start("warm-up", every: LeaderWarmup.checkInterval, with: LeaderWarmup()) {
+            $0.check(self.router)
+        }
+        engine.jobs.start("review of reads", every: .seconds(1), with: RetiredFiles()) { [self] in
+            sql.endIdleTransactions()
+            stalledReads.review(&$0, on: engine.node, timeout: settings.read(\.stalledReadTimeout))
+        }
+        Task {
+            await readiness.becomeReady()
+            await engine.shardSetup.ensureShardsOfExistingTables()
+        }
     }
 
     /// The node isn't ready from now on, and its subscriptions and write streams end soon.
     func prepareToStop() {
         readiness.prepareToStop()
-        writes.prepareToStop()
-        upkeep.stop()
-        writes.database.endSubscriptions("node \(router.nodeID) is stopping")
+        engine.stop()
+        engine.node.database.changes.endSubscriptions("node \(router.nodeID) is stopping")
     }
 
     /// Ends the SQL process, and closes the connections to other nodes.
     func stop() async {
-        upkeep.stop()
-        temporaryUpkeep.cancel()
+        engine.stop()
         await sqlProcess.stop()
-        await router.stop()
+        await router.peers.close()
     }
 }
+
+extension NameSessions: SessionPort {}

@@ -1,3 +1,4 @@
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleSQL
 internal import MarbleSQLService
@@ -15,20 +16,14 @@ struct DatabaseFlightService: FlightService {
     }
 
     func streamDelegate(for call: FlightCall) -> (any FlightStreamDelegate)? {
-        guard call.method == .doPut else { return nil }
-        let put = PutStream(call, writes: services.writes, flightSQL: services.flightSQL)
-        services.writes.puts.add(put)
-        return put
+        call.method == .doPut ? PutStream(call, services: services) : nil
     }
 
     func doGet(
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
         try await answering {
-            try await services.upkeep.stalledReads.watching(writer) {
-                if context.metadata.first(PeerTicket.header) != nil {
-                    return try await services.shardReads.read(ticket, to: writer, context)
-                }
+            try await services.stalledReads.watching(writer) {
                 try await services.reads.read(ticket, to: writer, context)
             }
         }
@@ -73,22 +68,26 @@ struct DatabaseFlightService: FlightService {
     func doAction(
         _ action: FlightAction, writer: FlightWriter<FlightResult>, context: FlightCallContext
     ) async throws {
-        if let result = try await services.writes.shards.answer(action, context) {
-            return try await writer.gather(result)
-        }
-        if try await services.reads.history.holds.answer(action, context) { return }
-        if try await answering({ try await services.upkeep.answer(action, context) }) { return }
-        let cut = try await answering { try await services.shardReads.answer(action, context) }
-        if let cut { return try await writer.gather(cut) }
-        // A commit's body is binary, and contains rows.
-        let logged: ByteBuffer = CommitRouter.handles(action) ? ByteBuffer() : action.body
-        let results = try await answering {
-            try await services.callLog.timing(logged, action: action.type, context) {
+        do {
+            if let request = PeerRequest(rawValue: action.type) {
+                try context.require(.peer, for: "the action \(action.type)")
+                let answer: ByteBuffer = try await services.engine.answer(request, action.body)
+                if request != .upkeep { try await writer.gather(FlightResult(body: answer)) }
+                return
+            }
+            let results = try await services.callLog.timing(
+                action.body, action: action.type, context
+            ) {
                 try await perform(action, context)
             }
+            await services.reads.leases.forward(action, context)
+            for result in results { try await writer.gather(result) }
+        } catch {
+            if (error as? EngineError)?.delivery == .declined {
+                context.addResponseTrailer(Forwarding.refusedTrailer, "1")
+            }
+            throw FlightError(answering: error)
         }
-        await services.reads.history.leases.forward(action, context)
-        for result in results { try await writer.gather(result) }
     }
 
     private func perform(
@@ -100,7 +99,6 @@ struct DatabaseFlightService: FlightService {
         {
             throw await WitnessProxy(router: services.router).needsTables("SQL")
         }
-        if let result = try await services.commits.answer(action, context) { return [result] }
         if let result = try await services.pins.performStandard(action, context) { return [result] }
         let flightSQL: FlightSQLService = services.flightSQL.serving(context)
         if let results = try await flightSQL.perform(action, context) { return results }

@@ -1,6 +1,7 @@
 internal import Logging
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 
@@ -54,7 +55,7 @@ final class NodeReadiness: Sendable {
     /// - Returns: false if the node stops before.
     func waitUntilReady() async -> Bool {
         let start = ContinuousClock.now
-        let deadline = router.leaderDeadline
+        let deadline = router.node.leader.deadline
         while stage.withLockedValue({ $0 == .starting }), !Task.isCancelled {
             guard database.failure == nil else { return false }
             let now = ContinuousClock.now

@@ -1,10 +1,10 @@
 import Testing
 
-@testable import MarbleServer
+@testable import MarbleEngine
 
-@Suite struct AbandonedStagingTablesTests {
+@Suite struct IdleObjectsTests {
     @Test func `a staging table is abandoned after an hour without a write`() {
-        var tables = AbandonedStagingTables()
+        var tables = IdleObjects()
         let start = ContinuousClock.now
         #expect(tables.update([("idle", 5), ("busy", 6)], now: start) == [])
         #expect(tables.update([("idle", 5), ("busy", 7)], now: start + .seconds(3599)) == [])

@@ -1,47 +1,47 @@
 internal import Logging
-internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleRaft
+internal import MarbleReplication
 
 /// Carries out the planner's decisions, on the root's leader.
 struct ShardBalancer: Sendable {
-    let writes: WriteService
-    let settings: LiveSettings
-    let logger: Logger
+    let pipeline: CommitPipeline
 
-    private var database: Database { writes.database }
+    private var node: NodeContext { pipeline.node }
+    private var database: Database { node.database }
+    private var logger: Logger { node.logger }
 
     /// Takes the next step, if one is due.
-    func step(_ view: ClusterView, _ raft: RaftServer, _ shards: RaftShards) async throws {
-        guard let term = raft.leadingTerm, !raft.isWitness else { return }
-        try await writes.barrier.catchUp(raft, in: term)
-        guard let members = shards.members, let pool = members.shardPool else { return }
+    func step(_ host: any ShardHost) async throws {
+        guard node.raft.isLeader, !node.raft.isWitness, let view = node.directory.view else {
+            return
+        }
+        try await pipeline.establishedTerm()
+        guard let members = node.raft.shards?.members, let pool = members.shardPool else { return }
         guard let layout = database.shardLayout else {
             let replicaCount = view.liveReports.map(\.replicaCount).max() ?? .max
-            guard members.members.count(where: { !$0.isWitness }) > replicaCount,
-                raft.memberFeatures.contains(.placement)
-            else { return }
-            try await writes.shardSetup.setLayout(ShardLayout(shardCount: pool.count))
+            guard node.shouldDistribute(over: members, replicaCount) else { return }
+            try await pipeline.setLayout(ShardLayout(shardCount: pool.count))
             return logger.notice("shards are placed on some of the nodes from now on")
         }
         // The groups of a split come first, so that they exist when the first pieces for them do.
         guard pool.count == layout.shardCount else {
-            try await writes.shardSetup.setLayout(
+            try await pipeline.setLayout(
                 ShardLayout(shardCount: pool.count, splitCount: layout.splitCount + 1))
             return logger.notice("split the shards", metadata: ["count": "\(pool.count)"])
         }
         let planner = PlacementPlanner(
-            members: members, view: view, repairDelay: settings.read(\.repairDelay),
-            leaderZone: settings.read(\.leaderZone))
+            members: members, view: view, repairDelay: node.replicas.repairDelay,
+            leaderZone: node.replicas.leaderZone)
         var next = pool
         if case let lost = planner.lostShards, !lost.isEmpty {
-            try await recover(lost, in: &next, raft)
+            try await recover(lost, in: &next)
         } else {
             next = planner.next()
             if next == pool, planner.wantsSplit { next.split() }
         }
         guard next != pool else { return }
-        try await shards.changePool { [next] current throws(RaftError) in
+        try await host.changePool { [next] current throws(RaftError) in
             guard current == pool else { throw RaftError(.superseded, "the pool has changed") }
             current = next
         }
@@ -61,13 +61,11 @@ struct ShardBalancer: Sendable {
         }
     }
 
-    private func recover(_ lost: [LostShard], in pool: inout ShardPool, _ raft: RaftServer)
-        async throws
-    {
-        for (survivor, shards) in Dictionary(grouping: lost, by: \.survivor) {
-            let command = database.commands.adoptShardsCommand(
-                ShardSet(shards: shards.map(\.shard)), nodeID: survivor)
-            try await writes.leaderWrites(raft).propose(command)
+    private func recover(_ lost: [LostShard], in pool: inout ShardPool) async throws {
+        for survivor in Set(lost.map(\.survivor)).sorted() {
+            let shards = ShardSet(shards: lost.filter { $0.survivor == survivor }.map(\.shard))
+            try await pipeline.commit(
+                database.commands.adoptShardsCommand(shards, nodeID: survivor))
         }
         for shard in lost {
             pool.refound(shard.shard, on: shard.survivor)

@@ -39,7 +39,7 @@ struct ShardReport {
         statuses = try await raft.shards?.statuses ?? []
         state = try PlacementState(router)
         var sizes = statuses.map { _ in (rowCount: 0, byteCount: 0) }
-        for (shard, size) in database.shardSizes.enumerated() where !sizes.isEmpty {
+        for (shard, size) in database.catalog.shardSizes.enumerated() where !sizes.isEmpty {
             sizes[shard % sizes.count].rowCount += size.rowCount
             sizes[shard % sizes.count].byteCount += size.byteCount
         }

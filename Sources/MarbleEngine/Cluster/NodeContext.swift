@@ -1,0 +1,38 @@
+package import Logging
+package import MarbleDB
+package import MarbleRaft
+
+/// What all parts of an engine share: the node's database, its ports, and its view of the cluster.
+package final class NodeContext: Sendable {
+    package let database: Database
+    package let runtime: any EngineRuntime
+    package let raft: any RaftPort
+    package let peers: any PeerPort
+    let replicas: any ReplicaPort
+    let sessions: (any SessionPort)?
+    package let electionTimeout: Duration
+    package let messageByteCountMax: Int
+    package let expressions: any ExpressionEngine
+    package let logger: Logger
+    package let leader: LeaderLocator
+    package let barrier: ReadBarrier
+    package let directory: ShardDirectory
+
+    package init(
+        database: Database, ports: EnginePorts, electionTimeout: Duration, messageByteCountMax: Int,
+        logger: Logger
+    ) {
+        (self.database, self.logger) = (database, logger)
+        (runtime, raft, peers) = (ports.runtime, ports.raft, ports.peers)
+        (replicas, expressions, sessions) = (ports.replicas, ports.expressions, ports.sessions)
+        (self.electionTimeout, self.messageByteCountMax) = (electionTimeout, messageByteCountMax)
+        leader = LeaderLocator(raft: raft, runtime: runtime, electionTimeout: electionTimeout)
+        barrier = ReadBarrier(leader)
+        directory = ShardDirectory(raft: raft, runtime: runtime)
+    }
+
+    package var id: RaftNodeID { raft.nodeID }
+
+    /// The last applied entry, whether it is a command or not. The catalog is at least as new.
+    package var appliedIndex: RaftIndex { max(database.lastApplied, raft.appliedIndex) }
+}

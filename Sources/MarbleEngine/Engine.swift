@@ -1,0 +1,82 @@
+internal import MarbleDB
+package import NIOCore
+
+/// The coordination of one node: everything between a client's request and the `Database` that involves time or other nodes.
+///
+/// It reaches the outside only through ports, so the server and the simulator run the same code.
+package final class Engine: Sendable {
+    package let node: NodeContext
+    package let pipeline: CommitPipeline
+    package let commits: CommitRouter
+    package let shardSetup: ShardSetup
+    package let catalog: CatalogService
+    package let streams: WriteStreams
+    package let reads: ReadView
+    package let scans: ScanService
+    package let history: HistoryService
+    package let jobs: PeriodicJobs
+    private let shardReads: ShardReadService
+    private let replicas: ReplicaManager
+    private let maintenance: Maintenance
+
+    package init(_ node: NodeContext) {
+        self.node = node
+        pipeline = CommitPipeline(node)
+        commits = CommitRouter(pipeline: pipeline)
+        shardSetup = ShardSetup(pipeline)
+        catalog = CatalogService(pipeline, shardSetup: shardSetup)
+        streams = WriteStreams(pipeline: pipeline, catalog: catalog)
+
+        reads = ReadView(node)
+        scans = ScanService(reads)
+        shardReads = ShardReadService(reads, tables: scans)
+        history = HistoryService(node)
+
+        jobs = PeriodicJobs(node)
+        replicas = ReplicaManager(pipeline)
+        maintenance = Maintenance(commits: commits)
+    }
+
+    /// Starts the background work, once Raft is running.
+    package func start() {
+        replicas.start(in: jobs)
+        maintenance.start(in: jobs)
+    }
+
+    /// Releases the writes that are held back, and stops the background work.
+    package func stop() {
+        pipeline.gate.releaseAll()
+        streams.stop()
+        jobs.stop()
+        replicas.fetches.cancel(except: [])
+    }
+
+    /// Answers another node's `PeerPort.read`.
+    package func answer(_ kind: PeerRead, _ request: ByteBuffer, to sink: any MessageSink)
+        async throws
+    {
+        switch kind {
+        case .shards: try await shardReads.read(request, to: sink)
+        case .changes: try await RemoteChanges.answer(request, node, to: sink)
+        case .journal: try await JournalReader.answer(request, node, to: sink)
+        case .sections: try await BackupStream.answer(request, node, to: sink)
+        case .pieces: try await InlinedLog.answer(request, node.raft, to: sink)
+        }
+    }
+
+    /// Answers another node's `PeerPort.call`.
+    package func answer(_ request: PeerRequest, _ body: ByteBuffer) async throws -> ByteBuffer {
+        switch request {
+        case .commit, .reserve, .release: try await commits.answer(request, body)
+        case .park, .commitPieces, .holdPieces:
+            try await ShardRouter(pipeline: pipeline).answer(request, body)
+        case .check: try await pipeline.verdicts.collector.answer(body)
+        case .openCut, .fixCut, .renewCut, .closeCut: try await shardReads.answer(request, body)
+        case .holdChanges: try await history.holds.answer(body)
+        case .report: try replicas.reporter.answer(body)
+        case .captureShard, .readShard, .releaseShard:
+            try await replicas.sender.answer(request, body)
+        case .upkeep: try await maintenance.answer(body)
+        }
+    }
+}

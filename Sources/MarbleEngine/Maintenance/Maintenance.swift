@@ -1,0 +1,81 @@
+internal import MarbleDB
+internal import MarbleReplication
+internal import NIOCore
+
+/// Removes what is no longer needed: expired rows and changes, dead rows in runs, and abandoned staging and temporary tables.
+struct Maintenance: Sendable {
+    let commits: CommitRouter
+
+    private var pipeline: CommitPipeline { commits.pipeline }
+    private var node: NodeContext { pipeline.node }
+
+    private static let interval: Duration = .seconds(1)
+
+    func start(in jobs: PeriodicJobs) {
+        guard !node.raft.isWitness else { return }
+        let worker: any BlockingWorker = node.runtime.makeWorker(name: "marble-upkeep")
+        let began: Instant = node.runtime.now
+        jobs.start("upkeep of tables", every: Self.interval, with: UpkeepPlanner(node.database)) {
+            try await commitDue(&$0, uptime: node.runtime.now - began, on: worker)
+        }
+        jobs.start(
+            "dropping staging tables", every: IdleObjects.reviewInterval, with: IdleObjects()
+        ) {
+            await dropStagingTables(&$0)
+        }
+        guard let sessions = node.sessions else { return }
+        let sweeper = TemporaryTableSweeper(router: commits, sessions: sessions)
+        jobs.start("dropping temporary tables", every: Self.interval, with: sweeper) {
+            try await $0.step()
+        }
+    }
+
+    private func commitDue(
+        _ planner: inout UpkeepPlanner, uptime: Duration, on worker: any BlockingWorker
+    ) async throws {
+        do {
+            let commands: [ByteBuffer]
+            (commands, planner) = try await worker.run { [planner] in
+                var planner: UpkeepPlanner = planner
+                let (time, isLeader): (CommitTime, Bool) = (
+                    node.runtime.wallTime, node.raft.isLeader
+                )
+                return (planner.commands(at: time, uptime: uptime, isLeader: isLeader), planner)
+            }
+            // Together, so that many tables share a round of replication.
+            try await withThrowingDiscardingTaskGroup { tasks in
+                for command in commands { tasks.addTask { try await commit(command) } }
+            }
+        } catch {
+            planner.retry()
+            throw error
+        }
+    }
+
+    private func commit(_ command: ByteBuffer) async throws {
+        if let leader = node.raft.leaderID, leader != node.id, UpkeepPlanner.isRequest(command) {
+            _ = try await node.peers.call(.upkeep, command, at: leader, timeout: .seconds(10))
+        } else {
+            try await pipeline.commit(command)
+        }
+    }
+
+    /// Commits another node's command about shards that the leader may not hold.
+    func answer(_ command: ByteBuffer) async throws -> ByteBuffer {
+        guard UpkeepPlanner.isRequest(command), node.database.membersHave(.streamTables) else {
+            throw EngineError(
+                .invalidArgument, "the body of marble.upkeep is not a request to rewrite runs")
+        }
+        try await pipeline.commit(command)
+        return ByteBuffer()
+    }
+
+    /// Every node tracks the tables, but only the leader's commands succeed.
+    private func dropStagingTables(_ idle: inout IdleObjects) async {
+        let staged: [(String, UInt64)] = node.database.catalog.tablesIncludingStaged
+            .filter { StagingTable.isName($0.name) }.map { ($0.name, $0.changedIndex) }
+        for name in idle.update(staged, now: node.runtime.now) {
+            _ = try? await pipeline.commit(node.database.dropTableCommand(name: name))
+        }
+    }
+}

@@ -1,0 +1,21 @@
+package import MarbleRaft
+package import MarbleReplication
+
+/// The node's current settings, its disk and its Raft groups, as far as the placement of shards needs them.
+package protocol ReplicaPort: Sendable {
+    var zone: String { get }
+    var leaderZone: String { get }
+    var replicaCount: Int { get }
+    var repairDelay: Duration { get }
+    /// For all fetches together; 0 for no limit.
+    var moveBytesPerSecond: Int { get }
+    /// Blocking.
+    var disk: (byteCount: UInt64, freeByteCount: UInt64)? { get }
+    /// Throws while the node isn't running.
+    var host: any ShardHost { get throws }
+
+    func initialShardCount(for founders: RaftMembership) -> Int
+
+    /// Makes the node's copies durable, by `RootSnapshots.make`.
+    func secureCopies(regained: ShardSet) async throws
+}

@@ -1,0 +1,108 @@
+internal import MarbleDB
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+internal import NIOCore
+internal import Synchronization
+
+/// Exchanges this node's report for the cluster's view, and collects all reports while the node leads the root.
+final class NodeReporter: Sendable {
+    private let node: NodeContext
+    private let worker: any BlockingWorker
+    private let began: Instant
+    /// The latest inventory, and a report with the fields that were measured together with it.
+    private let latest = Mutex<(NodeReport, LocalShards.Inventory)?>(nil)
+    private let collector = Mutex<(term: RaftTerm, reports: ReportCollector)?>(nil)
+
+    init(_ node: NodeContext) {
+        (self.node, began) = (node, node.runtime.now)
+        worker = node.runtime.makeWorker(name: "marble-agent")
+    }
+
+    /// Waits for the apply thread and the disk. It is separate from `report`, so that a busy node doesn't count as down.
+    func takeInventory(_ host: any ShardHost) async throws -> LocalShards.Inventory {
+        var report = NodeReport(nodeID: node.id)
+        // What a restart would reach again. It must not be newer than the inventory.
+        report.appliedIndex = try await host.withDrivers { root, _, _ in
+            min(root.appliedIndex, root.core.persistedIndex)
+        }
+        let (inventory, disk) = try await worker.run { [node] in
+            (node.database.localShards.inventory, node.replicas.disk)
+        }
+        (report.diskByteCount, report.diskFreeByteCount) = disk ?? (0, 0)
+        latest.withLock { $0 = (report, inventory) }
+        return inventory
+    }
+
+    func report(_ fetches: [Int: ShardFetch.Progress], _ host: any ShardHost) async throws {
+        guard case (var report, let inventory)? = latest.withLock({ $0 }),
+            let leader = node.raft.leaderID
+        else { return }
+        (report.zone, report.replicaCount) = (node.replicas.zone, node.replicas.replicaCount)
+        (report.isEligible, report.shards) = try await host.withDrivers { root, coordinator, _ in
+            (root.core.mayVote && !host.isSpaceLow, coordinator?.duties.reports ?? [])
+        }
+        add(inventory, fetches, to: &report)
+        guard let view = try await exchange(report, at: leader) else { return }
+        node.directory.update(view)
+        host.observe(view)
+    }
+
+    private func add(
+        _ inventory: LocalShards.Inventory, _ fetches: [Int: ShardFetch.Progress],
+        to report: inout NodeReport
+    ) {
+        let pool: ShardPool? = node.directory.pool
+        let own: ShardSet = pool?.shards(of: node.id) ?? []
+        if let layout = inventory.layout {
+            report.shardCount = layout.shardCount
+            report.held = inventory.hasTables ? inventory.held : inventory.held.intersection(own)
+        } else if !node.raft.isWitness, pool?.placements == nil {
+            report.held = own
+        }
+        report.secured = report.held.subtracting(inventory.unsecured).subtracting(inventory.fetched)
+        let running = ShardSet(shards: report.shards.map(\.shard))
+        report.shards += inventory.present.subtracting(running).shards.map(NodeReport.Shard.init)
+        for (position, var copy) in report.shards.enumerated() {
+            let size = inventory.sizes.dropFirst(copy.shard).first ?? (0, 0)
+            (copy.rowCount, copy.byteCount) = (UInt64(size.rowCount), UInt64(size.byteCount))
+            copy.staleIndex = inventory.staleIndexes[copy.shard] ?? 0
+            (copy.copiedByteCount, copy.copyByteCount) = fetches[copy.shard] ?? (0, 0)
+            report.shards[position] = copy
+        }
+    }
+
+    private func exchange(_ report: NodeReport, at leader: RaftNodeID) async throws -> ClusterView?
+    {
+        guard leader != node.id else { return try collect(report) }
+        var body = ByteBuffer()
+        report.write(to: &body)
+        let timeout: Duration = max(node.electionTimeout, .seconds(1))
+        return ClusterView(
+            decoding: try await node.peers.call(.report, body, at: leader, timeout: timeout))
+    }
+
+    // MARK: The leader
+
+    func answer(_ body: consuming ByteBuffer) throws -> ByteBuffer {
+        guard let report = NodeReport(reading: &body) else { throw ShardMessages.malformed }
+        return try collect(report).encoded
+    }
+
+    private func collect(_ report: NodeReport) throws -> ClusterView {
+        guard let term = node.raft.leadingTerm, let members = node.raft.shards?.members else {
+            throw EngineError(.unavailable, "this node is not the leader", reason: .noLeader)
+        }
+        let now = RaftInstant(nanoseconds: 0).advanced(by: node.runtime.now - began)
+        return collector.withLock { collector in
+            var reports: ReportCollector =
+                collector.flatMap { $0.term == term ? $0.reports : nil }
+                ?? ReportCollector(
+                    after: node.directory.view, age: node.directory.viewAge ?? .zero,
+                    electionTimeout: node.electionTimeout, now: now)
+            defer { collector = (term, reports) }
+            reports.receive(report, now: now)
+            return reports.view(of: members, now: now)
+        }
+    }
+}

@@ -1,0 +1,76 @@
+internal import MarbleDB
+internal import MarbleRaft
+internal import MarbleReplication
+
+/// Runs a node's regular work for its shards: reporting, matching its copies and logs to the placement, and on the root's leader, balancing.
+struct ReplicaManager: Sendable {
+    let reporter: NodeReporter
+    let sender: ShardSender
+    let fetches: FetchScheduler
+    private let copies: CopyReconciler
+    private let balancer: ShardBalancer
+    private let node: NodeContext
+
+    private var pool: ShardPool? { node.directory.pool }
+
+    /// Shorter while shards move.
+    private var interval: Duration {
+        let isMoving: Bool = pool?.placements?.contains { !$0.isSettled } == true
+        return ReportCollector.interval(electionTimeout: node.electionTimeout) / (isMoving ? 3 : 1)
+    }
+
+    init(_ pipeline: CommitPipeline) {
+        node = pipeline.node
+        (reporter, sender, fetches) = (NodeReporter(node), ShardSender(node), FetchScheduler(node))
+        copies = CopyReconciler(node, fetches: fetches)
+        balancer = ShardBalancer(pipeline: pipeline)
+    }
+
+    func start(in jobs: PeriodicJobs) {
+        func start(
+            _ name: String,
+            _ job: @escaping @Sendable (any ShardHost, _ round: Int) async throws -> Void
+        ) {
+            jobs.start(name, every: interval, after: .zero, with: 0) { round in
+                guard let pool,
+                    pool.placements != nil || node.database.isDistributed
+                        || node.database.membersHave(.placement)
+                else { return }
+                round += 1
+                try await job(node.replicas.host, round)
+            }
+        }
+        start("keeping shards") { host, _ in
+            sender.releaseExpired()
+            try await copies.reconcile(reporter.takeInventory(host), host)
+        }
+        start("reporting") { host, _ in try await reporter.report(fetches.progress, host) }
+        start("balancing") { host, _ in try await balancer.step(host) }
+        start("upkeep of shard logs") { try await resetLogs($0, empties: $1.isMultiple(of: 20)) }
+    }
+
+    /// Carries out those `ShardDuties` that need a snapshot.
+    ///
+    /// - Parameter empties: whether to free the logs of shards that this node has left, which is never urgent.
+    private func resetLogs(_ host: any ShardHost, empties: Bool) async throws {
+        guard pool?.placements != nil else { return }
+        let (needsPeerSnapshot, lost, left): (Bool, ShardSet, ShardSet) = try await host.duties {
+            ($0.needsPeerSnapshot, $0.toRefound, $0.toEmpty)
+        }
+        if needsPeerSnapshot, let leader = node.raft.leaderID, leader != node.id {
+            try await RootSnapshots(host).coverNewest(of: leader)
+        }
+        if !lost.isEmpty { try await RootSnapshots(host).make(forgettingMissesOf: lost) }
+        let founder = RaftMembers(RaftMembership(voters: [node.id]))
+        for shard in lost.shards {
+            guard let base = pool?.placements?[shard].base else { continue }
+            try await host.emptyLog(of: shard, through: base, members: founder)
+        }
+        for shard in left.shards where empties {
+            guard let replica = pool?.placements?[shard].leader,
+                let head = try? await host.newestSnapshot(of: shard, at: replica)
+            else { continue }
+            try await host.emptyLog(of: shard, through: head.name, members: head.members)
+        }
+    }
+}
