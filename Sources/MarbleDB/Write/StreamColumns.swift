@@ -1,7 +1,7 @@
 import MarbleArrow
 import MarbleJSON
 
-/// How the columns of a stream become those of its table: decided once, for all batches of the stream.
+/// How the columns of a stream become those of its table: decided once for each definition of the table.
 struct StreamColumns {
     /// What a batch becomes.
     struct Way {
@@ -23,8 +23,12 @@ struct StreamColumns {
 
     /// Throws `failedPrecondition`, naming the column, if the table can't take the stream's columns.
     ///
-    /// - Parameter isNew: the table is to be made of the stream's schema.
-    init(_ schema: ArrowSchema, of table: Table, isNew: Bool) throws(DatabaseError) {
+    /// - Parameters:
+    ///   - isNew: the table is to be made of the stream's schema.
+    ///   - writesRows: `ContinuedColumns.writesRows`.
+    init(_ schema: ArrowSchema, of table: Table, isNew: Bool, writesRows: Bool = false)
+        throws(DatabaseError)
+    {
         if isNew, table.primaryKey.isEmpty || schema.fields.count == table.primaryKey.count {
             // Whoever deletes by key doesn't say what else the table will have.
             rows = .success(try Self.way(schema, to: table, .allColumns))
@@ -49,7 +53,7 @@ struct StreamColumns {
             table.isKeyed && omittedKey == nil && schema.fields.count == table.primaryKey.count
         if let missing = table.keySchema.fields.first(where: isMissing) {
             throw Self.misfit(table, "column \"\(missing.name)\" of the primary key is missing")
-        } else if hasKeyOnly, table.schema.fields.contains(where: isMissing) {
+        } else if hasKeyOnly, !writesRows, table.schema.fields.contains(where: isMissing) {
             // All other columns would become null, where perhaps only the operation was forgotten.
             rows = .failure(Self.keyOnly(table))
         } else if let missing = table.schema.fields.first(where: { !$0.nullable && isMissing($0) })

@@ -1,13 +1,13 @@
 import MarbleArrow
 import MarbleJSON
 package import MarbleReplication
-package import NIOCore
+import NIOCore
 
-/// Validates consecutive batches of a stream to a partitioned table, and divides them among the shards.
+/// Divides consecutive batches of a stream to a partitioned table among the shards.
 ///
 /// With the option `marble.group_commit`, consecutive plain upserts become one write. They then share their pieces and their log
 /// index, so that small batches don't each cost every node an entry.
-package struct StreamDivider {
+package struct StreamDivider: Sendable {
     /// One or more batches that are committed together.
     package struct Group: Sendable {
         package var write: LinkedWriteQueue.Write
@@ -28,18 +28,29 @@ package struct StreamDivider {
     package private(set) var groups: [Group] = []
     /// Whether the last batch could be grouped with others.
     package private(set) var isGrouping = false
+    /// The error of the batch after the last group.
+    package private(set) var failure: DatabaseError?
 
     /// - Parameter seed: selects the shard of a table without a key; the same for all batches of a stream.
-    package init(_ writer: TableWriter, streamID: UInt64, seed: UInt64) {
+    package init(
+        _ batches: [TableWriter.Checked], by writer: TableWriter, streamID: UInt64, seed: UInt64
+    ) {
         self.writer = writer
         self.streamID = streamID
         self.seed = seed
+        do throws(DatabaseError) {
+            for batch in batches { try add(batch) }
+            try finish()
+        } catch {
+            failure = error
+        }
     }
 
     /// The option's value: the stream's, else the table's.
     static func groupsBatches(stream: ArrowSchema, table: Table) throws(DatabaseError) -> Bool {
         switch stream.metadata[optionKey] ?? table.schema.metadata[optionKey] {
-        case "true": return true
+        // A group is accepted or refused as a whole, but each batch must satisfy a UNIQUE constraint by itself.
+        case "true": return table.indexes.unique.isEmpty
         case "false", nil: return false
         case let other?:
             throw DatabaseError(
@@ -49,14 +60,7 @@ package struct StreamDivider {
         }
     }
 
-    /// Takes the next message. If it throws, `finish` still completes the earlier ones.
-    package mutating func add(dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer)
-        throws(DatabaseError)
-    {
-        guard
-            let checked = try writer.checked(
-                dataHeader: dataHeader, dataBody: dataBody, appMetadata: appMetadata)
-        else { return }
+    private mutating func add(_ checked: TableWriter.Checked) throws(DatabaseError) {
         let options = checked.options
         isGrouping =
             writer.groupsBatches && options.operation == .upsert && options.session == nil
@@ -72,7 +76,7 @@ package struct StreamDivider {
     }
 
     /// Divides the batches that wait for others.
-    package mutating func finish() throws(DatabaseError) {
+    private mutating func finish() throws(DatabaseError) {
         guard !pending.isEmpty else { return }
         let batches = pending
         (pending, pendingByteCount) = ([], 0)

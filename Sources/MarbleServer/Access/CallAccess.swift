@@ -1,5 +1,6 @@
 internal import Foundation
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQLService
@@ -11,17 +12,11 @@ internal import NIOCore
 /// The switches are exhaustive, so that a new kind of request must decide what a caller with grants may do.
 struct CallAccess: Sendable {
     let tables: TableAccess
-    private let database: Database
     private let router: LeaderRouter
-    private let barrier: ReadBarrier
 
-    init(
-        _ identity: FlightIdentity?, database: Database, router: LeaderRouter, barrier: ReadBarrier
-    ) {
-        tables = TableAccess(identity, database)
-        self.database = database
+    init(_ identity: FlightIdentity?, router: LeaderRouter) {
+        tables = TableAccess(identity, router.node.database)
         self.router = router
-        self.barrier = barrier
     }
 
     /// Throws if the caller has grants and this node is a witness, which has no catalog to apply them to.
@@ -34,7 +29,7 @@ struct CallAccess: Sendable {
     func require(_ role: FlightRole, table: String, for what: String) async throws {
         try await requireCatalog()
         try await tables.check({ try tables.require(role, table: table, for: what) }) {
-            try await barrier.linearize()
+            try await router.node.barrier.linearize()
         }
     }
 
@@ -81,7 +76,7 @@ struct CallAccess: Sendable {
             try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")
         }
         switch kind {
-        // These name no table, or filter their results. `PinOwners` protects the pins of other callers.
+        // These name no table, or filter their results. `PinKeeper` protects the pins of other callers.
         case .status, .health, .members, .balance, .metrics, .pin, .unpin: break
         case .tables, .session: try await requireCatalog()
         case .shardMap:
@@ -116,8 +111,9 @@ struct CallAccess: Sendable {
             let schema = Data(base64Encoded: text).map({ ByteBuffer(bytes: $0) }),
             TypeDependencyFilter(tables).filtered(schema) != nil
         else { return action }
-        try await barrier.linearize()
-        let table: TableDescription? = kind == .alterTable ? try? database.table(named: name) : nil
+        try await router.node.barrier.linearize()
+        let table: TableDescription? =
+            kind == .alterTable ? try? router.node.database.table(named: name) : nil
         guard let filtered = TypeDependencyFilter(tables, redefining: table).filtered(schema) else {
             return action
         }
@@ -137,12 +133,5 @@ struct CallAccess: Sendable {
         for table in try reader.strings("unchanged_tables") ?? [] {
             try await require(.reader, table: table, for: "\"unchanged_tables\"")
         }
-    }
-}
-
-extension WriteService {
-    /// The permissions of a caller on this node.
-    func access(of identity: FlightIdentity?) -> CallAccess {
-        CallAccess(identity, database: database, router: router, barrier: barrier)
     }
 }

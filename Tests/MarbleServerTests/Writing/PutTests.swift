@@ -3,6 +3,7 @@ import MarbleFlight
 import NIOCore
 import Testing
 
+@testable import MarbleEngine
 @testable import MarbleServer
 
 extension ClusterTests {
@@ -104,7 +105,7 @@ extension ClusterTests {
                 let batches = (0..<40).map {
                     (TestCluster.batch([($0, text)], keyed: false), metadata: String?.none)
                 }
-                #expect(batches.count << 20 > 2 * LeaderPut.inFlightByteCountMax)
+                #expect(batches.count << 20 > 2 * StreamWindow.fixedByteCount)
                 let results = try await cluster.put("t", batches, keyed: false, on: follower)
                 #expect(results.count == 40)
                 let (rows, _) = try await cluster.get(

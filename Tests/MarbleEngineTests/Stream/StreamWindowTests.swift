@@ -1,15 +1,16 @@
-import NIOCore
 import Testing
 
-@testable import MarbleServer
+@testable import MarbleEngine
 
-@Suite struct PutWindowTests {
+@Suite struct StreamWindowTests {
+    private let start: Instant = .now
+
     /// A window after one second at a steady rate.
-    private func window(bytesPerSecond: Int, roundTrip: Duration) -> PutWindow {
-        var window = PutWindow(now: .uptimeNanoseconds(0))
+    private func window(bytesPerSecond: Int, roundTrip: Duration) -> StreamWindow {
+        var window = StreamWindow(budget: WriteBudget(), now: start)
         for step in 1...Int64(100) {
             window.committed(
-                bytesPerSecond / 100, now: .uptimeNanoseconds(0) + .milliseconds(10 * step),
+                bytesPerSecond / 100, now: start + .milliseconds(10 * step),
                 roundTrip: roundTrip)
         }
         return window
@@ -18,9 +19,9 @@ import Testing
     @Test
     func `at 1 Gbit/s and 80 ms, reading resumes while three large batches remain`() {
         let marks = window(bytesPerSecond: 125_000_000, roundTrip: .milliseconds(80))
-            .watermarks(isBudgetSpent: false)
+            .watermarks
         #expect(marks.low > 3 * (15 << 20))
-        #expect(marks.high + LargePut.byteCountMin <= PutReplay.byteCountMax)
+        #expect(marks.high + WriteStream.largeByteCountMin <= StreamBuffer.byteCountMax)
     }
 
     @Test func `a local or a slow link adds little`() {
@@ -31,8 +32,9 @@ import Testing
 
     @Test func `a pause halves the allowance, and a spent budget suspends it`() {
         var window = window(bytesPerSecond: 125_000_000, roundTrip: .milliseconds(80))
-        #expect(window.watermarks(isBudgetSpent: true).high == LeaderPut.inFlightByteCountShare)
-        window.committed(1, now: .uptimeNanoseconds(0) + .seconds(9), roundTrip: .milliseconds(80))
-        #expect(window.allowanceByteCount == PutWindow.allowanceByteCountMax / 2)
+        window.charge(WriteBudget.byteCountMax)
+        #expect(window.watermarks.high == StreamWindow.shareByteCount)
+        window.committed(1, now: start + .seconds(9), roundTrip: .milliseconds(80))
+        #expect(window.allowanceByteCount == StreamWindow.allowanceByteCountMax / 2)
     }
 }

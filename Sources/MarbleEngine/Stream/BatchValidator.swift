@@ -1,0 +1,98 @@
+internal import MarbleDB
+internal import MarbleRaft
+
+/// Validates the waiting messages of a stream in steps, against one definition of its table. A step runs on the stream's queue, on a
+/// thread pool, or through DuckDB if defaults or checks need that. Messages that arrive during a step share the next one.
+final class BatchValidator: @unchecked Sendable {
+    // Sendable because its steps carry it; the state is only touched on the stream's queue.
+
+    let stream: WriteStream
+    let writer: TableWriter
+    let preparedAt: RaftIndex
+    /// Names the stream to the state machine, which refuses what follows a refused batch of the same stream.
+    let streamID: UInt64
+    let needsEngine: Bool
+    /// The error of the message after the last valid one.
+    var failure: EngineError?
+
+    private let evaluator: StreamEvaluator
+    private var isBusy: Bool = false
+    private var isStopped: Bool = false
+    private var task: Task<Void, Never>?
+
+    private static let promptByteCountMax: Int = 64 << 10
+
+    init(_ stream: WriteStream, writer: TableWriter, preparedAt: RaftIndex) {
+        (self.stream, self.writer, self.preparedAt) = (stream, writer, preparedAt)
+        (streamID, needsEngine) = (stream.node.runtime.random(), writer.needsEngine)
+        evaluator = StreamEvaluator(
+            writer, engine: stream.node.expressions.inTimeZone(stream.request.timeZone))
+    }
+
+    var stepByteCountMax: Int { needsEngine ? 4 << 20 : 1 << 20 }
+
+    /// Whether this node has applied a later definition.
+    var isOutdated: Bool {
+        writer.preparation?.createsTable == true
+            ? stream.node.database.catalog.hasTable(named: writer.tableName)
+            : stream.node.database.catalog.isRedefined(table: writer.tableName, after: preparedAt)
+    }
+
+    var canStep: Bool { !isBusy && !isStopped && failure == nil && stream.buffer.waitingCount > 0 }
+
+    /// The outcome of a sink that has answered all valid batches; nil if more are to come.
+    var outcome: SinkOutcome? {
+        if let failure { return .invalid(failure, self) }
+        return stream.buffer.waitingCount == 0 ? .drained : nil
+    }
+
+    func stop() {
+        isStopped = true
+        task?.cancel()
+    }
+
+    /// - Parameters:
+    ///   - isLarge: validates only one message, and never on the queue.
+    ///   - encode: receives the valid batches, on the thread of the step.
+    ///   - accept: called on the queue; within this call if the step is quick.
+    func step<Encoded: Sendable>(
+        isLarge: Bool = false, encode: @escaping @Sendable ([TableWriter.Checked]) -> Encoded,
+        accept: @escaping @Sendable (Encoded) -> Void
+    ) {
+        let buffer: StreamBuffer = stream.buffer
+        var (messages, byteCount): ([StreamEvaluator.Message], Int) = ([], 0)
+        repeat {
+            let next: StreamMessage = buffer[waiting: messages.count]
+            messages.append(
+                .init(header: next.header, body: next.body, appMetadata: next.appMetadata))
+            byteCount += next.byteCount
+        } while !isLarge && byteCount < stepByteCountMax && messages.count < buffer.waitingCount
+        guard needsEngine || isLarge || byteCount > Self.promptByteCountMax else {
+            let output: StreamEvaluator.Output = evaluator.validate(messages)
+            finishStep(output)
+            return accept(encode(output.batches))
+        }
+        isBusy = true
+        @Sendable func complete(_ output: StreamEvaluator.Output) {
+            let encoded: Encoded = encode(output.batches)
+            stream.enqueue { [self] in
+                guard !isStopped else { return }
+                finishStep(output)
+                accept(encoded)
+            }
+        }
+        let runtime: any EngineRuntime = stream.node.runtime
+        if needsEngine {
+            task = runtime.spawn { [evaluator, messages] in
+                complete(await evaluator.evaluate(messages))
+            }
+        } else {
+            runtime.offload { [evaluator, messages] in complete(evaluator.validate(messages)) }
+        }
+    }
+
+    private func finishStep(_ output: StreamEvaluator.Output) {
+        (isBusy, failure) = (false, output.failure.map { EngineError(answering: $0) })
+        for _ in 0..<output.messageCount { stream.buffer.take(stream.buffer[waiting: 0]) }
+    }
+}
