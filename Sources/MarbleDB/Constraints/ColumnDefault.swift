@@ -1,5 +1,4 @@
 package import MarbleArrow
-package import NIOCore
 
 /// What a column gets in a write that omits it.
 package struct ColumnDefault: Sendable {
@@ -102,28 +101,5 @@ extension ArrowSchema {
     var allowingNulls: ArrowSchema {
         ArrowSchema(
             fields.map { ArrowField($0.name, $0.type, nullable: true, metadata: $0.metadata) })
-    }
-}
-
-extension Database {
-    /// The columns of a table's next schema whose defaults differ from the current ones.
-    ///
-    /// - Parameter renamed: the former names of columns, by their new ones.
-    package func columns(
-        withNewDefaultsIn schemaMessage: ByteBuffer, of name: String, renamed: [String: String]
-    )
-        throws(DatabaseError) -> ArrowSchema
-    {
-        let current: ArrowSchema = try catalog.find(name).schema
-        let (next, _) = try TableDefinition.decodeSchema(
-            schemaMessage, subject: "table \"\(name)\"")
-        return ArrowSchema(
-            next.fields.filter { field in
-                let former: ArrowField? = current.index(of: renamed[field.name] ?? field.name).map {
-                    current.fields[$0]
-                }
-                return field.metadata[ColumnDefault.metadataKey]
-                    != former?.metadata[ColumnDefault.metadataKey]
-            })
     }
 }

@@ -26,9 +26,14 @@ package protocol ExpressionEngine: Sendable {
 
     /// Throws unless each check is a valid expression of its own columns, which are among `columns`.
     func bind(_ checks: [TableCheck], to columns: ArrowSchema) async throws
+
+    /// The engine for a writer whose session has a time zone; nil for UTC.
+    func inTimeZone(_ timeZone: String?) -> Self
 }
 
 extension ExpressionEngine {
+    package func inTimeZone(_ timeZone: String?) -> Self { self }
+
     /// Throws unless the checks and defaults that a schema declares can be evaluated. Simple ones don't reach DuckDB.
     package func validateExpressions(in schema: ArrowSchema, table: String) async throws {
         let declaresTypes: Bool =

@@ -49,7 +49,7 @@ extension Commit {
         writer.number(Self.version)
         writer.number(reads.index)
         writer.count(reads.tables.count)
-        for (name, table) in reads.tables {
+        for (name, table) in reads.sortedTables {
             writer.text(name)
             writer.number(table.id)
             writer.flag(table.isWhole)
@@ -151,7 +151,8 @@ extension Commit {
 
         mutating func settings(_ settings: ReadSet.Settings) {
             count(settings.options.count)
-            for (name, value) in settings.options {
+            for (name, value) in settings.options.sorted(by: { $0.key.rawValue < $1.key.rawValue })
+            {
                 text(name.rawValue)
                 text(value)
             }

@@ -64,17 +64,18 @@ package struct ReadSet: Sendable {
     /// By table name.
     var tables: [String: TableReads] = [:]
 
-    /// The tables of a verdict by name, each with the columns of its `UNIQUE` constraints. For the verdict to stay exact, those
-    /// must not change, and an expiry counts as a write.
+    /// The tables of a verdict. For the verdict to stay exact, they must keep their definition version, and an expiry counts as a write.
     ///
     /// A transaction instead counts as earlier than an expiry. If it writes an expired row, the next expiry removes that.
-    var tablesWithVerdicts: [String: [[Int]]] = [:]
+    var tablesWithVerdicts: Set<String> = []
 
-    /// The settings that tables must keep, by table name.
+    /// Other tables that must keep their definition version. A leader of release 0.3 compares these values instead.
     var settings: [String: Settings] = [:]
 
     /// An empty read set.
     package init(index: RaftIndex) { self.index = index }
+
+    var sortedTables: [(key: String, value: TableReads)] { tables.sorted { $0.key < $1.key } }
 
     /// The names of the tables whose rows matter, sorted.
     package var tablesWithRows: [String] { tables.filter(\.value.hasRows).keys.sorted() }
@@ -125,7 +126,7 @@ package struct ReadSet: Sendable {
 
     /// Adds the reads of another set of the same snapshot.
     package mutating func formUnion(_ other: ReadSet) {
-        tablesWithVerdicts.merge(other.tablesWithVerdicts) { own, _ in own }
+        tablesWithVerdicts.formUnion(other.tablesWithVerdicts)
         settings.merge(other.settings) { own, _ in own }
         for (name, added) in other.tables {
             var reads = tables.removeValue(forKey: name) ?? TableReads(id: added.id)
@@ -148,7 +149,7 @@ package struct ReadSet: Sendable {
     /// it no longer meets a condition. A condition on key columns alone needs none, because a row's key never changes.
     package func completed(from snapshot: DatabaseState) throws(DatabaseError) -> ReadSet {
         var completed = self
-        for (name, reads) in tables where !reads.conditions.isEmpty {
+        for (name, reads) in sortedTables where !reads.conditions.isEmpty {
             guard let (table, capture) = snapshot.tables[name], table.isKeyed else { continue }
             var reads = reads
             for condition in reads.conditions
@@ -178,7 +179,7 @@ package struct ReadSet: Sendable {
     func completed(fromRemoteShardsOf snapshot: DatabaseState) async throws -> ReadSet {
         struct Widened: Error {}
         var completed = self
-        for (name, reads) in tables where !reads.conditions.isEmpty {
+        for (name, reads) in sortedTables where !reads.conditions.isEmpty {
             guard let table = snapshot.tables[name]?.table, table.isKeyed,
                 let remote = snapshot.remote(of: table)
             else { continue }

@@ -1,4 +1,4 @@
-package import MarbleArrow
+import MarbleArrow
 package import NIOCore
 
 /// A command that has to be applied before the batches of a stream can be written.
@@ -7,8 +7,6 @@ package struct TablePreparation: Sendable {
     package let command: ByteBuffer
     /// Whether it creates the table. Else it adds columns, or gives a type to columns that had no value so far.
     package let createsTable: Bool
-    /// The columns that it adds to an existing table.
-    package var addedColumns: [ArrowField] = []
 
     static func create(_ definition: TableDefinition) -> TablePreparation {
         TablePreparation(
@@ -20,7 +18,7 @@ package struct TablePreparation: Sendable {
             command: CommandEncoder.alterTable(
                 id: table.writeID,
                 schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(ArrowSchema(columns))),
-                as: .addColumns), createsTable: false, addedColumns: columns)
+                as: .addColumns), createsTable: false)
     }
 
     static func alter(_ table: Table, _ definition: TableDefinition) -> TablePreparation {

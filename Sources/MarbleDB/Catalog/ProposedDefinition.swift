@@ -1,0 +1,92 @@
+package import MarbleArrow
+package import MarbleReplication
+package import NIOCore
+
+/// What the leader has to validate and set up for a command that creates a table or changes its columns.
+package struct ProposedDefinition: Sendable {
+    package let table: String
+    /// The columns, with those defaults and checks that are new, or whose columns change.
+    package let expressions: ArrowSchema
+    package private(set) var needsShards: Bool = false
+    /// The keys of a new table's metadata that look like table options, but aren't.
+    package private(set) var unknownOptions: [String] = []
+
+    private static let options: [String] =
+        [Table.primaryKeyMetadataKey, PartitionKey.metadataKey, StreamDivider.optionKey]
+        + TableOptions.Name.allCases.map(\.metadataKey)
+
+    /// Nil for any other command, and for one that will be refused.
+    package init?(command payload: ByteBuffer, in database: Database) {
+        let tables: [UInt64: Table] = database.catalog.current.byID
+        switch try? CommandDecoder.decode(payload) {
+        case .createTable(let command): self.init(command)
+        case .redefineTable(let command), .changeColumns(let command):
+            guard !command.sources.isEmpty else { return nil }
+            self.init(
+                tables[command.tableID], Self.schema(command.schemaMessage),
+                sources: command.sources)
+        case .alterTable(let command):
+            self.init(tables[command.tableID], Self.schema(command.schemaMessage))
+        case .addColumns(let command):
+            guard let table = tables[command.tableID],
+                let added = Self.schema(command.schemaMessage)
+            else { return nil }
+            self.init(
+                table, try? ColumnAlteration(of: table, adding: added, at: .max)?.definition.schema)
+        default: return nil
+        }
+    }
+
+    private init?(_ command: CreateTableCommand) {
+        guard let schema = Self.schema(command.schemaMessage) else { return nil }
+        (table, expressions) = (command.name, schema)
+        needsShards = command.partitioning != nil
+        unknownOptions = schema.metadata.entries.map(\.key).filter {
+            $0.utf8.starts(with: "marble.".utf8) && !Self.options.contains($0)
+        }
+    }
+
+    /// - Parameter sources: the former position of each column; nil if all keep their names.
+    private init?(_ table: Table?, _ schema: ArrowSchema?, sources: [Int?]? = nil) {
+        guard let table, let schema else { return nil }
+        let sources: [Int?] = sources ?? schema.fields.map { table.schema.index(of: $0.name) }
+        var fields: [ArrowField] = schema.fields
+        var changed: Set<String> = []
+        for case (let position, let source?) in zip(fields.indices, sources)
+        where table.schema.fields.indices.contains(source) {
+            let (old, new): (ArrowField, ArrowField) = (
+                table.schema.fields[source], fields[position]
+            )
+            if old.name != new.name || old.type != new.type { changed.insert(new.name) }
+            let key: String = ColumnDefault.metadataKey
+            if old.type == new.type, old.metadata[key] == new.metadata[key] {
+                fields[position].metadata[key] = nil
+            }
+        }
+        guard
+            let options = try? table.options.following(
+                sources: sources, from: table.schema, to: schema, table: table.name),
+            let checks = try? TableConstraints(
+                checks: options.checks.filter { !changed.isDisjoint(with: $0.columns) }, unique: [],
+                indexes: [],
+                schema: schema, table: table.name)
+        else { return nil }
+        self.table = table.name
+        expressions = checks.declared(in: options.shown(in: ArrowSchema(fields)))
+    }
+
+    /// The features without which a leader would ignore some of a new table's metadata.
+    package static func features(requiredBy schemaMessage: ByteBuffer) -> RaftFeatures {
+        guard let metadata = schema(schemaMessage)?.metadata else { return [] }
+        return TableOptions.texts(in: metadata).keys.reduce(
+            metadata[PartitionKey.metadataKey] == nil ? [] : .shards
+        ) {
+            (features: RaftFeatures, name) in
+            features.union(name.isSQLObject ? .sqlObjects : .streamTables)
+        }
+    }
+
+    private static func schema(_ message: ByteBuffer) -> ArrowSchema? {
+        try? TableDefinition.decodeSchema(message, subject: "").0
+    }
+}

@@ -1,0 +1,85 @@
+package import MarbleDB
+internal import MarbleEnvironment
+package import MarbleRaft
+internal import MarbleReplication
+package import NIOCore
+
+/// The only way into the root's log. It holds the stages that the leader's writes share; a `Proposer` takes each write through them.
+package final class CommitPipeline: Sendable {
+    let node: NodeContext
+    let latch: LayoutLatch
+    let verdicts: VerdictRounds
+    let gate: WriteGate
+    /// Only one write at a time may consist of several entries.
+    let multipartTurns = TurnQueue()
+
+    init(_ node: NodeContext) {
+        self.node = node
+        latch = LayoutLatch(node)
+        gate = WriteGate(node.database) { node.runtime.wallTime }
+        verdicts = VerdictRounds(node, gate: gate)
+    }
+
+    /// Returns the term in which this node leads, once it has applied all entries of earlier terms. The catalog is then the one
+    /// that clients have seen. Throws a `RaftError` if this node doesn't lead.
+    @discardableResult
+    package func establishedTerm() async throws -> RaftTerm { try await latch.establishedTerm() }
+
+    /// Proposes a command that depends on no read, and waits for its outcome. Throws the error of a refused command.
+    @discardableResult
+    package func commit(_ command: ByteBuffer) async throws -> WriteReceipt {
+        try await Proposer(self, term: establishedTerm()).commit(Proposal([command]))
+    }
+
+    /// Runs `attempt`, which prepares commands for the current definitions and commits them, until no redefinition intervenes.
+    func preparing<Value>(_ attempt: (Proposer, _ preparedAt: RaftIndex) async throws -> Value)
+        async throws -> Value
+    {
+        while true {
+            let proposer = Proposer(self, term: try await establishedTerm())
+            let index: RaftIndex = node.appliedIndex
+            do { return try await attempt(proposer, index) } catch let error as DatabaseError
+                where error.reason == .tableAltered
+                && node.database.catalog.lastRedefinition > index
+            {
+                try Task.checkCancellation()
+            }
+        }
+    }
+
+    /// Distributes the database, or splits its shards, while no other write is in flight.
+    func setLayout(_ layout: ShardLayout) async throws {
+        try await latch.changing { [self] term in
+            try await Proposer(self, term: term, changesLayout: true)
+                .commit(Proposal([node.database.commands.setLayoutCommand(layout)]))
+        }
+    }
+
+    /// Waits until a read set is reserved. The reservation expires `duration` later.
+    func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate.ReservationID {
+        let id: WriteGate.ReservationID = node.runtime.newReservationID()
+        try await gate.reserve(reads, as: id)
+        guard !Task.isCancelled else {
+            gate.release(id)
+            throw CancellationError()
+        }
+        node.runtime.after(duration) { [weak gate] in gate?.release(id) }
+        return id
+    }
+}
+
+extension EngineRuntime {
+    /// On the wire, 0 stands for no reservation.
+    func newReservationID() -> WriteGate.ReservationID { random() | 1 }
+}
+
+extension WriteGate {
+    /// Returns once the reservation is granted.
+    func reserve(_ reads: ReadSet, as id: ReservationID) async throws {
+        try await withCheckedThrowingContinuation { (grant: CheckedContinuation<Void, any Error>) in
+            do { try reserve(reads, as: id) { grant.resume() } } catch {
+                grant.resume(throwing: error)
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+internal import MarbleArrow
+internal import MarbleDB
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+internal import NIOCore
+
+/// Encodes the commit of a statement or transaction as one or more entries, and proposes them. It runs on the leader.
+struct CommitWriter: Sendable {
+    let commit: Commit
+    let reservation: WriteGate.ReservationID?
+    let pipeline: CommitPipeline
+
+    private var database: Database { pipeline.node.database }
+
+    /// How long the reads of a commit in several entries stay reserved.
+    private static let reservationDuration = Duration.seconds(60)
+    /// These share a round trip, and are about as large as the window of a stream.
+    private static let partsInFlightMax: Int = 8
+
+    /// - Throws: a conflict, if a write since the commit's snapshot overlaps its reads. The commit then has no effect.
+    func write() async throws -> WriteReceipt {
+        try await pipeline.preparing { proposer, index in
+            var proposal = Proposal([], preparedAt: index)
+            (proposal.reads, proposal.reservation) = (commit.reads, reservation)
+            switch try await commands(proposer, preparedAt: index) {
+            case .one(let command):
+                proposal.payloads = [command]
+                return try await proposer.commit(proposal)
+            case .parts(let parts): return try await write(parts, endingWith: proposal, proposer)
+            }
+        }
+    }
+
+    private func write(_ parts: BatchParts, endingWith last: Proposal, _ proposer: Proposer)
+        async throws -> WriteReceipt
+    {
+        var (parts, last): (BatchParts, Proposal) = (parts, last)
+        await withCheckedContinuation { (turn: CheckedContinuation<Void, Never>) in
+            pipeline.multipartTurns.take { turn.resume() }
+        }
+        defer { pipeline.multipartTurns.end() }
+        // The earlier parts reach the log before the last one is validated, so nothing may overtake them.
+        if reservation == nil, !commit.reads.tablesWithRows.isEmpty {
+            last.reservation = try await pipeline.reserve(
+                commit.reads, for: Self.reservationDuration)
+        }
+        defer { if let reservation = last.reservation { pipeline.gate.release(reservation) } }
+        try database.checkApplied(against: commit.reads)
+        while !parts.isComplete {
+            var earlier: [ByteBuffer] = []
+            while !parts.isComplete, earlier.count < Self.partsInFlightMax {
+                earlier.append(try parts.next())
+            }
+            if parts.isComplete { last.payloads = [earlier.removeLast()] }
+            if !earlier.isEmpty { try await proposer.commit(Proposal(earlier)) }
+        }
+        return try await proposer.commit(last)
+    }
+
+    private func commands(_ proposer: Proposer, preparedAt index: RaftIndex) async throws
+        -> CommitCommands
+    {
+        var spareIndexes: [UInt64] = []
+        for _ in commit.emptiedTables.dropFirst() {
+            try database.checkApplied(against: commit.reads)
+            // There is no pin at index 0, so this entry changes nothing.
+            spareIndexes.append(
+                try await pipeline.commit(database.commands.unpinCommand(index: 0)).index)
+        }
+        do {
+            return try database.commands.entries(
+                for: commit, streamID: pipeline.node.runtime.random(), spareIndexes: spareIndexes)
+        } catch {
+            // Rows that were made for a table's former columns are a conflict, not the client's mistake.
+            try database.checkApplied(against: commit.reads)
+            guard commit.writes.count == 1, let write = commit.writes.first,
+                let command = typingCommand(for: write)
+            else { throw error }
+            try await proposer.define([command], preparedAt: index)
+            throw DatabaseError.outdatedDefinition
+        }
+    }
+
+    /// The command that gives a table's columns of the type null the types of a write's; nil if it needs none.
+    private func typingCommand(for write: TableWrite) -> ByteBuffer? {
+        let writer = try? database.commands.openWriter(
+            table: write.table,
+            schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(write.rows.schema)),
+            canAlter: database.membersHave(.writeStreams), canAddColumns: false)
+        guard let preparation = writer?.preparation, !preparation.createsTable else { return nil }
+        return preparation.command
+    }
+}

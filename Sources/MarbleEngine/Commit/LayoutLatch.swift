@@ -1,0 +1,77 @@
+internal import MarbleRaft
+internal import MarbleReplication
+internal import Synchronization
+
+/// Keeps the layout of the shards constant on the root's leader, from when a write is looked at until it is applied. Whether the
+/// write needs a verdict, and whether its batch is divided correctly, depends on the layout.
+final class LayoutLatch: Sendable {
+    private struct State {
+        /// The term in which this node has applied all entries of earlier terms.
+        var term: RaftTerm = 0
+        var writeCount: Int = 0
+        var isChanging: Bool = false
+    }
+
+    private let node: NodeContext
+    private let state = Mutex(State())
+
+    private static let pollInterval = Duration.milliseconds(2)
+
+    init(_ node: NodeContext) { self.node = node }
+
+    /// Admits writes if that needs no waiting. They must then `leave`.
+    func tryEnter(_ count: Int, in term: RaftTerm) -> Bool {
+        state.withLock { state in
+            guard state.term == term, !state.isChanging else { return false }
+            state.writeCount += count
+            return true
+        }
+    }
+
+    /// Admits writes, which must then `leave`. Throws a `RaftError` unless this node leads in that term.
+    func enter(_ count: Int, in term: RaftTerm) async throws {
+        while try await establishedTerm() == term {
+            if tryEnter(count, in: term) { return }
+            try await node.runtime.sleep(for: Self.pollInterval)
+        }
+        throw RaftError.notLeading
+    }
+
+    func leave(_ count: Int) { state.withLock { $0.writeCount -= count } }
+
+    /// Runs `change` while no write is in flight. Throws `superseded` if those in flight take too long.
+    func changing(_ change: @escaping @Sendable (RaftTerm) async throws -> Void) async throws {
+        let term: RaftTerm = try await establishedTerm()
+        let busy = RaftError(.superseded, "the shards are being changed; try again")
+        guard !state.withLock({ exchange(&$0.isChanging, with: true) }) else { throw busy }
+        defer { state.withLock { $0.isChanging = false } }
+        let deadline: Instant = node.runtime.now + max(node.electionTimeout * 4, .seconds(4))
+        while state.withLock({ $0.writeCount > 0 }) {
+            guard node.runtime.now < deadline else { throw busy }
+            try await node.runtime.sleep(for: Self.pollInterval)
+        }
+        // In a task of its own: if the caller is cancelled, the latch must stay closed until the outcome is known.
+        try await withCheckedThrowingContinuation { (end: CheckedContinuation<Void, any Error>) in
+            node.runtime.spawn {
+                do { end.resume(returning: try await change(term)) } catch {
+                    end.resume(throwing: error)
+                }
+            }
+        }
+    }
+
+    /// A leader that has just been elected may not have applied its predecessors' entries yet. This waits for that once a term.
+    func establishedTerm() async throws -> RaftTerm {
+        guard let term = node.raft.leadingTerm, !node.raft.isWitness else {
+            throw RaftError.notLeading
+        }
+        guard state.withLock({ $0.term != term }) else { return term }
+        do { try await node.raft.readIndex() } catch let error as RaftError
+            where error.code == .unavailable
+        {
+            throw RaftError(.superseded, error.message, cause: error)
+        }
+        state.withLock { $0.term = max($0.term, term) }
+        return term
+    }
+}

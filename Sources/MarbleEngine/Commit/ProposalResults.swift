@@ -1,0 +1,52 @@
+internal import MarbleDB
+internal import MarbleReplication
+internal import NIOConcurrencyHelpers
+
+/// Collects the results of several proposals, whose tokens count from 0, and reports them together.
+final class ProposalResults: RaftProposalOwner {
+    typealias Results = [Result<RaftProposalResult, RaftError>]
+
+    private struct State {
+        var results: [Result<RaftProposalResult, RaftError>?]
+        var openCount: Int
+    }
+
+    private let state: NIOLockedValueBox<State>
+    private let completion: @Sendable (Results) -> Void
+
+    /// - Parameter completion: called on any thread.
+    init(count: Int, completion: @escaping @Sendable (Results) -> Void) {
+        precondition(count > 0, "without proposals, the completion would never be called")
+        state = NIOLockedValueBox(
+            State(results: Array(repeating: nil, count: count), openCount: count))
+        self.completion = completion
+    }
+
+    func proposalsApplied(_ results: [RaftProposalResult]) {
+        record(results.map { ($0.token, .success($0)) })
+    }
+
+    func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
+        record(tokens.map { ($0, .failure(error)) })
+    }
+
+    private func record(_ results: [(UInt64, Result<RaftProposalResult, RaftError>)]) {
+        let all = state.withLockedValue { state -> Results? in
+            for (token, result) in results { state.results[Int(token)] = result }
+            state.openCount -= results.count
+            return state.openCount == 0 ? state.results.compactMap { $0 } : nil
+        }
+        if let all { completion(all) }
+    }
+}
+
+extension Result<RaftProposalResult, RaftError> {
+    /// Throws the `DatabaseError` of a command that was refused, or the `RaftError` of one that failed to commit.
+    func receipt() throws -> WriteReceipt {
+        if case .failure(let error) = self, let refusal = error.refusal { throw refusal }
+        switch try WriteOutcome(decoding: get().outcome) {
+        case .done(let receipt): return receipt
+        case .failed(let error): throw error
+        }
+    }
+}

@@ -1,0 +1,241 @@
+internal import MarbleDB
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import MarbleReplication
+internal import NIOConcurrencyHelpers
+internal import NIOCore
+
+/// Proposes the writes whose outcome depends on the rows of distributed tables, on the root's leader.
+///
+/// It works in rounds. A round reserves the tables in the write gate, collects the shards' verdicts on all writes that wait, and
+/// proposes them with those. The gate refuses the proposals if a table has changed meanwhile, so a verdict in the log is exact.
+final class VerdictRounds: Sendable {
+    /// What is left of a proposal. Its payloads reach the log in order, in one round or in several.
+    private struct Request: Sendable {
+        var proposal: Proposal
+        let proposer: Proposer
+        let began: Instant
+
+        var payloads: [ByteBuffer] { proposal.payloads }
+        var reads: ReadSet? { proposal.reads }
+
+        func fail(_ error: RaftError) { proposer.refuse(proposal.tokens, error) }
+    }
+
+    /// One payload in a round.
+    private struct Item {
+        var request: Int
+        var question: VerdictCollector.Question
+        var scope: WriteChecker.Scope
+    }
+
+    let collector: VerdictCollector
+    private let database: Database
+    private let gate: WriteGate
+    private let node: NodeContext
+    /// The waiting requests by their tables. A key exists while a task runs its rounds.
+    private let lanes = NIOLockedValueBox<[[String]: [Request]]>([:])
+
+    private static let itemCountMax = 4096
+    private static let retryPause = Duration.milliseconds(50)
+
+    init(_ node: NodeContext, gate: WriteGate) {
+        (self.node, self.gate, database) = (node, gate, node.database)
+        collector = VerdictCollector(node)
+    }
+
+    /// What each payload involves; nil if none needs a verdict.
+    func scopes(of proposal: Proposal) -> [WriteChecker.Scope]? {
+        guard database.isDistributed,
+            proposal.reads != nil
+                || !proposal.payloads.allSatisfy(WriteChecker(database).needsNoVerdict)
+        else { return nil }
+        let scopes: [WriteChecker.Scope] = proposal.payloads.indices.map {
+            scope(of: proposal.question(at: $0))
+        }
+        return scopes.contains(where: \.needsVerdict) ? scopes : nil
+    }
+
+    /// Accepts a proposal that needs a verdict and that the `LayoutLatch` has admitted.
+    func submit(_ proposal: Proposal, scopes: [WriteChecker.Scope], of proposer: Proposer) {
+        let request = Request(proposal: proposal, proposer: proposer, began: node.runtime.now)
+        // Other rounds may be waiting for that reservation.
+        if proposal.reservation != nil || scopes.contains(where: \.isExclusive) {
+            node.runtime.spawn { await self.runAlone(request) }
+        } else {
+            enqueue(request, in: Set(scopes.flatMap(\.tables.tableNames)).sorted())
+        }
+    }
+
+    private func scope(of question: VerdictCollector.Question) -> WriteChecker.Scope {
+        WriteChecker(database).scope(of: question.planned.write)
+    }
+
+    private func runAlone(_ request: Request) async {
+        var next: Request? = request
+        while let request = next {
+            let (ready, blocked) = await round([request], reservation: request.proposal.reservation)
+            if !blocked.isEmpty { try? await node.runtime.sleep(for: Self.retryPause) }
+            next = ready.first ?? blocked.first
+        }
+    }
+
+    private func enqueue(_ request: Request, in lane: [String]) {
+        let isIdle = lanes.withLockedValue { lanes in
+            defer { lanes[lane, default: []].append(request) }
+            return lanes[lane] == nil
+        }
+        if isIdle { node.runtime.spawn { await self.run(lane) } }
+    }
+
+    private func run(_ lane: [String]) async {
+        var left: [Request] = []
+        while true {
+            let waiting = lanes.withLockedValue { lanes in
+                let waiting = left + (lanes[lane] ?? [])
+                lanes[lane] = waiting.isEmpty ? nil : []
+                return waiting
+            }
+            guard !waiting.isEmpty else { return }
+            let (ready, blocked) = await round(waiting, reservation: nil)
+            left = ready
+            for request in blocked {
+                // The request needs an answer even if the pause is cancelled.
+                node.runtime.spawn { [self] in
+                    try? await node.runtime.sleep(for: Self.retryPause)
+                    enqueue(request, in: lane)
+                }
+            }
+        }
+    }
+
+    // MARK: Rounds
+
+    /// - Returns: what is left of the requests: those that can go on at once, and those that wait for a shard.
+    private func round(
+        _ requests: [Request], reservation own: WriteGate.ReservationID?
+    )
+        async -> (ready: [Request], blocked: [Request])
+    {
+        let reservation = own ?? node.runtime.newReservationID()
+        defer { gate.release(reservation) }
+        do {
+            guard node.raft.isLeader else { throw RaftError.notLeading }
+            var reserved = ReadSet(index: 0)
+            for item in items(of: requests) {
+                reserved.formUnion(item.scope.tables)
+                if let reads = requests[item.request].reads { reserved.formUnion(reads) }
+            }
+            try await gate.reserve(reserved, as: reservation)
+        } catch {
+            for request in requests {
+                request.fail(error as? RaftError ?? RaftError(.malformed, "\(error)", cause: error))
+            }
+            return ([], [])
+        }
+        let index = database.lastApplied
+        let current = requests.filter { request in
+            do throws(DatabaseError) {
+                if let reads = request.reads { try database.checkApplied(against: reads) }
+                if gate.isOutdated(request.proposer.entry(request.proposal)) {
+                    throw .outdatedDefinition
+                }
+                return true
+            } catch {
+                request.fail(RaftError(refusal: error))
+                return false
+            }
+        }
+        let items = items(of: current)
+        guard !items.isEmpty else { return ([], []) }
+        let (verdicts, unavailable) = await collector.collect(
+            items.map(\.question), from: items.reduce([]) { $0.union($1.scope.shards) }, at: index)
+        return propose(
+            current, items, verdicts, unavailable: unavailable, at: index, reservation)
+    }
+
+    /// The first payloads, as many as fit into one message.
+    private func items(of requests: [Request]) -> [Item] {
+        var items: [Item] = []
+        var byteCount = 0
+        let byteCountMax = min(node.messageByteCountMax / 2, 4 << 20)
+        for (number, request) in requests.enumerated() {
+            for position in request.payloads.indices {
+                byteCount += request.payloads[position].readableBytes + 64
+                guard items.isEmpty || byteCount <= byteCountMax && items.count < Self.itemCountMax
+                else { return items }
+                var question = request.proposal.question(at: position)
+                let scope = scope(of: question)
+                question.reads = question.reads?.only(tablesOf: scope.tables)
+                items.append(Item(request: number, question: question, scope: scope))
+                if scope.isExclusive { return items }
+            }
+        }
+        return items
+    }
+
+    private func propose(
+        _ requests: [Request], _ items: [Item], _ verdicts: [Verdict?], unavailable: ShardSet,
+        at index: UInt64, _ reservation: WriteGate.ReservationID
+    ) -> (ready: [Request], blocked: [Request]) {
+        var decided = [[ByteBuffer]](repeating: [], count: requests.count)
+        var (stopped, blocked, failed): (Set<Int>, Set<Int>, Set<Int>) = ([], [], [])
+        var tables = ReadSet(index: index)
+        var reads: [ReadSet] = []
+        for (item, verdict) in zip(items, verdicts) where !stopped.contains(item.request) {
+            let request = requests[item.request]
+            let missing = item.scope.shards.intersection(unavailable)
+            let verdict = missing.isEmpty ? verdict : refusal(of: request, for: missing)
+            if case .refused(let error)? = verdict, error.isConflict, request.reads != nil {
+                request.fail(RaftError(refusal: error))
+                failed.insert(item.request)
+            } else if let verdict {
+                let payload = item.question.payload
+                decided[item.request].append(
+                    item.scope.needsVerdict ? verdict.attached(to: payload) : payload)
+                tables.formUnion(item.scope.tables)
+                if let own = request.reads { reads.append(own.withoutRows(of: item.scope.tables)) }
+                continue
+            }
+            stopped.insert(item.request)
+            if !missing.isEmpty { blocked.insert(item.request) }
+        }
+        let proposals = zip(requests, decided).filter { !$1.isEmpty }.map { request, payloads in
+            var proposal: Proposal = request.proposal
+            proposal.payloads = payloads
+            return request.proposer.entry(proposal)
+        }
+        // After an error, the next round finds the cause. Otherwise a write outside the reservation is in the way.
+        let isProposed: Bool? = try? gate.commit(
+            proposals, reads: [tables] + reads, reservation: reservation)
+        if isProposed == false { blocked.formUnion(requests.indices) }
+        var left: (ready: [Request], blocked: [Request]) = ([], [])
+        for (number, var request) in requests.enumerated() where !failed.contains(number) {
+            if isProposed == true {
+                request.proposal.payloads.removeFirst(decided[number].count)
+                request.proposal.firstToken += UInt64(decided[number].count)
+            }
+            guard !request.payloads.isEmpty else { continue }
+            if blocked.contains(number) {
+                left.blocked.append(request)
+            } else {
+                left.ready.append(request)
+            }
+        }
+        return left
+    }
+
+    /// Nil while the request should wait for the shards, which may be moving, or electing a leader.
+    private func refusal(of request: Request, for shards: ShardSet) -> Verdict? {
+        guard node.runtime.now > request.began + max(node.electionTimeout * 4, .seconds(3))
+        else { return nil }
+        let message = node.directory.unavailable(shards).message
+        return .refused(DatabaseError(.failedPrecondition, message, reason: .shardUnavailable))
+    }
+}
+
+extension Proposal {
+    fileprivate func question(at position: Int) -> VerdictCollector.Question {
+        VerdictCollector.Question(payload: payloads[position], hasLinks: haveLinks, reads: reads)
+    }
+}
