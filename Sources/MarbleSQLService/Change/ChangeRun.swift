@@ -16,7 +16,7 @@ struct ChangeRun: Sendable {
         guard sql.session != nil || !statement.change.createsTemporary else {
             let sql: SQLService = try self.sql.withSession(context)
             return try await ChangeRun(sql: sql, context: context).perform(
-                sql.parser.parse(ticket.sql), ticket)
+                sql.parser(in: ticket.transaction).parse(ticket.sql), ticket)
         }
         return try await sql.showingOwnNames { try await change(by: statement, ticket) }
     }
@@ -25,7 +25,8 @@ struct ChangeRun: Sendable {
     private func rebind(
         _ first: ParsedStatement, _ ticket: SQLTicket, in scope: StatementScope?
     ) throws(FlightError) -> (sql: SQLService, statement: ParsedStatement) {
-        let statement: ParsedStatement = try sql.parser.current(first, ticket, in: scope)
+        let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
+            first, ticket, in: scope)
         if !host.access.isUnrestricted || statement.change.table != first.change.table {
             try StatementAccess(host).check(statement.change)
         }
@@ -37,7 +38,8 @@ struct ChangeRun: Sendable {
     ) async throws -> SQLChangeResult {
         let change: SQLChange = statement.change
         try await sql.authorize {
-            try $0.check(sql.parser.current(statement, ticket, in: nil).change)
+            try $0.check(
+                sql.parser(in: ticket.transaction).current(statement, ticket, in: nil).change)
         }
         try transactions.checkUser(of: ticket.transaction, context)
         let transaction = try ticket.transaction.map { try transactions.find($0) }
@@ -88,8 +90,10 @@ struct ChangeRun: Sendable {
         }
         while true {
             let scope = try await sql.scope(in: transaction)
-            let result = try await attempt(scope)
-            if scope.install() { return result }
+            do {
+                let result = try await attempt(scope)
+                if scope.install() { return result }
+            } catch { throw await scope.diagnose(error) }
         }
     }
 }

@@ -27,7 +27,8 @@ struct QueryEndpoints: Sendable {
             sql.session == nil
         else { return nil }
         try await sql.host.linearize()
-        let statement: ParsedStatement = try sql.parser.current(statement, ticket, in: nil)
+        let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
+            statement, ticket, in: nil)
         var request = try SQLRequest(sql: statement.text, parameters: ticket.parameters)
         guard statement.names.views.isEmpty, var scan = try await scan(for: request),
             !isPointRead(statement, ticket, of: scan.table)

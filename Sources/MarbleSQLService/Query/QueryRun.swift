@@ -39,7 +39,8 @@ struct QueryRun: Sendable {
         _ statement: ParsedStatement, in scope: StatementScope?,
         _ take: (FlightData, _ isFollowed: Bool) async throws -> Void
     ) async throws {
-        let statement: ParsedStatement = try sql.parser.current(statement, ticket, in: scope)
+        let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
+            statement, ticket, in: scope)
         let direct = DirectReads(sql: sql, scope: scope)
         if let (schema, batches) = try await direct.result(of: statement, ticket.parameters) {
             try await take(FlightData(schema: schema), true)

@@ -44,7 +44,8 @@ struct Autocommit: Sendable {
                 continue
             } catch {
                 failureCount += 1
-                guard failureCount < Self.attemptCountMax, await isTransient(error, scope) else {
+                guard failureCount < Self.attemptCountMax, await isTransient(scope.diagnose(error))
+                else {
                     throw error
                 }
             }
@@ -64,15 +65,9 @@ struct Autocommit: Sendable {
     }
 
     /// Whether an attempt had no effect, and failed only because of a concurrent change.
-    private func isTransient(_ error: any Error, _ scope: StatementScope) async -> Bool {
-        guard let error = error as? FlightError ?? (error as? DatabaseError)?.status else {
-            return false
-        }
-        if error.reason == .conflict || error.reason == .tableAltered { return true }
-        // A statement that was planned for other columns can fail in many ways.
-        guard [.notFound, .failedPrecondition, .invalidArgument].contains(error.code),
-            (try? await host.linearize()) != nil
-        else { return false }
-        return scope.hasStalePlan
+    private func isTransient(_ error: any Error) -> Bool {
+        let reason: ErrorReason? =
+            (error as? FlightError)?.reason ?? (error as? DatabaseError)?.reason
+        return reason == .conflict || reason == .tableAltered
     }
 }

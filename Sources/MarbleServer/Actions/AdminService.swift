@@ -1,5 +1,6 @@
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQLService
@@ -8,11 +9,10 @@ internal import NIOCore
 /// Runs a node's actions, here or on the leader, and records them in the audit log.
 final class AdminService: Sendable {
     private let router: LeaderRouter
-    private let writes: WriteService
+    private let engine: Engine
     private let callLog: CallLog
     private let backups: BackupMonitor
     private let tables: TableActions
-    private let pins: PinActions
     private let members: MemberActions
     private let balance: BalanceActions
     private let shardMap: ShardMapAction
@@ -20,20 +20,18 @@ final class AdminService: Sendable {
     private let diagnostics: DiagnosticActions
 
     init(
-        writes: WriteService, diagnostics: DiagnosticActions, backups: BackupMonitor,
+        engine: Engine, router: LeaderRouter, diagnostics: DiagnosticActions,
+        backups: BackupMonitor,
         callLog: CallLog
     ) {
-        router = writes.router
-        self.writes = writes
+        (self.engine, self.router) = (engine, router)
         self.callLog = callLog
         self.backups = backups
-        tables = TableActions(database: writes.database, barrier: writes.barrier, writes: writes)
-        pins = PinActions(
-            database: writes.database, writes: writes, owners: PinOwners(writes.database))
+        tables = TableActions(engine: engine)
         members = MemberActions(router: router)
         balance = BalanceActions(router: router, observations: diagnostics.observations)
         shardMap = ShardMapAction(
-            database: writes.database, barrier: writes.barrier, router: router)
+            database: engine.node.database, barrier: engine.node.barrier, router: router)
         settings = SettingsActions(router: router, live: diagnostics.settings)
         self.diagnostics = diagnostics
     }
@@ -43,7 +41,7 @@ final class AdminService: Sendable {
         _ action: FlightAction, _ context: FlightCallContext
     ) async throws -> [FlightResult] {
         let kind = try ServerAction(type: action.type)
-        let access: CallAccess = writes.access(of: context.identity)
+        let access: CallAccess = CallAccess(context.identity, router: router)
         try await access.check(kind, action.body)
         let action: FlightAction = try await access.filteringTypeDependencies(of: action, kind)
         guard kind.needsLeader || router.isWitness && kind.needsTables else {
@@ -51,69 +49,42 @@ final class AdminService: Sendable {
                 [try await perform(kind, action.body, context)]
             }
         }
-        return try await performOnLeader(kind, action, context)
-    }
-
-    /// Carries the action out here if this node leads, else passes it on to the leader.
-    func performOnLeader(
-        _ kind: ServerAction, _ action: FlightAction, _ context: FlightCallContext
-    ) async throws -> [FlightResult] {
-        let access = TableAccess(context.identity, writes.database)
-        let action: FlightAction = try pins.owners.attributing(action, kind, to: access)
-        let isForwarded = context.metadata.first(Forwarding.header) != nil
         // The node that the client has asked knows who it is, and has it in its log.
-        if isForwarded, context.identity?.role ?? .peer == .peer {
-            return try await performOnLeader(kind, action, context, isForwarded: true)
+        if context.isForwarded, context.identity?.role ?? .peer == .peer {
+            return try await performOnLeader(kind, action, context)
         }
         return try await callLog.auditing(kind, action.body, context) {
-            try await performOnLeader(kind, action, context, isForwarded: isForwarded)
+            try await performOnLeader(kind, action, context)
         }
     }
 
     private func performOnLeader(
-        _ kind: ServerAction, _ action: FlightAction, _ context: FlightCallContext,
-        isForwarded: Bool
+        _ kind: ServerAction, _ action: FlightAction, _ context: FlightCallContext
     ) async throws -> [FlightResult] {
-        var deadline = router.leaderDeadline
-        while true {
-            let place: LeaderPlace
-            do {
-                place = try await router.findLeader(until: deadline, isForwarded: isForwarded)
-            } catch {
-                if isForwarded { context.addResponseTrailer(Forwarding.refusedTrailer, "1") }
-                throw error
-            }
-            switch place {
-            case .here:
-                do {
-                    return [try await perform(kind, action.body, context)]
-                } catch let error as RaftError where error.isLeaderChange {
-                    // Nothing happened: whoever leads now can be asked.
-                }
-            case .there(let client, let endpoint):
-                if kind == .createTable { try tables.checkForwardedCreation(action.body) }
-                if let results = try await router.forward(kind, action, to: client, endpoint) {
-                    return results
-                }
-            }
-            // The time that a drain took doesn't count as waiting for a leader.
-            if kind.drainsNode, ContinuousClock.now > deadline { deadline = router.leaderDeadline }
-            // The leader may have just died: wait for another one.
-            try await router.pauseForLeader(until: deadline)
+        try await router.node.leader.perform(
+            kind == .writeTables ? "the change" : kind.rawValue,
+            remedy: kind.remedyForUnknownOutcome,
+            isForwarded: context.isForwarded, isLengthy: kind.drainsNode
+        ) { _ in
+            [try await perform(kind, action.body, context)]
+        } there: { leader in
+            if kind == .createTable { try tables.checkForwardedCreation(action.body) }
+            return try await router.peers.forward(action, to: leader)
         }
     }
 
     private func perform(_ kind: ServerAction, _ body: ByteBuffer, _ context: FlightCallContext)
         async throws -> FlightResult
     {
-        let access = TableAccess(context.identity, writes.database)
+        let access = TableAccess(context.identity, engine.node.database)
+        let pins = PinActions(engine: engine, context: context)
         let reader = try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")
         let text: ByteBuffer =
             switch kind {
             case .tables: try await tables.listTables(reader, for: access)
             case .createTable: try await tables.createTable(reader)
-            case .dropTable: try await tables.dropTable(reader)
-            case .truncateTable: try await tables.truncateTable(reader)
+            case .dropTable: try await tables.change(reader, CatalogChange.drop)
+            case .truncateTable: try await tables.change(reader, CatalogChange.truncate)
             case .alterTable: try await tables.alterTable(reader)
             case .writeTables: try await tables.writeTables(reader)
             case .status: try await diagnostics.status(reader)
@@ -144,11 +115,16 @@ final class AdminService: Sendable {
                     reader, of: router.raft(),
                     byteCountMax: settings.live.read { $0.archiveLogByteCountMax }
                 )
-            case .compact: try await tables.compact(reader)
+            case .compact: try await tables.change(reader, CatalogChange.compact)
             case .session: try await tables.session(reader, of: access)
             case .cancelStatement: try diagnostics.cancelStatement(reader)
             }
         return FlightResult(body: text)
     }
 
+}
+
+extension FlightCallContext {
+    /// Whether another node has passed the call on to this one.
+    var isForwarded: Bool { metadata.first(Forwarding.header) != nil }
 }

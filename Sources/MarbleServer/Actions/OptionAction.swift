@@ -1,9 +1,8 @@
-internal import MarbleArrow
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
 internal import NIOCore
-internal import NIOPosix
 
 /// The form of `alter_table` that changes options: `{"table", "set", "reset", "dry_run"}` → `{"table", "index", "rows"}`.
 ///
@@ -54,37 +53,17 @@ struct OptionAction: Sendable {
     }
 
     /// `rows` is the number of rows that a new or shorter retention period removes. A dry run reports only that, with a null index.
-    func perform(on table: String, _ writes: WriteService) async throws -> ByteBuffer {
-        let change: OptionChange =
-            if let index { OptionChange(index) } else { try OptionChange(values, table: table) }
-        try await writes.barrier.linearize()
-        let (command, options) = try writes.database.commands.setOptionsCommand(name: table, change)
-        let rowCount: Int = try await expiredRowCount(of: table, under: options, writes)
-        let index: UInt64? = isDryRun ? nil : try await writes.commit(command).index
+    func perform(on table: String, _ catalog: CatalogService) async throws -> ByteBuffer {
+        let change: CatalogChange =
+            index.map { .index(table: table, $0) } ?? .options(table: table, values)
+        let receipt: CatalogReceipt =
+            try await isDryRun
+            ? CatalogReceipt(index: 0, rowCount: catalog.dryRun(change)) : catalog.applyHere(change)
         return JSONWriter.object { writer in
             writer.member("table", table)
             writer.key("index")
-            if let index { writer.value(index) } else { writer.null() }
-            writer.member("rows", rowCount)
-        }
-    }
-
-    private func expiredRowCount(
-        of table: String, under options: TableOptions, _ writes: WriteService
-    ) async throws -> Int {
-        let database: Database = writes.database
-        let forecast: ExpiryForecast = try await NIOThreadPool.singleton.runIfActive {
-            try database.forecastExpiry(of: table, under: options, at: .now)
-        }
-        switch forecast {
-        case .rowCount(let rowCount): return rowCount
-        case .scan(let request):
-            var rowCount: Int = 0
-            try await ClusterReads(
-                database: database, router: writes.router, barrier: writes.barrier
-            )
-            .scan(request) { rowCount += $0.rowCount }
-            return rowCount
+            if isDryRun { writer.null() } else { writer.value(receipt.index) }
+            writer.member("rows", receipt.rowCount)
         }
     }
 }

@@ -1,19 +1,19 @@
 internal import Foundation
+internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
+internal import MarbleFlight
 internal import MarbleJSON
+internal import MarbleSQLService
 internal import NIOCore
 
-/// The actions that pin and release snapshots. They run on the leader.
+/// The actions by which one caller pins and releases snapshots.
 struct PinActions: Sendable {
-    let database: Database
-    let writes: WriteService
-    let owners: PinOwners
+    let engine: Engine
+    let context: FlightCallContext
 
     /// How long a state is kept if nobody says it, and for flights with several endpoints.
     static let pinSecondsDefault: Int64 = 300
-
-    /// How long a flight's pin outlives its last read, so that a client can retry a stream that broke near its end.
-    private static let flightGracePeriod = Duration.seconds(3)
 
     /// `pin` and `pin_backup`: `{"seconds", "index"}` → `{"index", "until"}`. A node that plans a flight adds `"flight": true`.
     func pin(_ reader: JSONObjectReader, purpose: PinPurpose) async throws -> ByteBuffer {
@@ -21,16 +21,13 @@ struct PinActions: Sendable {
         let seconds = try reader.count("seconds") ?? Self.pinSecondsDefault
         let extended = try reader.count("index").map(UInt64.init)
         let isFlight = try reader.bool("flight") ?? false
-        let owner: String? = try reader.string(PinOwners.key)
+        let owner: String? = try reader.string("owner")
         try reader.finish()
-        let command = try database.commands.pinCommand(
-            for: .seconds(min(seconds, Int64(UInt32.max))), extending: extended,
-            purpose: isFlight ? .flight : purpose)
-        let result = try await writes.commit(command)
-        if let owner, extended == nil { owners.add(result.index, of: owner) }
+        let index: UInt64 = try await pin(
+            for: seconds, extending: extended, isFlight ? .flight : purpose, owner: owner)
         let end = Date(timeIntervalSinceNow: TimeInterval(seconds))
         return JSONWriter.object { writer in
-            writer.member("index", extended ?? result.index)
+            writer.member("index", index)
             writer.member("until", end.formatted(.iso8601))
         }
     }
@@ -42,26 +39,42 @@ struct PinActions: Sendable {
         var reader = reader
         let given = try reader.count("index").map(UInt64.init)
         let read = try reader.string("read").map { try ScanRequest(json: ByteBuffer(string: $0)) }
-        let owner: String? = try reader.string(PinOwners.key)
+        let owner: String? = try reader.string("owner")
         try reader.finish()
         guard let index = given else { throw reader.missing("index") }
-        if let owner { try owners.check(index, belongsTo: owner) }
-        if let read {
-            if database.pins.noteRead(read, ofFlightAt: index) { releaseAfterGracePeriod(index) }
-        } else {
-            try await writes.commit(
-                try database.commands.unpinCommand(index: index, purpose: purpose))
-        }
+        try await unpin(index, purpose, owner: owner, read: read)
         return JSONWriter.object { $0.member("index", index) }
     }
 
-    private func releaseAfterGracePeriod(_ index: UInt64) {
-        Task { [weak writes] in
-            try? await Task.sleep(for: Self.flightGracePeriod)
-            guard let writes, writes.database.pins.isReleasedWhenRead(index) else { return }
-            // If this fails, the pin expires.
-            _ = try? await writes.commit(try writes.database.commands.unpinCommand(index: index))
-        }
+    /// Returns the index of the pinned snapshot.
+    func pin(
+        for seconds: Int64, extending index: UInt64?, _ purpose: PinPurpose, owner: String? = nil
+    ) async throws -> UInt64 {
+        let owner: String? = (knowsOwners ? restrictedName : nil) ?? owner
+        return try await apply(
+            .pin(seconds: seconds, extending: index, purpose: purpose, owner: owner))
     }
 
+    func unpin(
+        _ index: UInt64, _ purpose: PinPurpose, owner: String? = nil, read: ScanRequest? = nil
+    ) async throws {
+        guard knowsOwners || restrictedName == nil else {
+            throw FlightError(
+                .failedPrecondition,
+                "a caller that is limited to some schemas and tables can release a pin only once all nodes run this version; upgrade the others, or let the pin expire",
+                reason: .upgradeRequired)
+        }
+        _ = try await apply(
+            .unpin(index: index, purpose: purpose, owner: restrictedName ?? owner, read: read))
+    }
+
+    /// A caller with grants may release only its own pins.
+    private var restrictedName: String? {
+        TableAccess(context.identity, engine.node.database).restrictedName
+    }
+    private var knowsOwners: Bool { engine.node.database.membersHave(.sqlObjects) }
+
+    private func apply(_ change: CatalogChange) async throws -> UInt64 {
+        try await engine.catalog.apply(change, isForwarded: context.isForwarded).index
+    }
 }

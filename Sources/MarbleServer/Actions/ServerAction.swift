@@ -87,15 +87,15 @@ enum ServerAction: String, CaseIterable {
     /// Whether it waits until a node's shards have moved, which can take hours.
     var drainsNode: Bool { self == .removeMember || self == .replaceMember }
 
-    /// Whether only the leader can do it.
+    /// Whether it is passed on to the leader as it is. Pins reach the leader with their owner instead.
     var needsLeader: Bool {
         switch self {
         case .createTable, .dropTable, .truncateTable, .alterTable, .writeTables,
-            .transferLeadership, .pin, .unpin, .compact,
-            .addMember,
+            .transferLeadership, .compact, .addMember,
             .promoteMember, .removeMember, .replaceMember:
             true
-        case .pinBackup, .unpinBackup, .pauseBalance, .resumeBalance, .recoverShards: true
+        case .pauseBalance, .resumeBalance, .recoverShards: true
+        case .pin, .unpin, .pinBackup, .unpinBackup: false
         case .recordBackup, .retainLog, .balance, .shardMap: false
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
             .reloadSettings, .session, .cancelStatement:

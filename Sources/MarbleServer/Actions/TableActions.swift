@@ -3,6 +3,7 @@ internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQLService
@@ -10,17 +11,16 @@ internal import NIOCore
 
 /// The actions that list, define and write tables.
 struct TableActions: Sendable {
-    let database: Database
-    let barrier: ReadBarrier
-    let writes: WriteService
+    let engine: Engine
+
+    private var database: Database { engine.node.database }
 
     /// `tables`: `{}` → `{"tables": [{"name", "rows", "bytes", "primary_key", "partition_by", "options", "columns": [{"name", "type", "nullable"}]}]}`.
     func listTables(_ reader: JSONObjectReader, for access: TableAccess) async throws -> ByteBuffer
     {
         try reader.finish()
-        try await barrier.linearize()
-        let tables = await ClusterReads(database: database, router: writes.router, barrier: barrier)
-            .counts(of: access.readableTables)
+        try await engine.node.barrier.linearize()
+        let tables = await engine.reads.counts(of: access.readableTables)
         return JSONWriter.object { writer in
             writer.key("tables")
             writer.array(tables) { writer, counted in
@@ -74,44 +74,30 @@ struct TableActions: Sendable {
         try reader.finish()
         guard let name = givenName else { throw reader.missing("table") }
         guard let schemaText = givenSchema else { throw reader.missing("schema") }
-        try await writes.shardSetup.prepareForNewTable()
-        let command = try database.createTableCommand(
-            name: name, schemaMessage: try Self.schemaMessage(schemaText), primaryKey: primaryKey)
-        return Self.answer(table: name, index: try await writes.commit(command).index)
+        return try await apply(
+            .create(
+                table: name, schemaMessage: Self.schemaMessage(schemaText), primaryKey: primaryKey),
+            to: name)
     }
 
     /// Throws if the leader can't be trusted with the body of `create_table`. Other flaws are left for the leader to report.
-    func checkForwardedCreation(_ body: ByteBuffer) throws(FlightError) {
+    func checkForwardedCreation(_ body: ByteBuffer) throws(EngineError) {
         guard
             let text = (try? JSONValue(parsing: body, subject: "the body"))?["schema"]?.stringValue,
             let schema = try? Self.schemaMessage(text)
         else { return }
-        try writes.checkForwardedCreation(schema: schema)
+        try engine.catalog.checkForwardedCreation(schema: schema)
     }
 
-    /// `drop_table`: `{"table"}` → `{"table", "index"}`.
-    func dropTable(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+    /// `drop_table`, `compact` and `truncate_table`: `{"table"}` → `{"table", "index"}`. The last one adds `"rows"`.
+    func change(_ reader: JSONObjectReader, _ change: (String) -> CatalogChange) async throws
+        -> ByteBuffer
+    {
         var reader = reader
         let givenName = try reader.string("table")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("table") }
-        let command = try database.dropTableCommand(name: name)
-        return Self.answer(table: name, index: try await writes.commit(command).index)
-    }
-
-    /// `truncate_table`: `{"table"}` → `{"table", "index", "rows"}`.
-    func truncateTable(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
-        let givenName = try reader.string("table")
-        try reader.finish()
-        guard let name = givenName else { throw reader.missing("table") }
-        let receipt = try await writes.commit(
-            try database.commands.truncateTableCommand(name: name))
-        return JSONWriter.object { writer in
-            writer.member("table", name)
-            writer.member("index", receipt.index)
-            writer.member("rows", receipt.rowCount)
-        }
+        return try await apply(change(name), to: name)
     }
 
     /// `alter_table`: `{"table", "rename_to"}`, `{"table", "partition_by"}` or `{"table", "schema", "renamed", "defaults"}` → `{"table", "index"}`.
@@ -136,7 +122,7 @@ struct TableActions: Sendable {
                     "\"set\" and \"reset\" can't be combined with other changes; use a separate call"
                 )
             }
-            return try await options.perform(on: name, writes)
+            return try await options.perform(on: name, engine.catalog)
         }
         guard unchangedSince == nil || schemaText != nil else {
             throw FlightError(.invalidArgument, "\"columns_unchanged_since\" needs \"schema\"")
@@ -147,7 +133,7 @@ struct TableActions: Sendable {
                     .invalidArgument,
                     "\"partition_by\" can't be combined with other changes; use a separate call")
             }
-            return Self.answer(table: name, index: try await partition(name, by: partitionKey))
+            return try await apply(.partition(table: name, by: partitionKey), to: name)
         }
         if let other {
             guard schemaText == nil, renamed == nil, defaults == nil else {
@@ -155,8 +141,7 @@ struct TableActions: Sendable {
                     .invalidArgument,
                     "\"rename_to\" can't be combined with column changes; use a separate call")
             }
-            let command = try database.commands.renameTableCommand(name: name, to: other)
-            return Self.answer(table: other, index: try await writes.commit(command).index)
+            return try await apply(.rename(table: name, to: other), to: other)
         }
         guard let schemaText else { throw reader.missing("schema") }
         var formerNames: [String: String] = [:]
@@ -170,25 +155,11 @@ struct TableActions: Sendable {
         guard defaults?.rowCount ?? 1 == 1 else {
             throw FlightError(.invalidArgument, "\"defaults\" must have one row")
         }
-        let message = try Self.schemaMessage(schemaText)
-        let command = try database.commands.redefineTableCommand(
-            name: name, schemaMessage: message, renamed: formerNames, defaults: defaults,
-            columnsUnchangedSince: unchangedSince.map { UInt64($0) })
-        try await writes.expressions.validateExpressions(
-            in: database.columns(withNewDefaultsIn: message, of: name, renamed: formerNames),
-            table: name)
-        return Self.answer(table: name, index: try await writes.commit(command).index)
-    }
-
-    /// Partitions an ordinary table, and returns the log index of that change.
-    private func partition(_ name: String, by key: String) async throws -> UInt64 {
-        try await barrier.linearize()
-        try await writes.shardSetup.prepareForNewTable()
-        let receipt = try await writes.commit(
-            try database.commands.partitionTableCommand(name: name, partitionBy: key))
-        // The table is partitioned either way. If this fails, its next stream tries again, and reports why.
-        try? await writes.shardSetup.ensureShards()
-        return receipt.index
+        let change: CatalogChange = .columns(
+            table: name, schemaMessage: try Self.schemaMessage(schemaText), renamed: formerNames,
+            defaults: defaults,
+            unchangedSince: unchangedSince.map { UInt64($0) })
+        return try await apply(change, to: name)
     }
 
     /// `write_tables`: `{"writes": [{"table", "operation", "rows"}], "unchanged_since", "unchanged_tables"}` → `{"index", "rows"}`.
@@ -211,24 +182,13 @@ struct TableActions: Sendable {
                     .invalidArgument,
                     "\"operation\" must be upsert, insert or delete, not \"\(name)\"")
             }
-            var write = TableWrite(table: table, operation: operation, rows: rows)
-            if database.hasTable(named: table) {
-                write = try await database.enforcingConstraints(
-                    on: write, to: database.outline(of: table), engine: writes.expressions)
-            }
-            parts.append(write)
+            parts.append(TableWrite(table: table, operation: operation, rows: rows))
         }
         guard tables == nil || index != nil else {
             throw FlightError(.invalidArgument, "\"unchanged_tables\" needs \"unchanged_since\"")
         }
-        let command = try database.commands.transactionCommand(
-            parts, unchangedSince: index.map { UInt64($0) },
-            tables: tables ?? Set(parts.map(\.table)).sorted())
-        let receipt = try await writes.commit(command)
-        return JSONWriter.object { writer in
-            writer.member("index", receipt.index)
-            writer.member("rows", receipt.rowCount)
-        }
+        return try await apply(
+            .write(parts, unchangedSince: index.map { UInt64($0) }, tables: tables), to: nil)
     }
 
     /// The rows of an Arrow IPC stream that JSON has as base64.
@@ -246,19 +206,6 @@ struct TableActions: Sendable {
         }
     }
 
-    /// `compact`: `{"table"}` → `{"table", "index"}`. The files are merged beside other work.
-    func compact(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
-        let givenName = try reader.string("table")
-        try reader.finish()
-        guard let name = givenName else { throw reader.missing("table") }
-        let result = try await writes.commit(try database.commands.compactTableCommand(name: name))
-        return JSONWriter.object { writer in
-            writer.member("table", name)
-            writer.member("index", result.index)
-        }
-    }
-
     /// `session`: `{"session"}` → `{"session", "last_sequence", "index"}`, both null for a session that has written
     /// nothing.
     func session(_ reader: JSONObjectReader, of access: TableAccess) async throws -> ByteBuffer {
@@ -266,7 +213,7 @@ struct TableActions: Sendable {
         let givenName = try reader.string("session")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("session") }
-        try await barrier.linearize()
+        try await engine.node.barrier.linearize()
         let stored: String = try BatchAccess(access)?.storedName(ofSession: name) ?? name
         let last = database.lastWrite(ofSession: stored)
         return JSONWriter.object { writer in
@@ -306,10 +253,15 @@ struct TableActions: Sendable {
         return message
     }
 
-    private static func answer(table: String, index: UInt64) -> ByteBuffer {
-        JSONWriter.object { writer in
-            writer.member("table", table)
-            writer.member("index", index)
+    private func apply(_ change: CatalogChange, to table: String?) async throws -> ByteBuffer {
+        let receipt: CatalogReceipt = try await engine.catalog.applyHere(change)
+        return JSONWriter.object { writer in
+            if let table { writer.member("table", table) }
+            writer.member("index", receipt.index)
+            switch change {
+            case .truncate, .write: writer.member("rows", receipt.rowCount)
+            default: break
+            }
         }
     }
 }

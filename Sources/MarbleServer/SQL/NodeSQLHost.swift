@@ -1,7 +1,7 @@
-internal import Foundation
 internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQL
@@ -12,20 +12,22 @@ internal import NIOCore
 struct NodeSQLHost: SQLHost {
     let database: Database
     var access: TableAccess
-    private let router: CommitRouter
+    private let engine: Engine
+    private let earlierLeader: EarlierLeader
     private let planner: FlightPlanner
     private let settings: LiveSettings
     private let sqlProcess: SQLProcess
     private let callLog: CallLog
 
-    init(router: CommitRouter, settings: LiveSettings, sqlProcess: SQLProcess, callLog: CallLog) {
-        database = router.writes.database
+    init(
+        engine: Engine, router: LeaderRouter, settings: LiveSettings, sqlProcess: SQLProcess,
+        callLog: CallLog
+    ) {
+        database = engine.node.database
         access = .denyingAll(database)
-        self.router = router
-        planner = FlightPlanner(
-            database: database, router: router.writes.router,
-            pins: FlightPins(
-                database: database, barrier: router.writes.barrier, admin: router.admin))
+        self.engine = engine
+        earlierLeader = EarlierLeader(router: router, catalog: engine.catalog)
+        planner = FlightPlanner(router: router, pins: FlightPins(engine: engine))
         self.settings = settings
         self.sqlProcess = sqlProcess
         self.callLog = callLog
@@ -33,25 +35,29 @@ struct NodeSQLHost: SQLHost {
 
     var version: String { MarbleVersion.current }
 
-    var expressions: any ExpressionEngine { router.writes.expressions.inTimeZone(timeZone) }
+    var expressions: any ExpressionEngine { engine.node.expressions.inTimeZone(timeZone) }
 
     /// A statement's rows are in memory several times on their way to the log, so they get a quarter of the budget for rows.
     var statementByteCountMax: Int {
-        min(settings.read { $0.messageByteCountMax }, database.memoryLimit / 4)
+        min(settings.read { $0.messageByteCountMax }, database.storage.memoryLimit / 4)
     }
 
     /// Until a statement is applied, each replica needs about 70 bytes for each of its keys.
-    var statementRowCountMax: Int { database.memoryLimit / 128 }
+    var statementRowCountMax: Int { database.storage.memoryLimit / 128 }
 
-    func linearize() async throws(FlightError) { try await router.writes.barrier.linearize() }
+    func linearize() async throws(FlightError) {
+        try await answering { try await engine.node.barrier.linearize() }
+    }
 
     func state(of names: [String]?) async throws -> DatabaseState {
-        try await planner.cluster.state(of: names)
+        try await answering { try await engine.reads.state(of: names) { FlightError($0) } }
     }
 
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
     {
-        try await planner.cluster.scan(request, body)
+        do { try await engine.reads.scan(request, body) } catch let error as EngineError {
+            throw FlightError(error)
+        }
     }
 
     func shardEndpoints(
@@ -62,7 +68,7 @@ struct NodeSQLHost: SQLHost {
 
     func schema(ofEndpoint request: ScanRequest) async throws -> ArrowSchema {
         if let index = request.pinnedIndex {
-            try await router.writes.barrier.waitUntilApplied(index)
+            try await answering { try await engine.node.barrier.waitUntilApplied(index) }
         }
         return try database.schema(of: request)
     }
@@ -78,41 +84,36 @@ struct NodeSQLHost: SQLHost {
     func commit(
         _ commit: Commit, reservation: WriteGate.ReservationID?, _ context: FlightCallContext
     ) async throws -> Int64 {
-        try await answering {
-            guard let publication = commit.publication else {
-                return try await router.commit(commit, reservation: reservation, context)
-            }
-            guard database.membersHave(.tableReplacement) else {
-                if let reservation { await router.release(reservation) }
-                return try await publishInSteps(publication, context)
-            }
-            let request = JSONWriter.object { writer in
-                writer.member("table", publication.name)
-                writer.member("replace", publication.isReplacing)
-            }
-            return try await callLog.auditing(.createTable, request, context) {
-                try await router.commit(commit, reservation: reservation, context)
-            }
+        guard let publication = commit.publication else {
+            return try await send(commit, reservation)
+        }
+        guard database.membersHave(.tableReplacement) else {
+            if let reservation { await engine.commits.release(reservation) }
+            return try await EarlierLeader.publish(publication) { try await apply($0, context) }
+        }
+        let request = JSONWriter.object { writer in
+            writer.member("table", publication.name)
+            writer.member("replace", publication.isReplacing)
+        }
+        return try await callLog.auditing(.createTable, request, context) {
+            try await send(commit, reservation)
         }
     }
 
-    /// While a member runs a release that can't replace a table in one step, the table is missing between two log entries.
-    private func publishInSteps(
-        _ publication: Commit.Publication, _ context: FlightCallContext
-    ) async throws -> Int64 {
-        if publication.isReplacing {
-            do { try await apply(.drop(table: publication.name), context) } catch let error
-                as FlightError
-                where error.code == .notFound
-            {}
+    private func send(_ commit: Commit, _ reservation: WriteGate.ReservationID?)
+        async throws(FlightError) -> Int64
+    {
+        try await answering {
+            if let rowCount = try await engine.commits.commit(commit, reservation: reservation) {
+                return rowCount
+            }
+            return try await earlierLeader.commit(commit)
         }
-        return try await apply(
-            .rename(table: publication.stagingTable, to: publication.name), context)
     }
 
     func reserve(_ reads: ReadSet, for duration: Duration) async throws -> WriteGate.ReservationID?
     {
-        do { return try await router.reserve(reads, for: duration) } catch {
+        do { return try await engine.commits.reserve(reads, for: duration) } catch {
             let error = FlightError(answering: error)
             // The statement has had no effect, and its next attempt finds out whether there is a leader.
             guard error.code == .unavailable else { throw error }
@@ -121,113 +122,53 @@ struct NodeSQLHost: SQLHost {
     }
 
     func release(_ reservation: WriteGate.ReservationID) {
-        Task { await router.release(reservation) }
+        Task { await engine.commits.release(reservation) }
     }
 
     @discardableResult
     func apply(_ change: CatalogChange, _ context: FlightCallContext) async throws -> Int64 {
-        try await answering {
-            if case .object(let change) = change { return try await apply(change, context) }
-            let (kind, body) = try action(for: change)
-            let action = FlightAction(type: kind.rawValue, body: body)
-            return try await router.admin.performOnLeader(kind, action, context).first?.body
-                .writtenRowCount() ?? 0
+        try await callLog.auditing(change, context) {
+            try await answering {
+                Int64(
+                    try await engine.catalog.apply(EarlierLeader.adapt(change, to: database))
+                        .rowCount)
+            }
         }
     }
 
-    private func apply(_ change: ObjectChange, _ context: FlightCallContext) async throws -> Int64 {
-        let (kind, name): (CatalogObject.Kind, String) = change.subject
-        let request: ByteBuffer = JSONWriter.object { $0.member("\(kind)", name) }
-        try await callLog.auditing(action: change.name, request, context) {
-            try await router.change(change)
-        }
-        return 0
-    }
-
-    /// The leader of every release understands the public actions, and the audit log records them.
-    private func action(for change: CatalogChange) throws -> (ServerAction, ByteBuffer) {
-        func body(_ table: String, _ members: (inout JSONWriter) -> Void = { _ in }) -> ByteBuffer {
-            JSONWriter.object { writer in
-                writer.member("table", table)
-                members(&writer)
-            }
-        }
-        func base64(_ schema: ArrowSchema) -> String {
-            Data(ArrowIPC.encodeEncapsulatedSchema(schema)).base64EncodedString()
-        }
-        switch change {
-        case .object: throw FlightError(.internal, "no action changes a catalog object")
-        case .drop(let table): return (.dropTable, body(table))
-        case .truncate(let table): return (.truncateTable, body(table))
-        case .rename(let table, let name):
-            return (.alterTable, body(table) { $0.member("rename_to", name) })
-        case .partition(let table, let key):
-            return (.alterTable, body(table) { $0.member("partition_by", key) })
-        case .index(let table, let change):
-            let request = body(table) { writer in
-                writer.key(change.kind.rawValue)
-                writer.json(ByteBuffer(string: change.json))
-            }
-            return (.alterTable, request)
-        case .options(let table, let values):
-            let request = body(table) { writer in
-                writer.key("set")
-                writer.object { for case (let name, let text?) in values { $0.member(name, text) } }
-                writer.key("reset")
-                writer.array(values.filter { $0.text == nil }) { $0.value($1.name) }
-            }
-            return (.alterTable, request)
-        case .create(let table, let schema, let primaryKey):
-            let request = body(table) { writer in
-                writer.member("schema", base64(schema))
-                writer.key("primary_key")
-                writer.array(primaryKey) { $0.value($1) }
-            }
-            return (.createTable, request)
-        case .alter(let table, let schema, let renamed, let defaults, let writeID):
-            let defaults = try defaults?.base64Stream()
-            let request = body(table) { writer in
-                writer.member("schema", base64(schema))
-                writer.key("renamed")
-                writer.object { for (new, old) in renamed { $0.member(new, old) } }
-                if let defaults { writer.member("defaults", defaults) }
-                if database.membersHave(.streamTables) {
-                    writer.member("columns_unchanged_since", writeID)
-                }
-            }
-            return (.alterTable, request)
-        }
-    }
-
-    /// A bulk load is an ordinary `do_put` stream, with its pipelining, backpressure, type conversions and
+    /// A bulk load is an ordinary write stream, with its pipelining, backpressure, type conversions and
     /// continuation across changes of leader.
     func load(
         into table: String, operation: RowOperation,
         _ produce: (_ send: (FlightData) async throws -> Void) async throws -> Void
     ) async throws -> Int64 {
-        var callOptions = FlightCallOptions()
-        if let timeZone { callOptions.metadata.add(Forwarding.timeZoneHeader, timeZone) }
-        let call = try router.writes.router.ownClient().doPut(options: callOptions)
-        async let answers = call.remainingResponses()
-        var isFirst = true
         let options: ByteBuffer =
             operation == .upsert
             ? ByteBuffer() : JSONWriter.object { $0.member("operation", operation.rawValue) }
+        var writer: StreamWriter?
+        defer { writer?.cancel() }
         do {
             try await produce { data in
                 // What a client sends beside its rows is for Flight SQL.
-                var message = FlightData(
-                    descriptor: isFirst ? .path([table]) : nil, dataHeader: data.dataHeader,
-                    dataBody: data.dataBody)
-                if !isFirst { message.appMetadata = options }
-                try await call.writer.write(message)
-                isFirst = false
+                if let writer {
+                    try await answering {
+                        try await writer.write(
+                            StreamMessage(
+                                header: data.dataHeader, body: data.dataBody, appMetadata: options))
+                    }
+                } else if data.dataHeader.readableBytes > 0 {
+                    let request = StreamRequest(
+                        table: table, schema: data.dataHeader, timeZone: timeZone)
+                    writer = StreamWriter(request, to: engine.streams)
+                }
             }
-            call.finishWriting()
-            return try await answers.reduce(0) { try $0 + $1.appMetadata.writtenRowCount() }
-        } catch {
-            call.cancel()
-            throw (error as? FlightError)?.ofLeader ?? error
+            guard let writer else { throw PutStream.noSchema }
+            writer.finish()
+            var rowCount: Int64 = 0
+            while let receipt = try await writer.receipt() { rowCount += Int64(receipt.rowCount) }
+            return rowCount
+        } catch let error as EngineError {
+            throw FlightError(error)
         }
     }
 }

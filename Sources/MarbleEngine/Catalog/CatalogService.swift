@@ -1,0 +1,226 @@
+internal import Logging
+internal import MarbleArrow
+package import MarbleDB
+internal import MarbleEnvironment
+package import MarbleRaft
+internal import MarbleReplication
+package import NIOCore
+
+/// The result of a `CatalogChange`.
+package struct CatalogReceipt: Sendable {
+    /// The index of its entry, or of its pin; 0 for a catalog object.
+    package var index: RaftIndex
+    /// The rows that were written or truncated, or that a new retention period removes.
+    package var rowCount: Int
+
+    package init(index: RaftIndex, rowCount: Int = 0) {
+        (self.index, self.rowCount) = (index, rowCount)
+    }
+}
+
+/// Applies every `CatalogChange`, whether it comes from an action, from SQL or from the node itself.
+package struct CatalogService: Sendable {
+    let shardSetup: ShardSetup
+    private let pipeline: CommitPipeline
+    private let pins: PinKeeper
+
+    private var node: NodeContext { pipeline.node }
+    private var database: Database { node.database }
+
+    init(_ pipeline: CommitPipeline, shardSetup: ShardSetup) {
+        (self.pipeline, self.shardSetup, pins) = (pipeline, shardSetup, PinKeeper(pipeline))
+    }
+
+    // MARK: Any node
+
+    /// - Parameter isForwarded: the change is declined unless this node leads.
+    @discardableResult
+    package func apply(_ change: CatalogChange, isForwarded: Bool = false) async throws
+        -> CatalogReceipt
+    {
+        if case .object(let change) = change {
+            try await CommitRouter(pipeline: pipeline).change(change)
+            return CatalogReceipt(index: 0)
+        }
+        return try await node.leader.perform(
+            change.unknownOutcome.subject, remedy: change.unknownOutcome.remedy,
+            isForwarded: isForwarded
+        ) { _ in
+            try await applyHere(change)
+        } there: { leader in
+            if case .create(_, let schema, _) = change {
+                try checkForwardedCreation(schema: schema)
+            }
+            return try await node.peers.apply(change, at: leader)
+        }
+    }
+
+    /// Throws if a schema asks for options or partitions while the leader may be of a release that would ignore that.
+    package func checkForwardedCreation(schema: ByteBuffer) throws(EngineError) {
+        var required: RaftFeatures = ProposedDefinition.features(requiredBy: schema)
+        if node.raft.shards?.count != 0 { required.remove(.shards) }
+        guard !database.membersHave(required) else { return }
+        let subject: String =
+            database.membersHave(required.subtracting(.shards))
+            ? "a partitioned table" : "a table with options"
+        throw EngineError(
+            .failedPrecondition,
+            "\(subject) needs all nodes to run this version; upgrade the others",
+            reason: .upgradeRequired)
+    }
+
+    // MARK: The leader
+
+    /// Throws a `RaftError` if this node doesn't lead.
+    package func applyHere(_ change: CatalogChange) async throws -> CatalogReceipt {
+        switch change {
+        case .object, .drop, .compact, .index:
+            return CatalogReceipt(index: try await commit { change }.index)
+        case .truncate: return try await commit { change }
+        case .create:
+            try await shardSetup.prepareForNewTable()
+            return try await commit { change }
+        case .rename:
+            try await node.barrier.linearize()
+            return CatalogReceipt(index: try await commit { change }.index)
+        case .partition:
+            try await node.barrier.linearize()
+            try await shardSetup.prepareForNewTable()
+            let receipt: CatalogReceipt = try await commit { change }
+            await ensureShards()
+            return receipt
+        case .options:
+            let rowCount: Int = try await dryRun(change)
+            return CatalogReceipt(index: try await commit { change }.index, rowCount: rowCount)
+        case .columns(let table, let schema, let renamed, let defaults, var index):
+            let receipt: CatalogReceipt = try await commit {
+                // Another attempt must not drop the columns that a concurrent change has added.
+                index = index ?? max(node.appliedIndex, database.catalog.lastRedefinition)
+                return .columns(
+                    table: table, schemaMessage: schema, renamed: renamed, defaults: defaults,
+                    unchangedSince: index)
+            }
+            return CatalogReceipt(index: receipt.index)
+        case .write(let writes, let index, let tables):
+            return try await commit {
+                .write(
+                    try await enforcingConstraints(on: writes), unchangedSince: index,
+                    tables: tables)
+            }
+        case .pin(_, let extended, _, let owner):
+            let index: RaftIndex = try await commit { change }.index
+            if let owner, extended == nil { pins.add(index, of: owner) }
+            return CatalogReceipt(index: extended ?? index)
+        case .unpin(let index, _, let owner, let read):
+            if let owner { try pins.check(index, belongsTo: owner) }
+            if let read {
+                pins.note(read, ofFlightAt: index)
+            } else {
+                _ = try await commit { change }
+            }
+            return CatalogReceipt(index: index)
+        }
+    }
+
+    /// Validates a change, and returns how many rows a new or shorter retention period would remove.
+    package func dryRun(_ change: CatalogChange) async throws -> Int {
+        try await node.barrier.linearize()
+        guard case .options(let table, let values) = change else {
+            _ = try change.commands(database.commands)
+            return 0
+        }
+        let options: TableOptions = try database.commands.setOptionsCommand(
+            name: table, OptionChange(values, table: table)
+        ).options
+        guard options.retention != nil else { return 0 }
+        let forecast: ExpiryForecast = try await node.runtime.makeWorker(name: "forecast").run {
+            try database.catalog.forecastExpiry(
+                of: table, under: options, at: node.runtime.wallTime)
+        }
+        switch forecast {
+        case .rowCount(let rowCount): return rowCount
+        case .scan(let request):
+            var rowCount: Int = 0
+            try await ReadView(node).scan(request) { rowCount += $0.rowCount }
+            return rowCount
+        }
+    }
+
+    /// The writer of a valid stream. Its table is first created, or gets the columns and types that the stream needs.
+    func openWriter(table: String, schemaMessage: ByteBuffer) async throws -> (
+        writer: TableWriter, preparedAt: RaftIndex
+    ) {
+        try await shardSetup.prepareForNewTable()
+        while true {
+            let opened: (TableWriter, RaftIndex)? = try await pipeline.preparing {
+                proposer, index in
+                let writer: TableWriter = try database.commands.openWriter(
+                    table: table, schemaMessage: schemaMessage,
+                    canAlter: database.membersHave(.writeStreams))
+                guard let preparation = writer.preparation else { return (writer, index) }
+                do {
+                    _ = try await commit([preparation.command], by: proposer, preparedAt: index)
+                } catch let error as DatabaseError where error.code == .alreadyExists {
+                    // Another stream has created the table, perhaps with other types, to which the rows are then converted.
+                }
+                return nil
+            }
+            if let opened { return opened }
+        }
+    }
+
+    /// - Parameter prepare: is called again if a table is redefined before the change reaches the log.
+    private func commit(_ prepare: () async throws -> CatalogChange) async throws -> CatalogReceipt
+    {
+        try await pipeline.preparing { proposer, index in
+            try await commit(prepare().commands(database.commands), by: proposer, preparedAt: index)
+        }
+    }
+
+    private func commit(
+        _ commands: [ByteBuffer], by proposer: Proposer, preparedAt index: RaftIndex
+    ) async throws -> CatalogReceipt {
+        let (receipt, definition) = try await proposer.define(commands, preparedAt: index)
+        if let definition, !definition.unknownOptions.isEmpty {
+            let options: Substring = definition.unknownOptions.joined(separator: ", ").prefix(256)
+            node.logger.warning(
+                "a new table has unknown options, which have no effect",
+                metadata: ["table": "\(definition.table)", "options": "\(options)"])
+        }
+        if definition?.needsShards == true { await ensureShards() }
+        return CatalogReceipt(index: receipt.index, rowCount: receipt.rowCount)
+    }
+
+    /// The table is partitioned either way. If this fails, its next stream tries again, and reports why.
+    private func ensureShards() async { try? await shardSetup.ensureShards() }
+
+    private func enforcingConstraints(on writes: [TableWrite]) async throws -> [TableWrite] {
+        var enforced: [TableWrite] = writes
+        for (position, write) in writes.enumerated()
+        where database.catalog.hasTable(named: write.table) {
+            enforced[position] = try await write.enforcingConstraints(
+                of: database.catalog.outline(of: write.table), in: database,
+                engine: node.expressions)
+        }
+        return enforced
+    }
+}
+
+extension CatalogChange {
+    /// How the error of an unknown outcome names the change, and what it advises.
+    fileprivate var unknownOutcome: (subject: String, remedy: String) {
+        switch self {
+        case .create:
+            ("create_table", "retry the action; ALREADY_EXISTS then means that the table exists")
+        case .drop:
+            ("drop_table", "retry the action; NOT_FOUND then means that the table was dropped")
+        case .rename, .partition, .options, .index, .columns:
+            ("alter_table", "check the table's columns")
+        case .write, .object: ("the change", "check whether the rows were written")
+        case .truncate: ("truncate_table", "retry the action")
+        case .compact: ("compact", "retry the action")
+        case .pin: ("pin", "retry the action")
+        case .unpin: ("unpin", "retry the action")
+        }
+    }
+}

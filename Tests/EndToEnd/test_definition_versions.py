@@ -1,0 +1,106 @@
+"""Transactions, conditional writes and ALTERs whose table is redefined, replaced or expired while they are open."""
+
+import base64
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import pyarrow as pa
+import pytest
+from pyarrow import flight
+from rig.client import TIMEOUT, act, connected, write
+from rig.processes import wait_until
+
+REFUSED = (pa.ArrowException, flight.FlightError)
+
+
+def sql(node, statement, **others):
+    with connected(node) as client:
+        result = client.do_get(flight.Ticket(json.dumps({"sql": statement, **others})), TIMEOUT).read_all()
+    return sorted(tuple(row.values()) for row in result.to_pylist())
+
+
+def begin(node):
+    return {"transaction": sql(node, "begin isolation level serializable")[0][0]}
+
+
+def conflict():
+    return pytest.raises(REFUSED, match="has changed since index")
+
+
+@pytest.fixture(params=["ordinary", "distributed"])
+def place(request):
+    """A follower, and the clause that places a table's rows."""
+    if request.param == "ordinary":
+        return request.getfixturevalue("cluster").followers()[0], ""
+    return request.getfixturevalue("distributed_cluster").followers()[0], "partitioned by (id)"
+
+
+def test_a_conditional_write_fails_on_a_table_that_was_renamed_into_place(place, table):
+    node, clause = place
+    for name in f"{table}_next", table:
+        sql(node, f"create table {name} (id bigint primary key, n bigint, unique (id, n)) {clause}")
+        index = write(node, name, pa.record_batch({"id": [1], "n": [10]}))[0]["index"]
+    sql(node, f"drop table {table}")
+    renamed = act(node, "alter_table", {"table": f"{table}_next", "rename_to": table})["index"]
+
+    def write_unchanged_since(index):
+        batch = pa.record_batch({"id": [1], "n": [9]})
+        with connected(node) as client:
+            writer, _ = client.do_put(flight.FlightDescriptor.for_path(table), batch.schema, TIMEOUT)
+            writer.write_with_metadata(batch, json.dumps({"unchanged_since": index}).encode())
+            writer.close()
+
+    with conflict():
+        write_unchanged_since(index)
+    write_unchanged_since(renamed)
+    assert sql(node, f"select n from {table}") == [(9,)]
+
+
+def test_only_one_transaction_claims_a_row_that_expires(place, table):
+    node, clause = place
+    sql(node, f"create table {table} (id bigint primary key, issued timestamp) {clause}")
+    sql(node, f"insert into {table} values (1, '2001-01-01'), (2, '2001-01-01')")
+    first, second, unrelated = (begin(node) for _ in range(3))
+    for own, key in (first, 1), (second, 1), (unrelated, 2):
+        assert sql(node, f"delete from {table} where id = {key} returning id", **own) == [(key,)]
+    sql(node, f"alter table {table} set (retention = '1 day', retention_column = 'issued')")
+    wait_until(lambda: not sql(node, f"select id from {table}"), 30, "the rows have expired")
+    sql(node, "commit", **first)
+    with conflict():
+        sql(node, "commit", **second)
+    sql(node, "commit", **unrelated)
+
+
+@pytest.mark.parametrize("change", ["alter table {} rename n to m", "alter table {} drop n", "alter table {} rename to {}_b", "drop table {}"])
+def test_a_transaction_gets_a_conflict_at_its_statements_and_at_its_commit(cluster, table, change):
+    node = cluster.followers()[0]
+    sql(node, f"create table {table} (id bigint primary key check (id > 0), n bigint)")
+    own = begin(node)
+    sql(node, f"insert into {table} values (1, 1)", **own)
+    sql(node, change.replace("{}", table))
+    sql(node, "select count(*) from information_schema.tables")  # The follower has applied the change.
+    for statement in f"insert into {table} values (2, 2)", f"update {table} set n = 3", "commit":
+        with conflict():
+            sql(node, statement, **own)
+
+
+def test_partitioning_beside_other_changes_loses_none_of_them(cluster, table):
+    node, rows = cluster.leader(), pa.record_batch({"id": [1, 2]})
+    wider = base64.b64encode(rows.schema.append(pa.field("note", pa.utf8())).serialize()).decode()
+    changes = [{"partition_by": "*"}, {"schema": wider}, {"set": {"compression": "none"}}]
+    with ThreadPoolExecutor(len(changes)) as pool:
+        for name in (f"{table}_{number}" for number in range(10)):
+            write(node, name, rows)
+            list(pool.map(lambda body: act(node, "alter_table", body), [{"table": name, **change} for change in changes]))
+            sql(node, f"delete from {name} where id = 1")
+            assert sql(node, f"select id, note from {name}") == [(2, None)]
+            sql(node, f"drop table {name}")
+
+
+def test_a_change_of_columns_that_would_break_a_check_is_refused(cluster, table):
+    node = cluster.followers()[0]
+    sql(node, f"create table {table} (id int check (abs(id) < 9), x varchar check ((x::json::struct(x int)).x > 0))")
+    with pytest.raises(REFUSED, match="CHECK constraint"):
+        sql(node, f"alter table {table} rename x to y")
+    sql(node, f"alter table {table} rename id to n")
+    assert sql(node, f"""insert into {table} values (1, '{{"x": 1}}')""") == [(1,)]
