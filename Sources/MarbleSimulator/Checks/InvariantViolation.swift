@@ -32,6 +32,8 @@ package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
         case linkedEntriesStay = "linked entries are not discarded"
         case securedCopiesStay = "a secured copy survives a restart"
         case shardsSurvive = "every shard keeps a current copy"
+        case matchesModel = "results match the model"
+        case tasksEnd = "the tasks of a stopped node end"
     }
 
     package var invariant: Invariant

@@ -1,16 +1,6 @@
 /// What is to happen, in the order of time; what is due at the same time happens in the order in
 /// which it was scheduled.
 struct EventQueue<Event> {
-    private struct Slot {
-        var due: VirtualNanoseconds
-        var order: UInt64
-        var position: Int
-
-        static func < (lhs: Slot, rhs: Slot) -> Bool {
-            lhs.due == rhs.due ? lhs.order < rhs.order : lhs.due < rhs.due
-        }
-    }
-
     /// A binary heap: the earliest slot comes first. Events stay where they are while slots move.
     private var heap: [Slot] = []
     private var events: [Event?] = []
@@ -59,14 +49,21 @@ struct EventQueue<Event> {
     private mutating func siftDown() {
         var parent = 0
         while true {
-            var smallest = parent
-            for child in [2 * parent + 1, 2 * parent + 2]
-            where child < heap.count && heap[child] < heap[smallest] {
-                smallest = child
-            }
-            guard smallest != parent else { return }
+            var smallest: Int = 2 * parent + 1
+            if smallest + 1 < heap.count, heap[smallest + 1] < heap[smallest] { smallest += 1 }
+            guard smallest < heap.count, heap[smallest] < heap[parent] else { return }
             heap.swapAt(parent, smallest)
             parent = smallest
         }
+    }
+}
+
+private struct Slot {
+    var due: VirtualNanoseconds
+    var order: UInt64
+    var position: Int
+
+    static func < (lhs: Slot, rhs: Slot) -> Bool {
+        lhs.due == rhs.due ? lhs.order < rhs.order : lhs.due < rhs.due
     }
 }

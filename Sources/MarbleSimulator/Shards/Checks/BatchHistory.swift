@@ -22,13 +22,11 @@ struct BatchHistory {
         registers.operations[operation].end = end
     }
 
-    /// - Parameter values: of all registers; nil for those that the node doesn't hold.
-    mutating func addRead(_ values: [Int64?], start: UInt64) {
+    /// - Parameter values: of all registers.
+    mutating func addRead(_ values: [Int64], start: UInt64) {
         let end = tick()
-        registers.operations += values.enumerated().compactMap { register, value in
-            value.map {
-                .init(kind: .read, register: register, value: UInt64($0), start: start, end: end)
-            }
+        registers.operations += values.enumerated().map { register, value in
+            .init(kind: .read, register: register, value: UInt64(value), start: start, end: end)
         }
     }
 }

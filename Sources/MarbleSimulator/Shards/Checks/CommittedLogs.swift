@@ -8,7 +8,6 @@ struct LinkedBatch {
     var stream: UInt64
     /// In the stream, from 0.
     var position: Int
-    var pieces: [ByteBuffer]
 }
 
 /// The committed entries of all groups, which no node keeps. It checks each link when its entry is committed.
@@ -20,7 +19,8 @@ struct CommittedLogs {
     }
 
     private var written: [EntryID: RaftEntry] = [:]
-    private var batches: [EntryID: LinkedBatch] = [:]
+    /// By transmission.
+    private var batches: [Int: LinkedBatch] = [:]
     private var committed: [Int?: [RaftEntry]] = [:]
     /// By shard, as the committed release entries have raised them.
     private(set) var floors: [Int: RaftIndex] = [:]
@@ -33,17 +33,39 @@ struct CommittedLogs {
         }
     }
 
-    /// Records the batches that the root's leader has appended.
-    mutating func record(_ appended: [LinkedBatch], from first: RaftIndex, term: RaftTerm) {
-        for (index, batch) in zip(first..., appended) {
-            batches[EntryID(shard: nil, index: index, term: term)] = batch
-        }
+    /// Records a batch that a client is about to send, and numbers the transmission.
+    mutating func record(_ batch: inout SimulatedBatch, stream: UInt64, position: Int) {
+        batch.transmission = batches.count + 1
+        batches[batch.transmission] = LinkedBatch(batch: batch, stream: stream, position: position)
     }
 
     func entries(of shard: Int?) -> [RaftEntry] { committed[shard] ?? [] }
 
+    /// Nil unless all attachments of a resolved entry are from one transmission.
     func batch(of entry: RaftEntry) -> LinkedBatch? {
-        batches[EntryID(shard: nil, index: entry.index, term: entry.term)]
+        let transmissions: Set<Int> = Set(
+            entry.attachments.map { SimulatedBatch.transmission(of: $0) ?? 0 })
+        return transmissions.count == 1 ? transmissions.first.flatMap { batches[$0] } : nil
+    }
+
+    /// A committed entry of the root as a state machine receives it.
+    func resolved(at index: RaftIndex) -> RaftEntry {
+        var entry: RaftEntry = entries(of: nil)[Int(index) - 1]
+        guard entry.hasLinks, let (command, trailer) = RaftLinks.split(entry.payload) else {
+            return entry
+        }
+        (entry.payload, entry.hasLinks) = (command, false)
+        switch trailer.kind {
+        case .command: entry.attachments = trailer.links.compactMap(piece)
+        case .release: entry.kind = .noop
+        }
+        return entry
+    }
+
+    private func piece(of link: RaftLink) -> ByteBuffer? {
+        entries(of: link.shard).dropFirst(Int(link.index) - 1).first.flatMap {
+            $0.term == link.term ? $0.payload : nil
+        }
     }
 
     /// The index of a shard's last committed piece; 0 if there is none.
@@ -88,11 +110,7 @@ struct CommittedLogs {
     }
 
     private mutating func add(_ links: [RaftLink], of entry: RaftEntry) throws(InvariantViolation) {
-        let linked = links.map { link in
-            entries(of: link.shard).dropFirst(Int(link.index) - 1).first
-                .flatMap { $0.term == link.term ? $0.payload : nil }
-        }
-        guard linked == batch(of: entry)?.pieces else {
+        guard links.allSatisfy({ piece(of: $0) != nil }) else {
             throw .init(
                 invariant: .linksResolve,
                 detail: "the links of entry \(entry.index) aren't its committed pieces: \(links)")

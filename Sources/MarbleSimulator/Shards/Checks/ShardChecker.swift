@@ -18,6 +18,8 @@ final class ShardChecker {
     /// Whether any node's database is distributed.
     private var isDistributed = false
     private var model = TableModel()
+    /// By transmission, whether it has taken effect, or was reported to have none.
+    private var haveEffect: [Int: Bool] = [:]
     private var stateHashes: [Copies: UInt64] = [:]
     /// By node, the last link that was counted as awaited.
     private var awaitedLinks: [RaftNodeID: RaftLink] = [:]
@@ -47,14 +49,28 @@ final class ShardChecker {
     }
 
     private func addToModel(_ entry: RaftEntry) throws(InvariantViolation) {
-        guard let linked = log.batch(of: entry) else { return model.skipEntry() }
+        let resolved: RaftEntry = log.resolved(at: entry.index)
+        world.hash(entry)
+        if resolved.kind == .command, CommandOperation.all(in: resolved.payload).contains(.checked)
+        {
+            world.meet(.verdictLogged)
+        }
+        if resolved.attachments.count > 1 { world.meet(.batchInSeveralShards) }
+        if let workload = world.workload { return workload.committed(resolved) }
+        guard !resolved.attachments.isEmpty else { return model.skipEntry() }
+        guard let linked = log.batch(of: resolved) else {
+            throw .init(
+                invariant: .linksResolve,
+                detail: "entry \(entry.index) links to pieces of several batches")
+        }
         let shard = RaftLinks.split(entry.payload)?.trailer.links.first?.shard
         switch try model.apply(linked, in: shard) {
-        case .applied: world.meet(.batchCommitted)
+        case .applied:
+            world.meet(.batchCommitted)
+            record(linked.batch, hasEffect: true)
         case .repeated: world.meet(.batchRepeated)
         case .refused: world.meet(.batchRefused)
         }
-        if linked.pieces.count > 1 { world.meet(.batchInSeveralShards) }
     }
 
     private func countWait(for link: RaftLink, in process: ShardProcess) {
@@ -63,24 +79,55 @@ final class ShardChecker {
         if term != link.term { world.meet(term == nil ? .linkAwaited : .linkOtherTerm) }
     }
 
+    /// Counts entries that the root's leader is about to refuse.
+    func countLateness(of payloads: [ByteBuffer], in term: RaftTerm) {
+        guard let trailer: RaftLinks = payloads.first.flatMap(RaftLinks.split)?.trailer else {
+            return
+        }
+        guard trailer.rootTerm == term else { return world.meet(.otherTerm) }
+        if trailer.links.contains(where: { $0.index <= log.floors[$0.shard] ?? 0 }) {
+            world.meet(.lateForFloor)
+        }
+    }
+
+    /// - Parameter request: of `commitPieces`, which begins with a number, a length and the first record.
+    func countOutdatedLayout(in request: ByteBuffer, on process: ShardProcess) {
+        var request: ByteBuffer = request
+        request.moveReaderIndex(forwardBy: 8)
+        guard let record = request.readLengthPrefixedSlice(endianness: .little, as: UInt64.self),
+            let database = process.tables?.database, WriteChecker(database).isOutdated(record)
+        else { return }
+        world.meet(.batchOutdated)
+    }
+
     // MARK: Tables
 
-    func checkApplied(_ entries: [RaftEntry], outcomes: [ByteBuffer], on process: ShardProcess) {
-        for (entry, outcome) in zip(entries, outcomes) where isEnabled {
-            guard let linked = log.batch(of: entry) else { continue }
-            let maySkip = process.tables?.database.isDistributed == true
-            guard entry.attachments.count == linked.pieces.count,
-                zip(entry.attachments, linked.pieces).allSatisfy({
-                    $0 == $1 || maySkip && RaftLink.shard(ofPlaceholder: $0) != nil
-                }),
-                let outcome = try? WriteOutcome(decoding: outcome)
-            else {
-                return world.fail(
-                    .linksResolve,
-                    "node \(process.id) applies entry \(entry.index) with other pieces")
-            }
-            checkAnswer(outcome, to: linked.batch)
+    private func checkApplied(_ entry: RaftEntry, outcome: ByteBuffer, on process: ShardProcess) {
+        let expected: RaftEntry = log.resolved(at: entry.index)
+        guard !expected.attachments.isEmpty else { return }
+        let maySkip: Bool = process.tables?.database.isDistributed == true
+        guard entry.attachments.count == expected.attachments.count,
+            zip(entry.attachments, expected.attachments).allSatisfy({
+                $0 == $1 || maySkip && RaftLink.shard(ofPlaceholder: $0) != nil
+            }),
+            let outcome = try? WriteOutcome(decoding: outcome)
+        else {
+            return world.fail(
+                .linksResolve, "node \(process.id) applies entry \(entry.index) with other pieces")
         }
+        if let linked = log.batch(of: expected) { checkAnswer(outcome, to: linked.batch) }
+    }
+
+    /// A stream that fails with a known outcome never writes its unanswered batches.
+    func checkRefusal(of batch: SimulatedBatch) { record(batch, hasEffect: false) }
+
+    private func record(_ batch: SimulatedBatch, hasEffect: Bool) {
+        guard haveEffect.updateValue(hasEffect, forKey: batch.transmission) == !hasEffect else {
+            return
+        }
+        world.fail(
+            .refusedHasNoEffect,
+            "batch \(batch.value) is written, although its stream has reported otherwise")
     }
 
     /// A receipt names the one index at which the batch took effect. A refused batch has none.
@@ -98,10 +145,37 @@ final class ShardChecker {
         }
     }
 
-    func checkState(of process: ShardProcess, at index: RaftIndex) {
-        guard isEnabled, let tables = process.tables else { return }
-        let inventory = tables.database.isDistributed ? tables.database.localShards.inventory : nil
-        if let inventory { noteCopies(inventory, of: process) }
+    func checkState(
+        of process: ShardProcess, at index: RaftIndex, after entries: [RaftEntry] = [],
+        outcomes: [ByteBuffer] = []
+    ) {
+        guard isEnabled, process.isAlive, let tables = process.tables else { return }
+        for (entry, outcome) in zip(entries, outcomes) {
+            checkApplied(entry, outcome: outcome, on: process)
+        }
+        let inventory: LocalShards.Inventory? = noteCopies(of: process)
+        if let workload = world.workload {
+            workload.applied(
+                entries, outcomes: outcomes, through: index, to: tables.database, on: process.id)
+        } else {
+            checkRows(in: tables, inventory, of: process, at: index)
+        }
+        guard inventory?.held == inventory?.present else { return }
+        let hash: UInt64 = tables.database.stateHash()
+        guard process.isAlive else { return }
+        if stateHashes.updateValue(hash, forKey: Copies(index: index, shards: inventory?.held))
+            ?? hash != hash
+        {
+            world.fail(
+                .sameState,
+                "node \(process.id) at index \(index) has another state hash than an earlier node")
+        }
+    }
+
+    private func checkRows(
+        in tables: SimulatedTables, _ inventory: LocalShards.Inventory?, of process: ShardProcess,
+        at index: RaftIndex
+    ) {
         let subject = "node \(process.id) at index \(index)"
         do {
             var contents = try tables.contents()
@@ -120,27 +194,27 @@ final class ShardChecker {
                     """)
             }
         } catch {
-            return world.fail(.wholeBatches, "\(subject) can't be read: \(error)")
-        }
-        guard inventory?.held == inventory?.present else { return }
-        let hash = tables.database.stateHash()
-        guard !process.machine.disk.isStopped else { return }
-        if stateHashes.updateValue(hash, forKey: Copies(index: index, shards: inventory?.held))
-            ?? hash != hash
-        {
-            world.fail(.sameState, "\(subject) has another state hash than an earlier node")
+            world.fail(.wholeBatches, "\(subject) can't be read: \(error)")
         }
     }
 
     // MARK: Copies
 
-    private func noteCopies(_ inventory: LocalShards.Inventory, of process: ShardProcess) {
+    /// Returns nil unless the node's database is distributed.
+    @discardableResult
+    func noteCopies(of process: ShardProcess) -> LocalShards.Inventory? {
+        guard let database = process.tables?.database, database.isDistributed else { return nil }
+        let inventory: LocalShards.Inventory = database.localShards.inventory
         isDistributed = true
-        guard let layout = inventory.layout, inventory.hasTables else { return }
+        guard let layout = inventory.layout, inventory.hasTables else {
+            process.machine.securedShards = nil
+            return inventory
+        }
         let before = process.machine.securedShards?.shards ?? []
         if inventory.staleIndexes.keys.contains(where: { before[$0] }) { world.meet(.copyStale) }
         process.machine.securedShards = ShardSelection(
             inventory.held.subtracting(inventory.unsecured), of: layout.shardCount)
+        return inventory
     }
 
     /// A node's own snapshot has every shard that the node considered secured.

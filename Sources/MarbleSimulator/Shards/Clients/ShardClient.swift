@@ -1,4 +1,6 @@
+internal import MarbleArrow
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
@@ -19,7 +21,10 @@ final class ShardClient: @unchecked Sendable {
     private let number: Int64
     private let session: String?
     private let table: SimulatedTables.Table
-    private var stream: GatewayStream?
+    private var stream: SimulatedStream?
+    /// The ID of `stream` among those of all clients, and how many batches it has taken.
+    private var sent: (stream: UInt64, count: Int) = (0, 0)
+    private var isReading: Bool = false
     private var unanswered: [(batch: SimulatedBatch, operation: Int?, start: VirtualNanoseconds)] =
         []
     private var lastProgress: VirtualNanoseconds = 0
@@ -42,29 +47,48 @@ final class ShardClient: @unchecked Sendable {
     func run() {
         if unanswered.isEmpty { lastProgress = world.now }
         if stream?.isOpen != true || world.now - lastProgress > patience { reconnect() }
-        if isActive, let stream {
+        if isActive, stream != nil {
             let count = min(world.random.pick([1, 1, 3]), Self.windowSize - unanswered.count)
-            for _ in 0..<count { stream.send(nextBatch()) }
+            for _ in 0..<count {
+                addBatch()
+                send(at: unanswered.count - 1)
+            }
         }
-        if isActive, world.random.chance(1, in: 2) { read() }
+        if isActive, !isReading, world.random.chance(1, in: 2) {
+            isReading = true
+            world.clients.spawn { await self.read() }
+        }
         world.within(2 * world.profile.thinkTimeMax) { self.run() }
     }
 
     // MARK: Writes
 
     private func reconnect() {
-        stream.take()?.abandon()
+        // The gateway notices late that its client has left, and may still commit what it has.
+        if let abandoned = stream.take() { world.within(.seconds(1), abandoned.close) }
+        let id: UInt64 = world.random.next()
+        sent = (id, 0)
         if session == nil { unanswered = [] }
         lastProgress = world.now
         let gateways = world.dataProcesses.filter { $0.tables?.has(table) == true }
         guard !gateways.isEmpty else { return }
         let gateway = world.random.pick(gateways)
-        guard let writer = try? gateway.tables?.writer(table) else { return }
-        stream = GatewayStream(on: gateway, writer: writer) { [unowned self] in answered($0) }
-        for pending in unanswered { stream?.send(pending.batch) }
+        stream = SimulatedStream(table.streamRequest, on: gateway) { [weak self] receipt in
+            if self?.sent.stream == id { self?.acknowledged(receipt) }
+        } onEnd: { [weak self] error, _ in
+            if self?.sent.stream == id, let error { self?.failed(error) }
+        }
+        unanswered.indices.forEach(send)
     }
 
-    private func nextBatch() -> SimulatedBatch {
+    private func send(at position: Int) {
+        world.checker.log.record(
+            &unanswered[position].batch, stream: sent.stream, position: sent.count)
+        sent.count += 1
+        stream?.write([unanswered[position].batch.message])
+    }
+
+    private func addBatch() {
         batchCount += 1
         var batch = SimulatedBatch(
             value: (number + 1) * 1_000_000 + Int64(batchCount), table: table,
@@ -78,7 +102,6 @@ final class ShardClient: @unchecked Sendable {
             operation = world.checker.history.beginWrite(batch.value, to: register)
         }
         unanswered.append((batch, operation, world.now))
-        return batch
     }
 
     /// Inserts new keys, sometimes with one that exists in only one of the shards, or deletes the last insert's keys.
@@ -93,36 +116,43 @@ final class ShardClient: @unchecked Sendable {
         insertedKeys = new
     }
 
-    private func answered(_ outcome: WriteOutcome) {
+    private func acknowledged(_ receipt: WriteReceipt) {
         let pending = unanswered.removeFirst()
         lastProgress = world.now
-        guard case .done = outcome else { return }
+        world.checker.checkAnswer(.done(receipt), to: pending.batch)
         lastAcknowledgedStart = pending.start
         if let operation = pending.operation { world.checker.history.endWrite(operation) }
     }
 
-    // MARK: Reads
-
-    private func read() {
-        guard !world.dataProcesses.isEmpty else { return }
-        let node = world.random.pick(world.dataProcesses).id
-        let start = world.checker.history.tick()
-        world.after(0, in: world.process(of: node)) { [self] in
-            world.process(of: node)?.root.input { driver, now in
-                driver.readIndex(now: now) { [self] result in
-                    if case .success = result { finishRead(on: node, start: start) }
-                }
-            }
-        }
+    private func failed(_ error: EngineError) {
+        world.note("client \(number): \(error)")
+        guard error.reason != .outcomeUnknown else { return world.meet(.outcomeUnknown) }
+        for pending in unanswered { world.checker.checkRefusal(of: pending.batch) }
     }
 
-    private func finishRead(on node: RaftNodeID, start: UInt64) {
-        guard let tables = world.process(of: node)?.tables, let contents = try? tables.contents()
-        else { return }
+    // MARK: Reads
+
+    private func read() async {
+        defer { isReading = false }
+        let start: UInt64 = world.checker.history.tick()
+        let result = await SimulatedCluster(world: world).randomNode()?.perform(
+            timeout: .nanoseconds(patience)
+        ) { engine in
+            var values: [Int64: Int64] = [:]
+            try await engine.node.barrier.linearize()
+            try await engine.reads.scan(ScanRequest(table: SimulatedTables.Table.keyed.rawValue)) {
+                rows in
+                for row in 0..<rows.rowCount {
+                    values[rows.columns[0].int64(at: row)] = SimulatedBatch.value(in: rows, at: row)
+                }
+            }
+            return SimulatedBatch.registers.map { $0.map { values[$0] ?? 0 } }
+        }
+        guard let registers: [[Int64]] = try? result?.get() else { return }
+        guard registers.allSatisfy({ Set($0).count == 1 }) else {
+            return world.fail(.wholeBatches, "a scan returns the registers \(registers)")
+        }
         world.meet(.readAnswered)
-        world.checker.history.addRead(
-            SimulatedBatch.registers.map {
-                tables.heldKeys(among: $0).first.map { contents.keyed[$0] ?? 0 }
-            }, start: start)
+        world.checker.history.addRead(registers.map { $0[0] }, start: start)
     }
 }

@@ -117,10 +117,10 @@ final class GroupReplica: RaftDriverPorts {
         let delayMax = shard == nil ? world.profile.base.applyDelayMax : 1
         world.within(delayMax, in: process) { [self] in
             isApplying = false
-            let outcomes = tables?.apply(entries) ?? stateMachine.apply(entries)
+            let outcomes = stateMachine.apply(entries)
             if let tables {
-                world.checker.checkApplied(entries, outcomes: outcomes, on: process)
-                world.checker.checkState(of: process, at: through)
+                world.checker.checkState(
+                    of: process, at: through, after: entries, outcomes: outcomes)
                 if world.random.chance(1, in: 4) { tables.database.runFileJobs() }
             }
             guard !process.machine.disk.isStopped else { return }

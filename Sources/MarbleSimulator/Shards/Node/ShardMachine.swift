@@ -5,10 +5,13 @@ internal import MarbleReplication
 
 /// A clock and a disk, on which processes start and crash.
 final class ShardMachine {
+    static let wallSkewMax: VirtualNanoseconds = .milliseconds(100)
+
     let id: RaftNodeID
     /// The members that the node was configured with, or was told when it joined.
     let initialMembers: RaftMembers
     let clock: NodeClock
+    let wallSkewMicroseconds: Int64
     let disk = VirtualFileSystem()
     private(set) var process: ShardProcess?
     /// It was removed or lost, and never starts again.
@@ -24,6 +27,8 @@ final class ShardMachine {
         self.id = id
         self.world = world
         initialMembers = members
+        wallSkewMicroseconds =
+            (Int64(world.random.next(below: 2 * Self.wallSkewMax)) - Int64(Self.wallSkewMax)) / 1000
         clock = NodeClock(
             origin: world.random.next(below: .seconds(1000)),
             skewPerMille: world.random.next(below: world.profile.base.clockSkewPerMilleMax + 1))
@@ -45,6 +50,10 @@ final class ShardMachine {
     func crash() {
         guard let process else { return }
         self.process = nil
+        world.checker.noteCopies(of: process)
+        // The clean-up of the cancelled tasks must not reach the disk.
+        disarm()
+        arm(operation: disk.operationCount)
         process.end()
         disarm()
         if disk.isStopped || world.random.chance(1, in: 2) {
@@ -66,7 +75,10 @@ final class ShardMachine {
     /// Cuts the power during one of the process's next disk operations.
     func armPowerFailure() {
         guard process != nil, armedOperation == nil else { return }
-        let operation = disk.operationCount + Int(world.random.next(below: 40))
+        arm(operation: disk.operationCount + Int(world.random.next(below: 40)))
+    }
+
+    private func arm(operation: Int) {
         disk.setFault(.stop, atOperation: operation)
         armedOperation = operation
     }

@@ -1,13 +1,18 @@
+internal import Logging
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
 
-/// One run of a node's software: the root and the shards on one log, and their coordinator.
-final class ShardProcess {
+/// One run of a node's software: the root and the shards on one log, their coordinator, and the production engine.
+final class ShardProcess: @unchecked Sendable {
+    // Unchecked: a simulation has one thread.
+
+    static let ended = RaftError(.stopped, "the process has ended")
     private static let directory = "/node"
 
-    unowned let world: ShardWorld
+    let world: ShardWorld
     unowned let machine: ShardMachine
     let id: RaftNodeID
     /// Nil on a witness.
@@ -16,20 +21,28 @@ final class ShardProcess {
     let root: GroupReplica
     private(set) var shards: [GroupReplica] = []
     private(set) var coordinator: ShardCoordinator?
-    /// Nil if every shard stays on every node.
-    private(set) var agent: SimulatedAgent?
-    private(set) lazy var admission = WriteAdmission(self)
+    /// Nil once the process has ended.
+    private(set) var engine: Engine?
+    let executor: SimulatedExecutor
+    /// Takes the engine's requests to the drivers.
+    let loop: SimulatedQueue
+    var routes = ShardRoutes()
+    /// The open calls, which end with the process.
+    var streams: [SimulatedStream] = []
+    var observer = PlacementObserver()
     private(set) var isRunning = true
     var frozenUntil: VirtualNanoseconds = 0
     private var tickDue = VirtualNanoseconds.max
 
     init(machine: ShardMachine, world: ShardWorld) throws(RaftError) {
         (self.world, self.machine, id) = (world, machine, machine.id)
+        executor = world.makeExecutor()
+        loop = SimulatedQueue(executor)
         let configuration = world.profile.rootConfiguration(
             of: id, members: machine.initialMembers, seed: world.random.next())
         tables =
             configuration.core.isWitness
-            ? nil : SimulatedTables(disk: machine.disk, profile: world.profile)
+            ? nil : SimulatedTables(on: machine, in: world)
         tables?.database.setNodeID(id)
         let stateMachine: any RaftStateMachine = tables?.database ?? WitnessStateMachine()
         let snapshots = try OpenedNode.snapshots(machine.disk, Self.directory)
@@ -45,8 +58,42 @@ final class ShardProcess {
                 groupID: NodeProcess.groupID),
             now: machine.clock.instant(at: world.now))
         root.process = self
-        agent = world.profile.placement.map { SimulatedAgent(self, settings: $0) }
+        executor.process = self
+        engine = makeEngine()
     }
+
+    private func makeEngine() -> Engine {
+        let database: Database =
+            tables?.database
+            ?? Database(configuration: DatabaseConfiguration(on: machine, in: world))
+        database.setMemberFeatures { Database.features.union(.replication) }
+        let ports = EnginePorts(
+            runtime: runtime, raft: SimulatedRaft(process: self), peers: peers,
+            replicas: SimulatedPlacement(self),
+            expressions: world.workload?.expressions(on: runtime) ?? NoExpressions())
+        let node = NodeContext(
+            database: database, ports: ports, electionTimeout: world.profile.electionTimeout,
+            messageByteCountMax: 64 << 20,
+            logger: Logger(label: "marble") { _ in SwiftLogNoOpLogHandler() })
+        return Engine(node)
+    }
+
+    var runtime: SimulatedRuntime { SimulatedRuntime(process: self) }
+
+    var peers: SimulatedPeers { SimulatedPeers(process: self) }
+
+    /// False also for the rest of an event in which the power has failed.
+    var isAlive: Bool { isRunning && !machine.disk.isStopped }
+
+    func runningEngine() throws(RaftError) -> Engine {
+        guard let engine else { throw Self.ended }
+        return engine
+    }
+
+    /// Uses the drivers from a task. Throws once the process has ended.
+    func onLoop<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws
+        -> Value
+    { try await loop.run(body) }
 
     var now: RaftInstant { machine.clock.instant(at: world.now) }
 
@@ -74,35 +121,15 @@ final class ShardProcess {
         world.checker.checkState(of: self, at: root.driver.appliedIndex)
         flush(root)
         coordinate()
-        agent?.begin()
-    }
-
-    /// Tells `completion` whether this node has applied everything that was committed before the call.
-    func catchUp(_ completion: @escaping (Bool) -> Void) {
-        // The driver requires a sendable closure, but a simulation has one thread.
-        nonisolated(unsafe) let finish = { [self] (isCurrent: Bool) in
-            world.after(0, in: self) { completion(isCurrent) }
-        }
-        root.input { $0.readIndex(now: $1) { finish((try? $0.get()) != nil) } }
-    }
-
-    /// Makes a root snapshot that begins after this call. It fails if the missed pieces of other shards prevent that.
-    func makeRootSnapshot(
-        forgettingMissesOf regained: ShardSet, _ completion: @escaping (Bool) -> Void
-    ) {
-        coordinator?.forgetMisses(of: regained)
-        let number = root.driver.demandSnapshot()
-        func poll() {
-            if root.driver.hasSnapshot(number, now: now) { return completion(true) }
-            guard coordinator?.duties.missed.isEmpty != false else { return completion(false) }
-            world.after(.milliseconds(20), in: self, poll)
-        }
-        poll()
+        engine?.start()
     }
 
     func end() {
         isRunning = false
         for replica in replicas { replica.driver.stop() }
+        for stream in streams { stream.close() }
+        engine.take()?.stop()
+        executor.stop()
     }
 
     /// Carries out what the inputs of a replica have led to.
@@ -137,6 +164,7 @@ final class ShardProcess {
         }
         coordinator?.tick(now: now)
         flushAll()
+        observer.observe(self)
         world.after(world.profile.heartbeatInterval, in: self) { self.coordinate() }
     }
 

@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleReplication
 internal import MarbleStore
@@ -17,6 +18,14 @@ struct SimulatedTables {
         }
 
         var schemaMessage: ByteBuffer { ByteBuffer(bytes: ArrowIPC.encodeSchema(schema)) }
+
+        var creation: CatalogChange {
+            .create(
+                table: rawValue, schemaMessage: schemaMessage,
+                primaryKey: self == .keyed ? ["id"] : [])
+        }
+
+        var streamRequest: StreamRequest { StreamRequest(table: rawValue, schema: schemaMessage) }
     }
 
     /// The rows of both tables.
@@ -28,27 +37,17 @@ struct SimulatedTables {
 
     let database: Database
 
-    init(disk: VirtualFileSystem, profile: ShardProfile) {
+    init(on machine: ShardMachine, in world: ShardWorld) {
+        let configuration = DatabaseConfiguration(on: machine, in: world)
         database =
-            profile.sealedRowCount.map {
+            world.profile.sealedRowCount.map {
                 Database(
-                    configuration: DatabaseConfiguration(), fileSystem: disk,
+                    configuration: configuration, fileSystem: machine.disk,
                     directory: "/node/tables", sealedRowCount: $0, hasThreads: false)
-            } ?? Database()
-        database.commands.setShardCount(profile.shardCount)
+            } ?? Database(configuration: configuration)
     }
 
-    func has(_ table: Table) -> Bool { database.isPartitioned(table: table.rawValue) }
-
-    func createCommand(_ table: Table) throws -> ByteBuffer {
-        try database.createTableCommand(
-            name: table.rawValue, schemaMessage: table.schemaMessage,
-            primaryKey: table == .keyed ? ["id"] : [], ifNotExists: true)
-    }
-
-    func writer(_ table: Table) throws -> TableWriter {
-        try database.writer(table: table.rawValue, schemaMessage: table.schemaMessage)
-    }
+    func has(_ table: Table) -> Bool { database.catalog.isPartitioned(table: table.rawValue) }
 
     /// The shards that are current in both tables; nil unless the database is distributed.
     var heldShards: ShardSelection? {
@@ -87,23 +86,12 @@ struct SimulatedTables {
         let scan = try database.scan(request)
         while let batch = try scan.next() {
             for row in 0..<batch.rowCount {
-                try visit(batch.columns[0].int64(at: row), batch.columns[1].int64(at: row))
+                try visit(batch.columns[0].int64(at: row), SimulatedBatch.value(in: batch, at: row))
             }
         }
     }
 
     // MARK: Files
-
-    /// A split waits for the files of sealed rows, which no thread writes in a simulation.
-    func apply(_ entries: [RaftEntry]) -> [ByteBuffer] {
-        let split = entries.lastIndex {
-            $0.attachments.isEmpty && Database.needsPlacement($0.payload)
-        }
-        guard let split else { return database.apply(entries) }
-        let earlier = apply(Array(entries[..<split]))
-        finishFiles()
-        return earlier + database.apply(Array(entries[split...]))
-    }
 
     /// Writes the files that a snapshot would wait for.
     func finishFiles() {
@@ -126,4 +114,21 @@ struct SimulatedTables {
             try database.finishReceiving(file)
         }
     }
+}
+
+extension DatabaseConfiguration {
+    /// Depends on neither the clock nor the memory of the real machine.
+    init(on machine: ShardMachine, in world: ShardWorld) {
+        self.init()
+        memoryByteCountMax = 1 << 30
+        now = { [clock = machine.clock, weak world] in Instant(clock.instant(at: world?.now ?? 0)) }
+        world.workload?.configure(&self)
+    }
+}
+
+/// The `SimulatedTables` have no defaults or checks.
+struct NoExpressions: ExpressionEngine {
+    func defaults(of columns: ArrowSchema, rowCount: Int) -> ArrowRecordBatch { .empty(columns) }
+    func violation(of checks: [TableCheck], in rows: ArrowRecordBatch) -> CheckViolation? { nil }
+    func bind(_ checks: [TableCheck], to columns: ArrowSchema) {}
 }

@@ -1,4 +1,5 @@
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
@@ -7,9 +8,10 @@ internal import NIOCore
 /// One attempt to install a peer's snapshot. A shard's snapshot waits until the root's snapshot covers the sender's.
 ///
 /// In a distributed database, a shard's snapshot waits for a new root snapshot instead, and the root's until the node's copies are dispensable.
-final class SnapshotInstall {
-    private static let timeout: VirtualNanoseconds = .milliseconds(300)
-    private static let pollInterval: VirtualNanoseconds = .milliseconds(20)
+final class SnapshotInstall: @unchecked Sendable {
+    // Unchecked: a simulation has one thread.
+
+    private static let timeout: Duration = .milliseconds(300)
 
     private let name: SnapshotStore.Name
     private let peer: RaftNodeID
@@ -22,69 +24,38 @@ final class SnapshotInstall {
     }
 
     func begin() {
-        waitUntilDispensable(deadline: world.now + 2 * Self.timeout)
-    }
-
-    private func waitUntilDispensable(deadline: VirtualNanoseconds) {
-        guard replica.shard == nil, process.coordinator?.duties.indispensable.isEmpty == false
-        else { return fetch() }
-        guard world.now < deadline else { return fail() }
-        world.after(Self.pollInterval, in: process) {
-            self.waitUntilDispensable(deadline: deadline)
+        process.executor.spawn { [self] in
+            let file: ByteBuffer? = try? await fetch()
+            guard process.isAlive else { return }
+            if let file { store(file) } else { fail() }
         }
     }
 
-    private func fetch() {
+    private func fetch() async throws -> ByteBuffer {
+        let root = RootSnapshots(SimulatedPlacement(process))
+        if replica.shard == nil { try await root.waitUntilDispensable(atMost: Self.timeout * 2) }
         world.note("\(replica.name) fetches snapshot \(name.index) from node \(peer)")
-        ask { [self] sender in
-            try? sender.replica(of: replica.shard)?.snapshots
-                .read(name, at: 0, byteCountMax: 1 << 30).bytes
-        } then: { [self] file in
-            guard let shard = replica.shard, let tables = process.tables else { return store(file) }
-            guard tables.database.isDistributed else {
-                return askForRootSnapshot { self.cover($0.index, thenStore: file) }
+        let (file, rootIndex): (ByteBuffer, RaftIndex) = try await process.peers.call(
+            at: peer, timeout: Self.timeout
+        ) { [self] sender in
+            guard let snapshots = sender.replica(of: replica.shard)?.snapshots, sender.isAlive
+            else { throw ShardProcess.ended }
+            return (
+                try snapshots.read(name, at: 0, byteCountMax: 1 << 30).bytes,
+                sender.root.driver.core.snapshotIndex
+            )
+        }
+        guard let shard = replica.shard, let tables = process.tables else { return file }
+        if tables.database.isDistributed {
+            try await root.prepareToReplaceLog(of: shard)
+        } else {
+            let own: RaftDriver = process.root.driver
+            if own.core.snapshotIndex < rootIndex, rootIndex <= own.appliedIndex {
+                world.meet(.coveredByOwnSnapshot)
             }
-            guard process.coordinator?.duties.needsRootSnapshot(beforeReplacing: shard) == true
-            else { return store(file) }
-            process.makeRootSnapshot(forgettingMissesOf: ShardSet(shard: shard)) {
-                $0 ? self.store(file) : self.fail()
-            }
+            try await root.coverNewest(of: peer)
         }
-    }
-
-    private func cover(_ index: RaftIndex, thenStore file: ByteBuffer) {
-        func poll() {
-            world.after(Self.pollInterval, in: process) { self.cover(index, thenStore: file) }
-        }
-        let root = process.root
-        let coverage = root.driver.cover(index, now: process.now)
-        process.flush(root)
-        switch coverage {
-        case .covered: store(file)
-        case .pending:
-            if root.driver.appliedIndex >= index { world.meet(.coveredByOwnSnapshot) }
-            poll()
-        case .behind:
-            askForRootSnapshot { [peer] newest in
-                root.input { $0.skip(to: newest, from: peer, now: $1) }
-                poll()
-            }
-        }
-    }
-
-    private func askForRootSnapshot(_ next: @escaping (SnapshotStore.Name) -> Void) {
-        ask({ try? $0.root.snapshots.current() }, then: next)
-    }
-
-    /// The attempt fails if the peer has no answer, or doesn't reply in time.
-    private func ask<Answer>(
-        _ question: @escaping (ShardProcess) -> Answer?, then next: @escaping (Answer) -> Void
-    ) {
-        RemoteCall<Answer>.make(from: process, to: peer, timeout: Self.timeout) { sender, reply in
-            reply(question(sender))
-        } completion: { [self] answer in
-            if let answer { next(answer) } else { fail() }
-        }
+        return file
     }
 
     private func fail() { replica.input { $0.snapshotInstallFailed(now: $1) } }

@@ -12,7 +12,7 @@ struct PlacementGoals {
     var isBalanced: Bool {
         guard let leader, leader.root.driver.areMembersSettled, let pool = leader.pool,
             let placements = pool.placements, pool.draining.isEmpty,
-            SimulatedBalancer(leader).planner?.isBalanced == true
+            leader.planner?.isBalanced == true
         else { return false }
         let witnesses = leader.root.driver.members.membership.witnesses
         let areLed = placements.enumerated().allSatisfy { shard, placement in
@@ -57,14 +57,14 @@ struct PlacementGoals {
         var lines = (leader?.pool?.placements ?? []).enumerated().map {
             "shard \($0): \($1.summary)"
         }
-        if let leader, let planner = SimulatedBalancer(leader).planner {
+        if let leader, let planner = leader.planner {
             let moves = planner.plannedMoves.map {
                 "\($0.shard): \($0.from ?? 0) to \($0.to ?? 0) \($0.reason) \($0.state)"
             }
             lines.append(
                 """
                 draining \(leader.pool?.draining ?? []), balanced \(planner.isBalanced), moves \
-                \(moves), secured through \(leader.agent?.view?.securedIndexes ?? [])
+                \(moves), secured through \(leader.view?.securedIndexes ?? [])
                 """)
         }
         return lines

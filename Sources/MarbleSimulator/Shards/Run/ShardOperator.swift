@@ -1,10 +1,13 @@
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
 
-/// Administers the cluster through whichever node leads the root: creates the pool and the tables, and changes the members.
-final class ShardOperator {
+/// Administers the cluster through whichever node leads the root: creates the tables, and changes the members.
+final class ShardOperator: @unchecked Sendable {
+    // Unchecked: a simulation has one thread.
+
     /// How many membership changes are still to be started.
     var wantedChangeCount = 0
     /// Whether it appends entries that change nothing, which make the nodes snapshot and trim the root's log.
@@ -13,6 +16,7 @@ final class ShardOperator {
     /// The sets of voters that a group may have. Each keeps a majority that isn't lost.
     private var voterSets: [[RaftNodeID]]
     private var lost: [RaftNodeID] = []
+    private var isWriting: Bool = false
     /// Nil if every shard stays on every node.
     private let resizer: ClusterResizer?
 
@@ -52,15 +56,15 @@ final class ShardOperator {
             let tables = leader.tables
         else { return }
         let members = root.driver.members
-        guard members.shardPool != nil else { return createPool(on: leader) }
         startAndStopMachines(for: members)
-        let missing = SimulatedTables.Table.allCases.filter { fillsRootLog || !tables.has($0) }
-        if !missing.isEmpty, root.driver.appliedIndex == root.driver.core.lastIndex {
-            ProposalResults.propose(missing.compactMap { try? tables.createCommand($0) }, to: root)
-            {
-                _ in
+        if world.workload == nil,
+            let missing = SimulatedTables.Table.allCases.first(where: { !tables.has($0) })
+        {
+            write(on: leader) { try await $0.catalog.apply(missing.creation) }
+        } else if fillsRootLog {
+            write(on: leader) {
+                try await $0.pipeline.commit($0.node.database.commands.unpinCommand(index: 0))
             }
-            leader.flush(root)
         }
         guard leader.coordinator?.haveRootVoters == true else { return }
         // The last change is complete, so the cluster must survive the loss of any minority of its voters.
@@ -74,22 +78,15 @@ final class ShardOperator {
         }
     }
 
-    /// A cluster with more data nodes than replicas distributes its database first, as `ShardSetup` does.
-    private func createPool(on leader: ShardProcess) {
-        var members = leader.root.driver.members
-        let count = world.profile.shardCount
-        members.shardPool = ShardPool(count: count, founders: members.membership)
-        if let replicaCount = world.profile.placement?.replicaCount,
-            members.dataNodes.count > replicaCount
-        {
-            guard leader.tables?.database.isDistributed == true else {
-                return leader.admission.change(to: ShardLayout(shardCount: count))
-            }
-            let placements = PlacementPlanner.initial(
-                count: count, members: members, replicaCount: replicaCount, zones: [:])
-            members.shardPool = ShardPool(placements, root: members.membership)
+    /// One request at a time. What fails is still due at the next call of `administer`.
+    private func write(
+        on leader: ShardProcess, _ request: @escaping @Sendable (Engine) async throws -> Void
+    ) {
+        guard !exchange(&isWriting, with: true) else { return }
+        world.clients.spawn {
+            _ = await SimulatedCluster.Node(process: leader).perform(timeout: .seconds(1), request)
+            self.isWriting = false
         }
-        leader.root.input { _ = $0.changeMembers(to: members, now: $1) }
     }
 
     private func nextChange(of members: RaftMembers) -> RaftMembers? {
@@ -118,7 +115,8 @@ final class ShardOperator {
             return nil
         }
         guard dead.kind == .voter else { return members.removing(dead.nodeID) }
-        guard members.membership.voters.count <= world.profile.founderCount else {
+        guard members.membership.voters.count <= world.profile.founders.membership.voters.count
+        else {
             return members.changing(dead.nodeID, to: .learner)
         }
         if let learner = members.membership.learners.first(where: { !lost.contains($0) }) {

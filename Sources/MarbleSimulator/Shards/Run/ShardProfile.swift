@@ -21,11 +21,11 @@ struct ShardProfile {
     let clientCount: Int
     let thinkTimeMax: VirtualNanoseconds
     /// How often a commit request is delayed past the grace period.
-    let lateCommitPerMille: UInt64
+    private(set) var lateCommitPerMille: UInt64
     /// Whether slow streams ask the root's leader to hold their pieces.
     let holdsPieces: Bool
     /// How often a node fails immediately after a step of the commit protocol.
-    let faultAtStepPerMille: UInt64
+    private(set) var faultAtStepPerMille: UInt64
     /// The kinds of fault in this run; frequent kinds are repeated.
     private(set) var faults: [ShardFaults.Kind]
 
@@ -59,6 +59,26 @@ struct ShardProfile {
             faults += repeatElement(kind, count: random.pick([0, 2, 4]))
         }
         // Moves take several seconds, and most of them should finish.
+        base.faultIntervalMax = .milliseconds(random.pick([300, 1000, 2000]))
+    }
+
+    /// A cluster for a `ClusterWorkload`. Its requests take many round trips, so the network is mostly good between the faults.
+    init(workload random: inout SplitMix64) {
+        let isDistributed: Bool = random.chance(2, in: 3)
+        if isDistributed {
+            self.init(distributed: &random, plantedBug: nil)
+        } else {
+            self.init(random: &random)
+        }
+        founderCount = random.pick([3, 3, 3, 4, 5, isDistributed ? 7 : 5])
+        shardCount = random.pick([2, 3, 4])
+        snapshotDistance = random.pick([15, 40, 150])
+        sealedRowCount = random.pick([8, 20, 100])
+        (lateCommitPerMille, faultAtStepPerMille) = (
+            lateCommitPerMille / 5, faultAtStepPerMille / 2
+        )
+        base.delayMax = base.delayMin + .milliseconds(random.pick([1, 1, 5]))
+        (base.dropPerMille, base.strayPerMille) = (base.dropPerMille / 5, base.strayPerMille / 5)
         base.faultIntervalMax = .milliseconds(random.pick([300, 1000, 2000]))
     }
 

@@ -1,8 +1,8 @@
 internal import MarbleRaft
 internal import MarbleReplication
 
-/// Simulates a cluster with partitioned tables: the production drivers of the root and the shards, their coordinator, the commit
-/// protocol and the database, with faults. A run is determined by its seed and step count.
+/// Simulates a cluster with partitioned tables: the production drivers of the root and the shards, their coordinator, the
+/// engine and the database, with faults. A run is determined by its seed and step count.
 package final class ShardSimulation {
     /// The result of a run.
     package struct Report: Sendable {
@@ -10,9 +10,11 @@ package final class ShardSimulation {
         /// The step at which the run ended.
         package var step: Int
         package var situations: [ShardSituation: Int]
-        /// Covers the time and node of every event.
+        /// Covers the time and node of every event, and the bytes of the root's log.
         package var traceHash: UInt64
         package var traceTail: [String]
+        /// What a workload has counted, by name.
+        package var counts: [String: Int] = [:]
     }
 
     /// Which nodes have a shard.
@@ -25,22 +27,39 @@ package final class ShardSimulation {
 
     /// Twice the longest grace period, and time to catch up.
     private static let phaseTimeMax: VirtualNanoseconds = .seconds(60)
+    private static let workloadTimeMax: VirtualNanoseconds = .seconds(300)
 
     private let world: ShardWorld
     private let administrator: ShardOperator
     private let faults: ShardFaults
     private let clients: [ShardClient]
+    private let hasFaults: Bool
 
     /// - Parameter onTraceLine: receives elections, faults and snapshots as they happen.
-    package init(seed: UInt64, mode: Mode = .replicated, onTraceLine: ((String) -> Void)? = nil) {
+    package convenience init(
+        seed: UInt64, mode: Mode = .replicated, onTraceLine: ((String) -> Void)? = nil
+    ) {
         let world = ShardWorld(seed: seed, onTraceLine: onTraceLine) { random in
             guard case .distributed(let bug) = mode else { return ShardProfile(random: &random) }
             return ShardProfile(distributed: &random, plantedBug: bug)
         }
-        self.world = world
+        self.init(world, clientCount: world.profile.clientCount, hasFaults: true)
+    }
+
+    convenience init(
+        seed: UInt64, workload: any ClusterWorkload, hasFaults: Bool = true,
+        onTraceLine: ((String) -> Void)? = nil
+    ) {
+        let world = ShardWorld(seed: seed, onTraceLine: onTraceLine) { ShardProfile(workload: &$0) }
+        world.workload = workload
+        self.init(world, clientCount: 0, hasFaults: hasFaults)
+    }
+
+    private init(_ world: ShardWorld, clientCount: Int, hasFaults: Bool) {
+        (self.world, self.hasFaults) = (world, hasFaults)
         administrator = ShardOperator(world: world)
         faults = ShardFaults(world: world, administrator: administrator)
-        clients = (0..<world.profile.clientCount).map { ShardClient(number: $0, world: world) }
+        clients = (0..<clientCount).map { ShardClient(number: $0, world: world) }
     }
 
     /// Runs this many events with faults, then heals the cluster and checks that it recovers. To be called once.
@@ -49,14 +68,27 @@ package final class ShardSimulation {
         world.startFounders()
         for client in clients { client.run() }
         administrator.run()
-        faults.begin()
-        while world.step < stepCount, world.violation == nil { world.runNextEvent() }
-        if world.violation == nil {
+        if hasFaults { faults.begin() } else { faults.heal() }
+        // Unsafe: a simulation has one thread.
+        nonisolated(unsafe) var isWorkloadDone: Bool = false
+        if let workload = world.workload {
+            world.clients.spawn { [world] in
+                await workload.run(on: SimulatedCluster(world: world))
+                (isWorkloadDone, world.wantsHealing) = (true, true)
+            }
+        }
+        while world.step < stepCount, world.violation == nil, !world.wantsHealing {
+            world.runNextEvent()
+        }
+        if world.violation == nil, world.workload != nil {
+            faults.heal()
+            wait(until: "the workload has finished", for: Self.workloadTimeMax) { isWorkloadDone }
+        } else if world.violation == nil {
             world.profile.placement == nil ? checkRecovery() : checkDistributedRecovery()
         }
         world.checker.checkHistory()
         if world.checker.log.hasReleasedAbandonedPiece { world.meet(.pieceAbandoned) }
-        defer { world.end() }
+        world.end()
         return Report(
             violation: world.violation, step: world.step, situations: world.situations,
             traceHash: world.trace.value, traceTail: world.trace.tailLines)
@@ -161,10 +193,11 @@ package final class ShardSimulation {
     }
 
     private func wait(
-        until goal: String, else invariant: InvariantViolation.Invariant = .progress,
+        until goal: String, for timeMax: VirtualNanoseconds = phaseTimeMax,
+        else invariant: InvariantViolation.Invariant = .progress,
         _ isReached: () -> Bool
     ) {
-        let deadline = world.now + Self.phaseTimeMax
+        let deadline = world.now + timeMax
         while world.violation == nil, !isReached() {
             guard world.now < deadline else {
                 for replica in world.processes.flatMap(\.replicas) where !replica.driver.isDormant {

@@ -38,4 +38,9 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     package static let ofPlacement = Array(allCases.drop { $0 != .replicaMoved })
     /// Those of runs in which every shard is on every node.
     package static let ofReplication = Array(allCases.prefix { $0 != .replicaMoved })
+    /// Those that runs with the generated workload must reach.
+    package static let ofWorkload: [ShardSituation] = [
+        .batchInSeveralShards, .rootSnapshotInstalled, .votersChanged, .replicaMoved, .shardsSplit,
+        .verdictLogged, .copyFetched,
+    ]
 }

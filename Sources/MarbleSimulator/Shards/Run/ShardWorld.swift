@@ -1,12 +1,17 @@
+internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
+internal import NIOCore
 
 /// The environment of a run with shards: virtual time, the network, the machines, and the record of what happened.
-final class ShardWorld {
+final class ShardWorld: @unchecked Sendable {
+    // Unchecked: a simulation has one thread.
+
     private struct Event {
         /// The process in which the action runs; nil for clients and faults.
         var process: ShardProcess?
+        var isStep: Bool
         var action: () -> Void
     }
 
@@ -24,6 +29,12 @@ final class ShardWorld {
     /// In the order of their IDs.
     var machines: [ShardMachine] = []
     var isHealed = false
+    var wantsHealing: Bool = false
+    /// Nil if the clients write to the `SimulatedTables`.
+    var workload: (any ClusterWorkload)?
+    /// The calls between nodes that are in progress.
+    var connections: [PeerConnection] = []
+    private(set) lazy var clients: SimulatedExecutor = makeExecutor()
     /// Nil unless the traffic is being measured.
     var traffic: TrafficMeter?
     /// Called after each step of the commit protocol, with the machine that took it.
@@ -37,6 +48,9 @@ final class ShardWorld {
     private(set) var violation: InvariantViolation?
     private var queue = EventQueue<Event>()
     private var current: ShardProcess?
+    private var executors: [SimulatedExecutor] = []
+    private var ignoresFailures: Bool = false
+    private var hasEnded: Bool = false
 
     init(
         seed: UInt64, onTraceLine: ((String) -> Void)?,
@@ -67,13 +81,25 @@ final class ShardWorld {
         machines.first { $0.id == node }?.process
     }
 
+    /// Every run begins at the start of 2030.
+    var wallTime: CommitTime { CommitTime(microseconds: 1_893_456_000_000_000 + Int64(now / 1000)) }
+
     // MARK: Events
 
+    func makeExecutor() -> SimulatedExecutor {
+        executors.append(SimulatedExecutor(world: self))
+        return executors[executors.count - 1]
+    }
+
     /// Schedules an action. An action of a process waits while that is frozen, and is dropped once it has ended.
+    ///
+    /// - Parameter isStep: false for the engine's many small events, which don't count toward the length of a run.
     func after(
-        _ delay: VirtualNanoseconds, in process: ShardProcess? = nil, _ action: @escaping () -> Void
+        _ delay: VirtualNanoseconds, in process: ShardProcess? = nil, isStep: Bool = true,
+        _ action: @escaping () -> Void
     ) {
-        queue.schedule(Event(process: process, action: action), at: now + delay)
+        guard !hasEnded else { return }
+        queue.schedule(Event(process: process, isStep: isStep, action: action), at: now + delay)
     }
 
     /// Schedules an action after a random delay.
@@ -86,13 +112,13 @@ final class ShardWorld {
 
     /// Runs an action on another node, unless the message is lost. A node's messages to itself always arrive.
     func send(
-        from sender: ShardProcess, to node: RaftNodeID, extraDelay: VirtualNanoseconds = 0,
+        from sender: ShardProcess, to node: RaftNodeID,
         _ action: @escaping (ShardProcess) -> Void
     ) {
         guard sender.isRunning,
             let delay = sender.id == node ? 1 : network.delay(from: sender.id, to: node)
         else { return }
-        after(delay + extraDelay) { [unowned self] in
+        after(delay) { [unowned self] in
             guard let receiver = process(of: node) else { return }
             after(0, in: receiver) { action(receiver) }
         }
@@ -106,7 +132,7 @@ final class ShardWorld {
         guard process.frozenUntil <= now else {
             return queue.schedule(event, at: process.frozenUntil)
         }
-        step += 1
+        if event.isStep { step += 1 }
         trace.add(words: now, process.id)
         current = process
         event.action()
@@ -114,22 +140,45 @@ final class ShardWorld {
         if process.machine.disk.isStopped { process.machine.crash() }
     }
 
-    /// Breaks the reference cycles of a finished run.
+    /// Ends all tasks, and breaks the reference cycles of a finished run.
     func end() {
+        hasEnded = true
+        clients.stop()
         for machine in machines { machine.switchOff() }
-        queue = EventQueue()
+        // Releasing these can start jobs, so it happens outside the access to the properties.
+        _ = (exchange(&queue, with: EventQueue()), workload.take())
         didStep = { _ in }
+        for connection in connections { connection.abort() }
+        while let executor = executors.first(where: \.hasJobs) { executor.drain() }
+        let taskCount: Int = executors.reduce(0) { $0 + $1.taskCount }
+        if taskCount > 0 { fail(.tasksEnd, "\(taskCount) tasks wait forever") }
     }
 
     // MARK: Record
 
-    func note(_ text: String) { trace.add(note: text, at: now, step: step) }
+    func note(_ text: String) { if !hasEnded { trace.add(note: text, at: now, step: step) } }
+
+    /// Makes the trace's hash depend on the bytes of a committed entry.
+    func hash(_ entry: RaftEntry) {
+        trace.add(
+            words: entry.payload.withUnsafeReadableBytes { $0.reduce(0) { $0 &* 31 &+ UInt64($1) } }
+        )
+    }
 
     func meet(_ situation: ShardSituation) { situations[situation, default: 0] += 1 }
 
+    /// Runs what is left of an ended process, which has no visible behavior.
+    func ignoringFailures(_ body: () -> Void) {
+        let before: Bool = exchange(&ignoresFailures, with: true)
+        body()
+        ignoresFailures = before
+    }
+
     /// Records the first violation. A machine that has lost power in this event has no visible behavior.
     func fail(_ invariant: InvariantViolation.Invariant, _ detail: String) {
-        guard violation == nil, current?.machine.disk.isStopped != true else { return }
+        guard violation == nil, !ignoresFailures, current?.machine.disk.isStopped != true else {
+            return
+        }
         violation = InvariantViolation(invariant: invariant, detail: detail)
     }
 }

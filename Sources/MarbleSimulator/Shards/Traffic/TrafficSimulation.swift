@@ -1,4 +1,5 @@
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
@@ -71,7 +72,7 @@ package final class TrafficSimulation {
 
     private var isReady: Bool {
         guard
-            world.processes.allSatisfy({ $0.tables?.has(.keyed) == true && $0.agent?.view != nil })
+            world.processes.allSatisfy({ $0.tables?.has(.keyed) == true && $0.view != nil })
         else { return false }
         guard world.processes[0].pool?.placements == nil else {
             return PlacementGoals(world: world).isBalanced
@@ -86,18 +87,20 @@ package final class TrafficSimulation {
     }
 
     private func startStream(on process: ShardProcess) {
-        guard let writer = try? process.tables?.writer(.keyed) else { return }
-        let stream = GatewayStream(on: process, writer: writer) { [unowned self] outcome in
-            if case .done = outcome { acknowledgedCount += 1 }
+        let stream = SimulatedStream(SimulatedTables.Table.keyed.streamRequest, on: process) {
+            [unowned self] _ in
+            acknowledgedCount += 1
+        } onEnd: { [world] error, _ in
+            world.fail(.loadIsHarmless, "a stream ends: \(error?.message ?? "without an error")")
         }
         world.within(interval) { self.send(to: stream) }
     }
 
     private var interval: VirtualNanoseconds { .seconds(1) / UInt64(load.batchesPerSecond) }
 
-    private func send(to stream: GatewayStream) {
+    private func send(to stream: SimulatedStream) {
         let keys = (0..<load.rowCount).map { _ in Int64(truncatingIfNeeded: world.random.next()) }
-        stream.send(SimulatedBatch(value: 1, keys: keys))
+        stream.write([SimulatedBatch(value: 1, keys: keys).message])
         world.after(interval) { self.send(to: stream) }
     }
 
