@@ -1,7 +1,7 @@
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
-internal import Synchronization
+internal import NIOConcurrencyHelpers
 
 /// Establishes cuts (`docs/internals/distributed-reads.md`). A shard without a reachable holder is missing from the cut, and is not an error.
 struct CutBuilder: Sendable {
@@ -25,9 +25,8 @@ struct CutBuilder: Sendable {
     mutating func consistent() async throws -> ShardCut {
         for attempt in 1...Self.attemptCountMax {
             let current = try await reads.watch(names, includesOrdinaryTables: false).first
-            let lease = CutLease(peers)
-            let sought = try shards(missingFrom: current)
-            let opened = await open(.watch, sought, at: current.index, in: current, lease)
+            let opened = try await open(.watch, at: current.index, in: current)
+            let lease: CutLease = opened.lease
             lease.keep(only: opened.answers.keys)
             let watch = try await reads.watch(names)
             let index = opened.answers.values.reduce(watch.first.index) { max($0, $1.index) }
@@ -38,9 +37,7 @@ struct CutBuilder: Sendable {
             try Task.checkCancellation()
             avoided.formUnion(opened.answers.keys.filter { fixed[$0] == nil })
             guard let state else { continue }
-            let cut = ShardCut(
-                state, holders: fixed, standbys: opened.standbys, lease: lease,
-                refusal: opened.refusal)
+            let cut: ShardCut = opened.cut(of: state, holders: fixed)
             // A shard that was not found is not sought again. Any other was lost to a failure, a move or a new table.
             let lost = try shards(missingFrom: state, cut)
             let excused = opened.uncovered.shards(inMapOf: lost.shardCount) ?? []
@@ -57,20 +54,15 @@ struct CutBuilder: Sendable {
     /// - Returns: nil if shards are missing because the nodes disagree about a table's definition or shard count.
     func stale(from index: RaftIndex) async throws -> ShardCut? {
         let state = try await reads.watch(names).first
-        let lease = CutLease(peers)
-        let opened = await open(.stale, try shards(missingFrom: state), at: index, in: state, lease)
-        try Task.checkCancellation()
+        let opened = try await open(.stale, at: index, in: state)
         guard opened.uncovered.shards.isEmpty || !opened.hasMismatch else { return nil }
-        return opened.cut(of: state, lease)
+        return opened.cut(of: state)
     }
 
     /// A cut of a pinned snapshot. Each node has the shards that it held when the snapshot was pinned.
     func pinned(at index: RaftIndex) async throws -> ShardCut {
         let state = try database.reader.state(of: names, pinnedAt: index)
-        let lease = CutLease(peers)
-        let opened = await open(.pin, try shards(missingFrom: state), at: index, in: state, lease)
-        try Task.checkCancellation()
-        return opened.cut(of: state, lease)
+        return try await open(.pin, at: index, in: state).cut(of: state)
     }
 
     /// The needed shards that this node lacks, or that no node of a cut has, in the finest map of the tables.
@@ -91,6 +83,7 @@ struct CutBuilder: Sendable {
     }
 
     private struct Opened {
+        var lease: CutLease
         var answers: [RaftNodeID: CutContents]
         /// The nodes among `answers` that serve shards only if another node fails.
         var standbys: Set<RaftNodeID>
@@ -99,26 +92,28 @@ struct CutBuilder: Sendable {
         /// Whether a node had another definition or shard count of a table.
         var hasMismatch: Bool
 
-        func cut(of state: DatabaseState, _ lease: CutLease) -> ShardCut {
-            ShardCut(state, holders: answers, standbys: standbys, lease: lease, refusal: refusal)
+        func cut(of state: DatabaseState, holders: [RaftNodeID: CutContents]? = nil) -> ShardCut {
+            ShardCut(
+                state, holders: holders ?? answers, standbys: standbys, lease: lease,
+                refusal: refusal)
         }
     }
 
-    private func open(
-        _ kind: CutOpening.Kind, _ sought: ShardSelection, at index: RaftIndex,
-        in state: DatabaseState, _ lease: CutLease
-    ) async -> Opened {
+    private func open(_ kind: CutOpening.Kind, at index: RaftIndex, in state: DatabaseState)
+        async throws -> Opened
+    {
+        let (sought, lease) = (try shards(missingFrom: state), CutLease(peers))
         let own = state.holdings
         let opening = CutOpening(cut: lease.id, kind: kind, index: index, tables: names)
         // Only a watch can still reach this node's definition of a table.
         let isExact = kind != .watch
-        let mismatch = MismatchFlag()
+        let mismatch = NIOLockedValueBox(false)
         let (answers, refusal) = await peers.search(for: sought.shards, avoiding: avoided) {
             [peers] node in
             lease.add(node)
             let contents = try CutContents(answer: await peers.call(.openCut, opening, at: node))
             if isExact, !contents.matches(own) {
-                mismatch.isSet.store(true, ordering: .relaxed)
+                mismatch.withLockedValue { $0 = true }
                 return (contents, [])
             }
             return (contents, contents.held(inMapOf: sought.shardCount))
@@ -130,10 +125,11 @@ struct CutBuilder: Sendable {
         let nodes = uncovered.shards.isEmpty ? standbys(for: answers, in: state) : []
         for node in nodes { lease.add(node) }
         let standbys = await contents(.openCut, opening, on: nodes, timeout: Standbys.timeout)
+        try Task.checkCancellation()
         return Opened(
-            answers: answers.merging(standbys) { first, _ in first }, standbys: Set(standbys.keys),
-            uncovered: uncovered, refusal: refusal,
-            hasMismatch: mismatch.isSet.load(ordering: .relaxed))
+            lease: lease, answers: answers.merging(standbys) { first, _ in first },
+            standbys: Set(standbys.keys), uncovered: uncovered, refusal: refusal,
+            hasMismatch: mismatch.withLockedValue { $0 })
     }
 
     /// The further nodes that a long read needs in order to outlast the failure of any one holder.
@@ -177,10 +173,6 @@ struct CutBuilder: Sendable {
         }
         return results.reduce(into: [:]) { $0[$1.node] = try? $1.result.get() }
     }
-}
-
-private final class MismatchFlag: Sendable {
-    let isSet = Atomic(false)
 }
 
 extension CutContents {

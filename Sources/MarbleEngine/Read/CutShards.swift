@@ -5,18 +5,11 @@ internal import MarbleReplication
 
 /// The shards of a cut that are on other nodes, for SQL statements and transactions.
 struct CutShards: RemoteShards {
-    private let cut: ShardCut
+    let cut: ShardCut
     /// This node's part of the cut, by the tables' own names.
-    private let state: DatabaseState
-    private let reads: ReadView
-    private let failure: @Sendable (EngineError) -> any Error
-
-    init(
-        _ cut: ShardCut, _ reads: ReadView, failure: @escaping @Sendable (EngineError) -> any Error
-    ) {
-        (self.cut, self.reads, self.failure) = (cut, reads, failure)
-        state = cut.state.byOwnNames
-    }
+    let state: DatabaseState
+    let reads: ReadView
+    let failure: @Sendable (EngineError) -> any Error
 
     func hasShards(of table: String) -> Bool { !cut.remoteShards(of: table).isEmpty }
 

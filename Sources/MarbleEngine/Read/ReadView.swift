@@ -29,7 +29,10 @@ package struct ReadView: Sendable {
         var builder = CutBuilder(reads: self, names: names)
         let cut = try await builder.consistent()
         var state = cut.state
-        if state.hasMissingShards { state.remote = CutShards(cut, self, failure: failure) }
+        if state.hasMissingShards {
+            state.remote = CutShards(
+                cut: cut, state: state.byOwnNames, reads: self, failure: failure)
+        }
         return state
     }
 

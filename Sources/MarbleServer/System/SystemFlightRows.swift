@@ -97,127 +97,96 @@ struct SystemFlightRows {
         }
     }
 
-    private func statements() throws -> ArrowRecordBatch {
+    /// A batch of the flight with one row for each item. Nil stands for null.
+    private func batch<Item>(of items: [Item], _ row: (Item) -> [ArrowValue?]) throws
+        -> ArrowRecordBatch
+    {
         var rows = ArrowRecordBatchBuilder(schema: request.flight.schema)
-        for statement in sources.statements.summaries
-        where access.isUnrestricted || statement.user?.exact == access.restrictedName?.exact {
-            let values: [ArrowValue] = [
-                .uint(statement.id), .text(statement.sql),
-                statement.user.map { .text($0) } ?? .null,
-                statement.client.map { .text($0) } ?? .null,
-                .int(Int64(statement.started.timeIntervalSince1970 * 1000)),
-                .double(statement.duration / .seconds(1)),
-                .text(statement.isCancelled ? "cancelling" : "running"),
-            ]
-            for (column, value) in values.enumerated() { rows.columns[column].append(value) }
+        for item in items {
+            for (column, value) in zip(rows.columns, row(item)) {
+                column.append(value ?? ArrowValue.null)
+            }
         }
         return try rows.makeBatch()
     }
 
-    private func members() async throws -> ArrowRecordBatch {
-        let status = try await sources.router.raft().status
-        var builder = ArrowRecordBatchBuilder(schema: SystemFlight.members.schema)
-        let columns = builder.columns
-        for member in status.members {
-            columns[0].append(member.nodeID)
-            columns[1].append(member.endpoint)
-            columns[2].append(member.kind.rawValue)
-            columns[3].append(optional: member.matchIndex)
-            columns[4].append(member.isHealthy)
-            columns[5].append(optional: member.reason)
-            columns[6].append(member.isWitness)
+    private func statements() throws -> ArrowRecordBatch {
+        let visible = sources.statements.summaries.filter {
+            access.isUnrestricted || $0.user?.exact == access.restrictedName?.exact
         }
-        return builder.finish()
+        return try batch(of: visible) {
+            [
+                .uint($0.id), .text($0.sql), $0.user.map(ArrowValue.text),
+                $0.client.map(ArrowValue.text),
+                .int(Int64($0.started.timeIntervalSince1970 * 1000)), .seconds($0.duration),
+                .text($0.isCancelled ? "cancelling" : "running"),
+            ]
+        }
     }
 
-    private func metrics() async -> ArrowRecordBatch {
-        var builder = ArrowRecordBatchBuilder(schema: SystemFlight.metrics.schema)
-        let columns = builder.columns
-        for family in await sources.observations.metricFamilies(for: access) {
-            for sample in family.samples {
-                var labels = JSONWriter()
-                sample.writeLabels(to: &labels)
-                columns[0].append(family.name)
-                columns[1].append(family.kind.rawValue)
-                columns[2].append(String(buffer: labels.buffer))
-                switch sample.value {
-                case .number(let number):
-                    columns[3].append(number)
-                    columns[4].appendNull()
-                    columns[5].appendNull()
-                case .histogram(let buckets, let sum):
-                    columns[3].appendNull()
-                    columns[4].append(buckets.last?.count ?? 0)
-                    columns[5].append(sum)
-                }
+    private func members() async throws -> ArrowRecordBatch {
+        try batch(of: await sources.router.raft().status.members) {
+            [
+                .uint($0.nodeID), .text($0.endpoint), .text($0.kind.rawValue),
+                $0.matchIndex.map(ArrowValue.uint), .bool($0.isHealthy),
+                $0.reason.map(ArrowValue.text), .bool($0.isWitness),
+            ]
+        }
+    }
+
+    private func metrics() async throws -> ArrowRecordBatch {
+        let families = await sources.observations.metricFamilies(for: access)
+        let samples = families.flatMap { family in family.samples.map { (family, $0) } }
+        return try batch(of: samples) { family, sample in
+            var labels = JSONWriter()
+            sample.writeLabels(to: &labels)
+            let names: [ArrowValue?] = [
+                family.name, family.kind.rawValue, String(buffer: labels.buffer),
+            ].map(ArrowValue.text)
+            switch sample.value {
+            case .number(let number): return names + [.double(number), nil, nil]
+            case .histogram(let buckets, let sum):
+                return names + [nil, .count(buckets.last?.count ?? 0), .double(sum)]
             }
         }
-        return builder.finish()
     }
 
     private func tables() async throws -> ArrowRecordBatch {
         try await sources.router.node.barrier.linearize()
         let tables = await ReadView(sources.router.node).descriptions(of: access.readableTables)
-        var builder = ArrowRecordBatchBuilder(schema: SystemFlight.tables.schema)
-        let columns = builder.columns
-        for table in tables {
-            columns[0].append(table.name)
-            columns[1].append(
-                optional: table.primaryKey.isEmpty
-                    ? nil : table.primaryKey.joined(separator: ","))
-            columns[2].append(UInt64(table.rowCount))
-            columns[3].append(table.createdIndex)
-            columns[4].append(optional: table.partitionColumns?.joined(separator: ","))
+        return try batch(of: tables) {
+            [
+                .text($0.name), .joining($0.primaryKey), .count($0.rowCount),
+                .uint($0.createdIndex),
+                $0.partitionColumns.map { .text($0.joined(separator: ",")) },
+            ]
         }
-        return builder.finish()
     }
 
-    private func pins() -> ArrowRecordBatch {
-        var builder = ArrowRecordBatchBuilder(schema: SystemFlight.pins.schema)
-        let columns = builder.columns
-        for pin in sources.database.pins.descriptions {
-            columns[0].append(pin.index)
-            columns[1].append("\(pin.purpose)")
-            columns[2].append(pin.remainingTime / .seconds(1))
+    private func pins() throws -> ArrowRecordBatch {
+        try batch(of: sources.database.pins.descriptions) {
+            [.uint($0.index), .text("\($0.purpose)"), .seconds($0.remainingTime)]
         }
-        return builder.finish()
     }
 
-    private func files() -> ArrowRecordBatch {
-        var builder = ArrowRecordBatchBuilder(schema: SystemFlight.sstables.schema)
-        let columns = builder.columns
-        for (table, file) in sources.database.storage.tableFiles
-        where access.allows(.reader, table: table) {
-            columns[0].append(table)
-            columns[1].append(file.name)
-            columns[2].append(file.runID)
-            columns[3].append(UInt32(file.level))
-            columns[4].append(UInt64(file.rowCount))
-            columns[5].append(UInt64(file.liveCount))
-            columns[6].append(UInt64(file.byteCount))
+    private func files() throws -> ArrowRecordBatch {
+        let files = sources.database.storage.tableFiles
+        return try batch(of: files.filter { access.allows(.reader, table: $0.0) }) { table, file in
+            [
+                .text(table), .text(file.name), .uint(file.runID), .count(file.level),
+                .count(file.rowCount), .count(file.liveCount), .count(file.byteCount),
+            ]
         }
-        return builder.finish()
     }
 
-    private func compactions() -> ArrowRecordBatch {
-        var builder = ArrowRecordBatchBuilder(schema: SystemFlight.compactions.schema)
-        let columns = builder.columns
-        for compaction in sources.database.storage.compactions
-        where access.allows(.reader, table: compaction.table) {
-            columns[0].append(compaction.table)
-            columns[1].append(compaction.runID)
-            columns[2].append(
-                optional: compaction.mergedRunIDs.isEmpty
-                    ? nil : compaction.mergedRunIDs.map(String.init).joined(separator: ","))
-            columns[3].append(UInt64(compaction.byteCount))
-            columns[4].append(compaction.state.rawValue)
-            if let duration = compaction.duration {
-                columns[5].append(duration / .seconds(1))
-            } else {
-                columns[5].appendNull()
-            }
+    private func compactions() throws -> ArrowRecordBatch {
+        let compactions = sources.database.storage.compactions
+        return try batch(of: compactions.filter { access.allows(.reader, table: $0.table) }) {
+            [
+                .text($0.table), .uint($0.runID), .joining($0.mergedRunIDs.map(\.description)),
+                .count($0.byteCount), .text($0.state.rawValue), $0.duration.map(ArrowValue.seconds),
+            ]
         }
-        return builder.finish()
     }
 
     private static func log(
@@ -231,8 +200,8 @@ struct SystemFlightRows {
             columns[0].append(entry.index)
             columns[1].append(entry.term)
             columns[2].append(row.summary?.operation ?? "noop")
-            columns[3].append(optional: names.name(for: row))
-            columns[4].append(optional: row.summary?.rowCount)
+            columns[3].append(names.name(for: row).map(ArrowValue.text) ?? .null)
+            columns[4].append(row.summary.map { ArrowValue.int(Int64($0.rowCount)) } ?? .null)
             columns[5].append(UInt64(entry.payload.readableBytes))
             entry.payload.withUnsafeReadableBytes { columns[6].append(bytes: $0) }
         }
@@ -240,12 +209,10 @@ struct SystemFlightRows {
     }
 }
 
-extension ArrowColumnBuilder {
-    fileprivate func append(optional text: String?) {
-        if let text { append(text) } else { appendNull() }
-    }
-
-    fileprivate func append(optional number: (some BinaryInteger)?) {
-        if let number { append(number) } else { appendNull() }
+extension ArrowValue {
+    fileprivate static func count(_ count: some BinaryInteger) -> Self { .uint(UInt64(count)) }
+    fileprivate static func seconds(_ time: Duration) -> Self { .double(time / .seconds(1)) }
+    fileprivate static func joining(_ texts: [String]) -> Self {
+        texts.isEmpty ? .null : .text(texts.joined(separator: ","))
     }
 }
