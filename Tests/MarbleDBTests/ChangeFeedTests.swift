@@ -34,7 +34,7 @@ import Testing
         configuration.scanBatchRowCountMax = 4
         let log = LoggedDatabase(Database(configuration: configuration))
         try log.create(primaryKey: ["id"])
-        let subscription = try log.database.subscribe(to: "t", columns: nil, after: 0)
+        let subscription = try log.database.changes.subscribe(to: "t", columns: nil, after: 0)
         try log.write((0..<3).map { Row(id: $0) })
         try log.write((3..<5).map { Row(id: $0) })
         let (batches, _) = try subscription.next(after: subscription.startIndex)
@@ -46,7 +46,7 @@ import Testing
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])
         try log.write([Row(id: 1, price: 1), Row(id: 2, price: 2)])
-        let subscription = try log.database.subscribe(to: "t", columns: nil, after: 0)
+        let subscription = try log.database.changes.subscribe(to: "t", columns: nil, after: 0)
         try log.write([Row(id: 1, price: 3)])
         // Refused, as the key is there.
         #expect(throws: DatabaseError.self) {
@@ -66,7 +66,8 @@ import Testing
         try log.write([Row(id: 4, price: 4)])
         #expect(texts(try subscription.next(after: index).batches) == ["upsert 7 4 4.0"])
         // From now on, and only some columns.
-        let late = try log.database.subscribe(to: "t", columns: ["price", "id"], after: nil)
+        let late = try log.database.changes.subscribe(
+            to: "t", columns: ["price", "id"], after: nil)
         #expect(late.startIndex == 7)
         #expect(late.schema.fields.map(\.name) == ["price", "id", "_operation", "_index"])
         #expect(late.schema.fields.map(\.nullable) == [true, true, false, false])
@@ -76,7 +77,7 @@ import Testing
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])
         try log.create("u")
-        let subscription = try log.database.subscribe(to: "t", columns: nil, after: 0)
+        let subscription = try log.database.changes.subscribe(to: "t", columns: nil, after: 0)
         let writes = [
             TableWrite(
                 table: "t", operation: .upsert, rows: DatabaseFixtures.batch([Row(id: 1, price: 1)])
@@ -99,7 +100,7 @@ import Testing
     {
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])
-        let subscription = try log.database.subscribe(to: "t", columns: nil, after: 0)
+        let subscription = try log.database.changes.subscribe(to: "t", columns: nil, after: 0)
         try log.write((0..<100_000).map { Row(id: $0, price: 1) })
         try log.write([Row(id: 1, price: 2)])
         var (index, batches): (RaftIndex, [ChangeSubscription.Batch]) = (0, [])
@@ -119,7 +120,7 @@ import Testing
     @Test func `emptying a table is a change, dropping it is the end`() throws {
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])
-        let subscription = try log.database.subscribe(to: "t", columns: nil, after: 0)
+        let subscription = try log.database.changes.subscribe(to: "t", columns: nil, after: 0)
         try log.write([Row(id: 1, price: 1)])
         try log.commit(log.database.commands.truncateTableCommand(name: "t"))
         try log.write([Row(id: 2, price: 2)])
@@ -145,14 +146,14 @@ import Testing
     {
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])
-        let early = try log.database.subscribe(to: "t", columns: nil, after: 0)
+        let early = try log.database.changes.subscribe(to: "t", columns: nil, after: 0)
         try log.write([Row(id: 1, price: 1)])
         try add("more", log)
         try log.write([Row(id: 2, price: 2)])
         try add("most", log)
         // Also one that begins late, as after a break.
         for subscription in [
-            early, try log.database.subscribe(to: "t", columns: nil, after: 0),
+            early, try log.database.changes.subscribe(to: "t", columns: nil, after: 0),
         ] {
             let (batches, index) = try subscription.next(after: 0)
             #expect(texts(batches) == ["upsert 2 1 1.0"])
@@ -161,12 +162,12 @@ import Testing
                 try subscription.next(after: index)
             }
         }
-        let second = try log.database.subscribe(to: "t", columns: ["id", "more"], after: 3)
+        let second = try log.database.changes.subscribe(to: "t", columns: ["id", "more"], after: 3)
         let (batches, index) = try second.next(after: 3)
         #expect(batches.map(\.rows.rowCount) == [1])
         #expect(batches.first?.rows.columns[0].int64(at: 0) == 2)
         #expect(throws: ChangeFeedError.columnsChanged(5)) { try second.next(after: index) }
-        let third = try log.database.subscribe(to: "t", columns: nil, after: 5)
+        let third = try log.database.changes.subscribe(to: "t", columns: nil, after: 5)
         #expect(third.schema.fields.count == DatabaseFixtures.schema.fields.count + 4)
         #expect(try third.next(after: 5).batches.isEmpty)
         // Whoever follows the old columns hears of the table's end, too.
@@ -179,10 +180,10 @@ import Testing
     @Test func `changes with columns of long ago are forgotten`() throws {
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])
-        let first = try log.database.subscribe(to: "t", columns: nil, after: 0)
+        let first = try log.database.changes.subscribe(to: "t", columns: nil, after: 0)
         for number in 1...20 { try add("column \(number)", log) }
         #expect(throws: ChangeFeedError.self) { try first.next(after: 0) }
-        let late = try log.database.subscribe(to: "t", columns: nil, after: 0)
+        let late = try log.database.changes.subscribe(to: "t", columns: nil, after: 0)
         #expect(throws: ChangeFeedError.forgotten(after: 0, begin: 5)) { try late.next(after: 0) }
     }
 
@@ -238,7 +239,7 @@ import Testing
     @Test func `an index from another log is refused`() throws {
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])
-        let subscription = try log.database.subscribe(to: "t", columns: nil, after: 7)
+        let subscription = try log.database.changes.subscribe(to: "t", columns: nil, after: 7)
         #expect(throws: ChangeFeedError.unknown(after: 7, end: 1)) {
             try subscription.next(after: 7)
         }
@@ -249,11 +250,11 @@ import Testing
         try log.create(primaryKey: ["id"])
         try log.create("new", primaryKey: ["id"])
         try log.write([Row(id: 1, price: 1)])
-        let subscription = try log.database.subscribe(to: "t", columns: nil, after: 3)
+        let subscription = try log.database.changes.subscribe(to: "t", columns: nil, after: 3)
         try log.commit(log.database.commands.renameTableCommand(name: "t", to: "old"))
         try log.commit(log.database.commands.renameTableCommand(name: "new", to: "t"))
         #expect(throws: ChangeFeedError.renamed(4)) { try subscription.next(after: 3) }
-        let next = try log.database.subscribe(to: "t", columns: nil, after: 3)
+        let next = try log.database.changes.subscribe(to: "t", columns: nil, after: 3)
         #expect(throws: ChangeFeedError.forgotten(after: 3, begin: 5)) { try next.next(after: 3) }
         #expect(try next.next(after: 5).batches.isEmpty)
     }
@@ -275,7 +276,7 @@ import Testing
             _ = database.apply([entry(create)])
             let drop = entry(try database.dropTableCommand(name: "t"))
             async let dropped = Task.detached { database.apply([drop]).count }.value
-            let subscription = try? database.subscribe(to: "t", columns: nil, after: 0)
+            let subscription = try? database.changes.subscribe(to: "t", columns: nil, after: 0)
             _ = await dropped
             guard let subscription else { continue }
             #expect(throws: ChangeFeedError.dropped) { try subscription.next(after: 0) }
@@ -289,7 +290,7 @@ import Testing
         let restored = Database()
         let before = try SnapshotChunks(of: log.database)
         try restored.restore(from: before, index: 2)
-        let subscription = try restored.subscribe(to: "t", columns: nil, after: 2)
+        let subscription = try restored.changes.subscribe(to: "t", columns: nil, after: 2)
         #expect(try subscription.next(after: 2).batches.isEmpty)
         #expect(throws: ChangeFeedError.forgotten(after: 0, begin: 2)) {
             try subscription.next(after: 0)

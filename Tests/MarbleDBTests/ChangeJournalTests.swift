@@ -52,13 +52,13 @@ import Testing
     private func changes(_ database: Database, after start: RaftIndex) throws -> [Change] {
         var options = ChangeOptions()
         (options.includesPrevious, options.includesCommitTime) = (true, true)
-        let subscription = try database.subscribe(
+        let subscription = try database.changes.subscribe(
             to: "t", columns: ["id", "price"], after: start, options: options)
         guard case .journal(var merge) = try subscription.source(after: start) else { return [] }
         var found: [Change] = []
         var complete: RaftIndex = start
         while true {
-            for rows in try database.journalRows(in: merge.range, at: merge.demand) {
+            for rows in try database.changes.journalRows(in: merge.range, at: merge.demand) {
                 merge.add(rows)
             }
             guard let stored = try merge.next() else { return found }

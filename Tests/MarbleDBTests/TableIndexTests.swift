@@ -40,7 +40,7 @@ import Testing
 
     @Test func `a change feed doesn't carry the table's constraints`() throws {
         try create(with: ["marble.unique": #"[{"columns": ["id"]}]"#, "owner": "me"])
-        let schema: ArrowSchema = try log.database.subscribe(
+        let schema: ArrowSchema = try log.database.changes.subscribe(
             to: "t", columns: nil, after: nil, options: ChangeOptions()
         ).schema
         #expect(schema.metadata["marble.unique"] == nil)
