@@ -52,10 +52,4 @@ extension RaftServer {
         (shards?.members?.members ?? []).filter { !$0.isWitness && $0.nodeID != nodeID }
             .map(\.nodeID)
     }
-
-    /// The longest measured round trip to another member; zero if there is none.
-    package var longestRoundTrip: Duration {
-        (shards?.members?.members ?? []).compactMap { distance(to: $0.nodeID).roundTrip }.max()
-            ?? .zero
-    }
 }

@@ -134,19 +134,11 @@ struct NodeObservations: Sendable {
 
     private func observeGroup() async -> [MetricObservation] {
         guard let group = try? await router.raft().status else { return [] }
-        let isVoter = group.members.contains { $0.nodeID == group.nodeID && $0.kind == .voter }
-        let isLearner = group.members.contains {
-            $0.nodeID == group.nodeID && $0.membership == .learner
-        }
-        var observations = [
-            MetricObservation(
-                "raft_voter", isVoter ? 1 : 0, dimensions: [("group", String(group.groupID))]),
-            MetricObservation(
-                "raft_learner", isLearner ? 1 : 0, dimensions: [("group", String(group.groupID))]),
-            MetricObservation(
-                "raft_witness", router.isWitness ? 1 : 0,
-                dimensions: [("group", String(group.groupID))]),
-        ]
+        let own = group.members.first { $0.nodeID == group.nodeID }
+        var observations: [MetricObservation] = [
+            ("raft_voter", own?.kind == .voter), ("raft_learner", own?.membership == .learner),
+            ("raft_witness", router.isWitness),
+        ].map { MetricObservation($0, $1 ? 1 : 0, dimensions: [("group", String(group.groupID))]) }
         // Only the leader knows how far the others are.
         guard group.role == .leader else { return observations }
         for member in group.members where member.nodeID != group.nodeID {

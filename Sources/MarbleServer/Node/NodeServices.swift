@@ -33,9 +33,9 @@ final class NodeServices: Sendable {
     ) {
         let logger = logging.logger(.node)
         callLog = CallLog(logging)
+        let raft = ServerRaft(nodeID: configuration.nodeID)
         let peers = FlightPeers(
-            peerConfiguration, raft: ServerRaft(nodeID: configuration.nodeID),
-            group: eventLoopGroup,
+            peerConfiguration, raft: raft, group: eventLoopGroup,
             messageByteCountMax: configuration.messageByteCountMax,
             electionTimeout: configuration.electionTimeout, metrics: metrics,
             logger: logging.logger(.flightClient))
@@ -43,16 +43,15 @@ final class NodeServices: Sendable {
         let statements = RunningStatements(timeout: configuration.sql.timeout) {
             sqlMetrics.record($0, $1)
         }
-        sql = SQLResources(database, running: statements) { [weak peers] in peers?.raft.nodeID ?? 0
-        }
+        sql = SQLResources(database, running: statements) { [weak raft] in raft?.nodeID ?? 0 }
         sqlProcess = SQLProcess(
             configuration.sql, dataDirectory: configuration.dataDirectory, tables: sql.tables,
             logger: logger)
 
         let running = NIOLockedValueBox(configuration)
         let ports = EnginePorts(
-            runtime: SystemRuntime(), raft: peers.raft, peers: peers,
-            replicas: ServerReplicas(raft: peers.raft, settings: running),
+            runtime: SystemRuntime(), raft: raft, peers: peers,
+            replicas: ServerReplicas(raft: raft, settings: running),
             expressions: SQLExpressionEngine(tables: sql.tables, process: sqlProcess),
             sessions: sql.nameSessions)
         let node = NodeContext(
@@ -64,7 +63,7 @@ final class NodeServices: Sendable {
         settings = LiveSettings(
             running, router: router, sqlProcess: sqlProcess, statements: statements,
             logging: logging, callLog: callLog)
-        readiness = NodeReadiness(database, router: router, logger: logger)
+        readiness = NodeReadiness(router)
         backups = BackupMonitor(dataDirectory: configuration.dataDirectory, logger: logger)
         let observations = NodeObservations(
             database: database, router: router, metrics: metrics, backups: backups,

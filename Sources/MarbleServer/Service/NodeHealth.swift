@@ -20,9 +20,7 @@ struct NodeHealth {
     /// A node that takes no new calls.
     static let stopping = NodeHealth(notServing: "the node is stopping; use another node")
 
-    private init(components: [Component]) {
-        self.components = components
-    }
+    private init(components: [Component]) { self.components = components }
 
     private init(notServing reason: String) {
         components = [
@@ -49,18 +47,11 @@ struct NodeHealth {
             }
             return Component(name: "\(component)", status: status, isNeeded: true)
         }
+        var optional: [(String, HealthStatus?)] = raft.transport.paths.map {
+            ("path \($0.address)", $0.health)
+        }
         if let (open, max, _) = raft.transport.connections {
-            components.append(
-                Component(
-                    name: "connections", status: Self.connections(open: open, max: max),
-                    isNeeded: false))
-        }
-        for path in raft.transport.paths {
-            components.append(
-                Component(name: "path \(path.address)", status: path.health, isNeeded: false))
-        }
-        if let rdma = raft.transport.network.rdmaHealth {
-            components.append(Component(name: "rdma", status: rdma, isNeeded: false))
+            optional.append(("connections", Self.connections(open: open, max: max)))
         }
         let files =
             filesFailure.map { failure in
@@ -69,11 +60,13 @@ struct NodeHealth {
                         "new rows stay in memory because table files can't be written: \(failure.message)"
                 )
             } ?? .healthy
-        components.append(Component(name: "tables", status: files, isNeeded: false))
-        if let shards {
-            components.append(Component(name: "shards", status: shards, isNeeded: false))
+        optional += [
+            ("rdma", raft.transport.network.rdmaHealth), ("tables", files), ("shards", shards),
+            ("vote", Self.vote(raft)),
+        ]
+        for case (let name, let status?) in optional {
+            components.append(Component(name: name, status: status, isNeeded: false))
         }
-        components.append(Component(name: "vote", status: Self.vote(raft), isNeeded: false))
         self.init(components: components.sorted { $0.name < $1.name })
     }
 

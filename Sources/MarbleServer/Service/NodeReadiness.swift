@@ -18,16 +18,12 @@ enum NodeStage {
 final class NodeReadiness: Sendable {
     private static let pollInterval = Duration.milliseconds(20)
 
-    private let database: Database
     private let router: LeaderRouter
-    private let logger: Logger
     private let stage = NIOLockedValueBox(NodeStage.starting)
 
-    init(_ database: Database, router: LeaderRouter, logger: Logger) {
-        self.database = database
-        self.router = router
-        self.logger = logger
-    }
+    private var database: Database { router.node.database }
+
+    init(_ router: LeaderRouter) { self.router = router }
 
     /// The health of the node now.
     var nodeHealth: NodeHealth {
@@ -41,7 +37,7 @@ final class NodeReadiness: Sendable {
     /// Tries linearizable reads until one works: from then on the node is ready.
     func becomeReady() async {
         while stage.withLockedValue({ $0 == .starting }), !Task.isCancelled {
-            if let raft = try? router.raft(), (try? await raft.readIndex()) != nil {
+            if (try? await router.node.raft.readIndex()) != nil {
                 stage.withLockedValue { if $0 == .starting { $0 = .serving } }
             } else {
                 try? await Task.sleep(for: Self.pollInterval)
@@ -61,7 +57,7 @@ final class NodeReadiness: Sendable {
             let now = ContinuousClock.now
             let isPatient = now < start + router.configuration.electionTimeout
             guard now < deadline, isPatient || isConnectedToMajority else {
-                logger.notice(
+                router.node.logger.notice(
                     "listening, but not ready: no linearizable read has succeeded yet",
                     metadata: ["waits_for": "\(obstacles)"])
                 return true
