@@ -2,6 +2,7 @@ internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleRaft
 internal import MarbleReplication
+internal import NIOCore
 
 /// Creates, replaces, renames and drops tables and views.
 struct CatalogClient {
@@ -26,12 +27,18 @@ struct CatalogClient {
         case .publish: await replace(table, &draws)
         case .adoptShards:
             // The recovery of a lost shard may lose rows, which the model forbids. So the command names no shard.
-            for node in context.cluster.nodes {
-                _ = await context.read("adopting shards", on: node) { engine in
-                    guard engine.node.database.isDistributed else { return }
-                    _ = try await engine.pipeline.commit(
-                        engine.node.database.commands.adoptShardsCommand([], nodeID: node.id))
-                }
+            await propose { node in
+                node.database.isDistributed
+                    ? [node.database.commands.adoptShardsCommand([], nodeID: node.id)] : []
+            }
+        case .upkeep:
+            // The engine's own upkeep runs only every few seconds, so it rarely meets other requests. A rewrite needs two searches.
+            await propose { node in
+                var planner = UpkeepPlanner(node.database)
+                _ = planner.commands(
+                    at: node.runtime.wallTime, uptime: .seconds(60), isLeader: true)
+                return planner.commands(
+                    at: node.runtime.wallTime, uptime: .seconds(120), isLeader: true)
             }
         case .view:
             let (name, other): (String, String) = draws.pick([("v", "w"), ("w", "v")])
@@ -76,6 +83,17 @@ struct CatalogClient {
         }
         if !context.record(request, since: start, answer?.map { _ in nil }) {
             await send(.drop(staged))
+        }
+    }
+
+    /// Has the leader commit commands for which there is no request.
+    private func propose(_ commands: @escaping @Sendable (NodeContext) -> [ByteBuffer]) async {
+        for node in context.cluster.nodes where node.process.engine?.node.raft.leadingTerm != nil {
+            _ = await context.read("upkeep", on: node) { engine in
+                for command in commands(engine.node) {
+                    _ = try await engine.pipeline.commit(command)
+                }
+            }
         }
     }
 

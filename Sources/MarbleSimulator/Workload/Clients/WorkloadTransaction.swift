@@ -65,7 +65,19 @@ struct WorkloadTransaction {
             timeout: WorkloadContext.timeout
         ) { [statements] engine in
             var transaction = DatabaseTransaction(engine.node.database, snapshot: snapshot)
-            for statement in statements { try await execute(statement, in: &transaction, engine) }
+            do {
+                for statement in statements {
+                    try await execute(statement, in: &transaction, engine)
+                }
+            } catch {
+                // The SQL service reports any failure of a statement as a conflict if its table's columns have changed.
+                var definitions = ReadSet(index: snapshot.index)
+                for statement in statements {
+                    definitions.add(definitionOf: statement.table.outline)
+                }
+                try engine.node.database.checkApplied(against: definitions)
+                throw error
+            }
             _ = try await engine.commits.commit(
                 transaction.commit(reads: transaction.completedReads()), reservation: reservation)
             return nil
@@ -99,7 +111,8 @@ struct WorkloadTransaction {
                 draws.batch(
                     .insert, draws.columns(of: definition, for: .insert), for: definition,
                     mayBeLarge: true))
-            if table.name != self.table, draws.oneIn(2) { change = .none }
+            // Only a serializable transaction depends on a table that it doesn't write.
+            if isSerializable, table.name != self.table, draws.oneIn(2) { change = .none }
             if !isSerializable { claimed = [] }
         } else if let role = draws.pick([nil, nil, "a", "a", "c", "u", "id"]),
             definition[role] != nil

@@ -31,6 +31,8 @@ extension [ModelRow] {
 
 /// A conjunction of ranges, by role. Without any, it matches all rows.
 struct ModelFilter: Equatable {
+    static let expiring = ModelFilter(ranges: ["t": ModelRow.past...ModelRow.past])
+
     var ranges: [String: ClosedRange<Int64>] = [:]
 
     var usesOnlyKey: Bool { ranges.keys.allSatisfy(ModelRow.keyRoles.contains) }
@@ -42,6 +44,7 @@ struct ModelFilter: Equatable {
     func condition(in definition: ModelDefinition) -> String? {
         let terms: [String] = definition.columns.compactMap { column in
             guard let range = ranges[column.role] else { return nil }
+            if self == .expiring { return "\(column.name) < '2000-01-01'" }
             return range.count == 1
                 ? "\(column.name) = \(range.lowerBound)"
                 : "\(column.name) >= \(range.lowerBound) and \(column.name) <= \(range.upperBound)"

@@ -55,6 +55,11 @@ struct WorkloadDraws {
         if uses(.indexes) { table.indexNames = ["index\(id)"] }
         if uses(.keptChanges) { table.keptChangesSeconds = keptChangesSeconds() }
         table.addsColumns = uses(.addedColumns)
+        // A table without options is created by another command, and may get them later.
+        if oneIn(8) {
+            return ModelDefinition(
+                columns: table.columns, isKeyed: table.isKeyed, isPartitioned: table.isPartitioned)
+        }
         return table
     }
 
@@ -110,6 +115,7 @@ struct WorkloadDraws {
 
     /// A lookup by the key, a unique value or an indexed value, or a range.
     mutating func filter(on table: ModelDefinition) -> ModelFilter {
+        if table.hasRetention, oneIn(3) { return .expiring }
         let (k, value): (Int64, Int64) = (number(below: 4) * 8, number(below: 5))
         let choices: [[String: ClosedRange<Int64>]] = [
             ["k": k...k, "id": value...value], ["k": k...k, "u": value...value],

@@ -20,7 +20,7 @@ struct WorkloadPlan {
     }
 
     enum CatalogKind: CaseIterable {
-        case recreate, truncate, compact, swap, publish, view, adoptShards
+        case recreate, truncate, compact, swap, publish, view, adoptShards, upkeep
     }
 
     enum ReadKind: CaseIterable { case lookup, pin, readPin, restore, subscribe, resumeFeeds }
@@ -82,6 +82,7 @@ struct WorkloadPlan {
             [.write(.statement), .write(.statement), .write(.reservedStatement)],
             [.write(.conditionalPut), .write(.writeTables)],
             [.write(.retriedPut)],
+            [.catalog(.upkeep)],
             [.read(.pin), .read(.readPin), .read(.restore)],
             [.read(.subscribe), .read(.resumeFeeds)],
         ].flatMap { repeatElement($0, count: random.pick([0, 1, 1, 2])) }

@@ -1,0 +1,24 @@
+import MarbleSimulator
+import Testing
+
+@Suite struct WorkloadSimulationTests {
+    @Test func theWorkloadMatchesTheModelAndCommitsEveryKindOfCommand() {
+        let reads: [String] = ["scan", "lookup", "snapshot", "pinned scan", "feed", "restore"]
+        var missing = Set(WorkloadSimulation.commandCounters + reads.map { "compared \($0)" })
+        missing.formUnion([
+            "commits", "grouped batches", "parts of batches", "requests with unknown outcomes",
+        ])
+        for seed: UInt64 in 1...40 where !missing.isEmpty {
+            let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)
+            #expect(report.violation == nil, "\(report.traceTail.joined(separator: "\n"))")
+            missing.subtract(report.counts.keys)
+        }
+        #expect(missing.sorted() == [])
+    }
+
+    @Test func aSeedReplaysExactly() {
+        let reports = (0..<2).map { _ in WorkloadSimulation.run(seed: 1, stepCount: 20_000) }
+        #expect(reports[0].traceHash == reports[1].traceHash)
+        #expect(reports[0].counts == reports[1].counts)
+    }
+}
