@@ -38,9 +38,10 @@ package struct BatchParts: Sendable {
     package mutating func next() throws(DatabaseError) -> ByteBuffer {
         var rowCount = min(rowCountMax, batch.rowCount - nextRow)
         var encoded = encode(rowCount)
+        let byteCountMax: Int = min(Self.byteCountMax, entryByteCountMax)
         // Rows differ in length.
-        while encoded.bodyByteCount > Self.byteCountMax, rowCount > 1 {
-            let fewer = max(rowCount * Self.byteCountMax / encoded.bodyByteCount / 2, 1)
+        while encoded.bodyByteCount > byteCountMax, rowCount > 1 {
+            let fewer = max(rowCount * byteCountMax / encoded.bodyByteCount / 2, 1)
             let smaller = encode(fewer)
             // If the rows share their values, each smaller part would repeat them.
             if encoded.bodyByteCount <= entryByteCountMax,

@@ -121,6 +121,15 @@ import Testing
         return commands
     }
 
+    @Test func `parts fit an entry limit below their usual size`() throws {
+        var configuration = DatabaseConfiguration()
+        configuration.entryByteCountMax = 64 << 10
+        let log = LoggedDatabase(configuration: configuration)
+        try log.create(primaryKey: ["id"])
+        for command in try parts(log, 0..<20) { try log.commit(command) }
+        #expect(try log.database.table(named: "t").rowCount == 20)
+    }
+
     @Test(arguments: [[], ["id"]])
     func `a batch in parts is visible with its last one`(primaryKey: [String]) throws {
         let log = LoggedDatabase()
