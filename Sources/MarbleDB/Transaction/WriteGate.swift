@@ -73,7 +73,11 @@ package final class WriteGate: Sendable {
             if let id = CommandFormat.tableID(ofWrite: proposal.payloads[0]) {
                 return database.catalog.withLock { test($0.byID[id], $0) }
             }
-            let ids: [UInt64] = footprint(in: database).effects.compactMap(\.tableID)
+            var ids: [UInt64] = footprint(in: database).effects.compactMap(\.tableID)
+            // A compaction has no footprint, but needs its table too.
+            if ids.isEmpty, let id = try? CommandDecoder.decode(proposal.payloads[0]).head.tableID {
+                ids = [id]
+            }
             return database.catalog.withLock { catalog in
                 ids.contains { test(catalog.byID[$0], catalog) }
             }

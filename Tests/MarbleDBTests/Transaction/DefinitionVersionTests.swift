@@ -83,6 +83,14 @@ import Testing
         #expect(submit(own, preparedAt: 0).fate == .proposed)
     }
 
+    @Test func `a compaction is prepared again after a concurrent truncation`() throws {
+        let truncation = try submit(.truncate(table: "t"))
+        let compaction = try submit(.compact(table: "t"))
+        try log.commit(truncation.commands[0])
+        gate.settle(0...0, of: ObjectIdentifier(truncation))
+        #expect(compaction.fate == .refused)
+    }
+
     @Test func `conditions fail for a table that was renamed into place`() throws {
         let index: RaftIndex = log.database.lastApplied
         func apply(_ change: CatalogChange) throws {
