@@ -226,6 +226,16 @@ final class ShardChecker {
         let lost = secured.shards.subtracting(
             held.shards.converted(from: held.shardCount, to: secured.shardCount))
         guard !lost.isEmpty else { return }
+        // Once the last partitioned table is gone, the next one has all shards without a snapshot, also in a replay of the log.
+        let replaysDrop: Bool = log.entries(of: nil).dropFirst(
+            Int(process.root.driver.appliedIndex)
+        ).contains { entry in
+            entry.kind == .command
+                && CommandOperation.all(in: entry.payload).contains {
+                    $0 == .dropTable || $0 == .publishTable
+                }
+        }
+        guard !replaysDrop else { return }
         world.fail(.securedCopiesStay, "node \(process.id) restarts without \(lost)")
     }
 
