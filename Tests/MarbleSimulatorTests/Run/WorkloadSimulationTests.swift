@@ -11,6 +11,7 @@ import Testing
         for seed: UInt64 in 1...40 where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)
             #expect(report.violation == nil, "\(report.traceTail.joined(separator: "\n"))")
+            #expect(report.counts["undecided histories"] == nil)
             missing.subtract(report.counts.keys)
         }
         #expect(missing.sorted() == [])
