@@ -21,11 +21,14 @@ struct HistoryChecker {
     }
 
     private static let explanationCountMax: Int = 256
+    /// For one index. The combinations grow exponentially with the batches of a group.
+    private static let attemptCountMax: Int = 20_000
 
     private let history: WorkloadHistory
     private let log: WorkloadLog
     /// Why explanations were discarded at the current index.
     private var objections: [(step: Int, text: String)] = []
+    private var attemptCount: Int = 0
 
     init(_ history: WorkloadHistory, log: WorkloadLog) { (self.history, self.log) = (history, log) }
 
@@ -35,7 +38,7 @@ struct HistoryChecker {
             max($0, $1.indexes.upperBound)
         }
         for index in 0...lastIndex {
-            objections = []
+            (objections, attemptCount) = ([], 0)
             let writes: [Int] = history.writes.indices.filter {
                 history.writes[$0].indexes.contains(index)
             }
@@ -49,9 +52,10 @@ struct HistoryChecker {
                     {
                         explanations.append(next)
                     }
+                    guard explanations.count <= Self.explanationCountMax else { return .undecided }
                 }
             }
-            guard explanations.count <= Self.explanationCountMax else { return .undecided }
+            guard attemptCount < Self.attemptCountMax else { return .undecided }
             guard explanations.isEmpty else { continue }
             return .contradicted(
                 step: objections.map(\.step).max() ?? history.step,
@@ -113,7 +117,10 @@ struct HistoryChecker {
         else { return [] }
         var results: [Explanation] = []
         for request in write.request.variants(in: explanation.catalog) {
-            for step in write.step...max(write.step, entry.step) {
+            var previous: Explanation?
+            for step in write.step...max(write.step, entry.step)
+            where attemptCount < Self.attemptCountMax {
+                attemptCount += 1
                 var next: Explanation = explanation
                 next.writes.insert(position)
                 do {
@@ -121,6 +128,8 @@ struct HistoryChecker {
                         try request.apply(
                             to: &next.catalog, at: ModelMoment(index: index, step: step))
                         ?? rowCount
+                    // The step matters only for some defaults.
+                    guard exchange(&previous, with: next) != next else { continue }
                     if count == rowCount, count == write.rowCount ?? count {
                         results.append(next)
                     } else if count < rowCount, count == write.rowCount ?? count,
