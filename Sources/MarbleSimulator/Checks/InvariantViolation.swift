@@ -29,6 +29,7 @@ package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
         case streamOrder = "a stream's batches are committed in order"
         case linksResolve = "a link names the piece that was parked"
         case linksAboveFloors = "no entry links at or below a floor"
+        case linksOfOwnTerm = "an entry links to pieces that were parked in its term"
         case linkedEntriesStay = "linked entries are not discarded"
         case securedCopiesStay = "a secured copy survives a restart"
         case shardsSurvive = "every shard keeps a current copy"

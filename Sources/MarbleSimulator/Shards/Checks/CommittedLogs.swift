@@ -104,7 +104,13 @@ struct CommittedLogs {
             for link in trailer.links {
                 floors[link.shard] = max(floors[link.shard] ?? 0, link.index)
             }
-        case .command: try add(trailer.links, of: entry)
+        case .command:
+            try add(trailer.links, of: entry)
+            guard trailer.rootTerm == entry.term else {
+                throw .init(
+                    invariant: .linksOfOwnTerm,
+                    detail: "entry \(index) of term \(term) has links of term \(trailer.rootTerm)")
+            }
         }
         return entry
     }

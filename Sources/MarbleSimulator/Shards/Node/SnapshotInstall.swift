@@ -50,10 +50,11 @@ final class SnapshotInstall: @unchecked Sendable {
             try await root.prepareToReplaceLog(of: shard)
         } else {
             let own: RaftDriver = process.root.driver
-            if own.core.snapshotIndex < rootIndex, rootIndex <= own.appliedIndex {
+            let isBehind: Bool = own.core.snapshotIndex < rootIndex
+            try await root.coverNewest(of: peer)
+            if isBehind, own.core.snapshotIndex != process.machine.fetchedSnapshotIndex {
                 world.meet(.coveredByOwnSnapshot)
             }
-            try await root.coverNewest(of: peer)
         }
         return file
     }

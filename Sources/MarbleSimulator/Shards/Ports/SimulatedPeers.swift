@@ -37,6 +37,15 @@ struct SimulatedPeers: PeerPort {
         guard !world.isHealed, world.random.chance(world.profile.lateCommitPerMille, in: 1000)
         else { return leader }
         try? await process.executor.sleep(for: world.random.next(below: .milliseconds(1500)))
+        // A new leader doesn't know its predecessor's floors, so only the term protects it from these links.
+        if !world.isHealed, process.isAlive, world.random.chance(1, in: 3),
+            let former = world.process(of: leader)
+        {
+            world.after(0, in: former) {
+                former.root.input { _ = $0.transferLeadership(to: process.id, now: $1) }
+            }
+            try? await process.executor.sleep(for: .milliseconds(100))
+        }
         return process.root.driver.core.leader ?? leader
     }
 

@@ -18,6 +18,8 @@ final class ShardFaults {
         case healNetwork
         case transferRootLeadership
         case changeMembers
+        /// A node joins and is promoted while one shard loses its messages, and so misses the first step.
+        case addVoterWithoutShard
         case loseMachine
         /// A node stands still until the planner may consider it dead.
         case longFreeze
@@ -108,6 +110,10 @@ final class ShardFaults {
                 leader.root.input { _ = $0.transferLeadership(to: machine.id, now: $1) }
             }
         case .changeMembers: administrator.wantedChangeCount += world.random.pick([1, 3])
+        case .addVoterWithoutShard:
+            guard administrator.addVoter() else { return }
+            let shard: Int = randomShard()
+            for node in all { mute(node, shard: shard) }
         case .loseMachine: administrator.lose(machine)
         }
     }

@@ -17,6 +17,8 @@ final class ShardOperator: @unchecked Sendable {
     private var voterSets: [[RaftNodeID]]
     private var lost: [RaftNodeID] = []
     private var isWriting: Bool = false
+    /// The node that `addVoter` adds and promotes.
+    private var wantedVoter: RaftNodeID?
     /// Nil if every shard stays on every node.
     private let resizer: ClusterResizer?
 
@@ -32,6 +34,15 @@ final class ShardOperator: @unchecked Sendable {
             world.after(0, in: process) { self.administer(process) }
         }
         world.after(.milliseconds(20)) { self.run() }
+    }
+
+    /// Returns whether the next changes add a voter. That happens once in a run, unless the `ClusterResizer` decides.
+    func addVoter() -> Bool {
+        guard resizer == nil, world.machines.count == world.profile.founderCount, wantedVoter == nil
+        else { return false }
+        wantedVoter = RaftNodeID(world.machines.count + 1)
+        wantedChangeCount += 2
+        return true
     }
 
     /// Destroys a machine, unless a quorum might depend on it. Most lost machines are then replaced.
@@ -90,6 +101,10 @@ final class ShardOperator: @unchecked Sendable {
     }
 
     private func nextChange(of members: RaftMembers) -> RaftMembers? {
+        if let node = wantedVoter, members.lastNodeID < node { return members.adding("") }
+        if let node = wantedVoter.take(), members[node]?.kind == .learner {
+            return members.changing(node, to: .voter)
+        }
         guard let resizer else { return replacement(in: members) ?? randomChange(of: members) }
         let hasLost = lost.contains { members[$0] != nil }
         let target = hasLost ? replacement(in: members) : resizer.randomChange(of: members)
