@@ -40,12 +40,12 @@ package: ## build a Debian package and an archive for other Linux in .build/pack
 	@Scripts/package.sh
 	@Scripts/package-check.sh
 
-simulate: ## run clusters in virtual time under faults for DURATION=600 seconds, from SEED=1 on
+simulate: ## run clusters in virtual time under faults, the database and then Raft for DURATION=600 seconds each, from SEED=1 on
 	@Scripts/setup.sh build
 	$(RELEASE) --product marble-sim
-	@.build/release/marble-sim --commits --seeds 200 --seed $(or $(SEED),1) --steps 5000
 	@.build/release/marble-sim --shards --seeds 300 --seed $(or $(SEED),1) --steps 20000
 	@.build/release/marble-sim --shards --distributed --seeds 100 --seed $(or $(SEED),1) --steps 20000
+	@.build/release/marble-sim --workload --duration $(or $(DURATION),600) --seed $(or $(SEED),1) --steps 20000
 	@.build/release/marble-sim --duration $(or $(DURATION),600) --seed $(or $(SEED),1) --steps 5000
 
 mutants: ## plant bugs in a copy of the sources, one at a time, and show what catches each (NAME=votes-for-shorter-log: only that)

@@ -416,7 +416,8 @@ let package = Package(
             ],
             swiftSettings: testSettings),
         .testTarget(
-            name: "MarbleSimulatorTests", dependencies: ["MarbleReplication", "MarbleSimulator"],
+            name: "MarbleSimulatorTests",
+            dependencies: ["MarbleDB", "MarbleEngine", "MarbleReplication", "MarbleSimulator"],
             swiftSettings: testSettings),
     ]
 )

@@ -7,7 +7,8 @@
 #   Scripts/mutants.sh NAME…    only these
 #
 # The simulator runs where the tests have caught nothing, for up to DURATION=120 seconds; with BOTH=1 always.
-# A bug whose name begins with shards- runs in the simulation of partitioned tables.
+# A bug whose name begins with shards- runs in the simulation of partitioned tables, and one with engine- under the
+# generated workload.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 
@@ -96,6 +97,7 @@ run_tests() {
 run_simulator() { # NAME
     local trap seeds options=(--steps 3000)
     [[ $1 != shards-* ]] || options=(--shards --steps 20000)
+    [[ $1 != engine-* ]] || options=(--workload --steps 20000)
     if ! swift build --package-path "$tree" --scratch-path "$work/scratch" -j 2 \
         -c release -debug-info-format none --product marble-sim >"$log" 2>&1; then
         echo "doesn't build"

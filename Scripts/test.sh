@@ -11,6 +11,7 @@ cd "$(dirname "$0")/.."
 . Scripts/test-build.sh
 
 seeds=${MARBLE_SIM_SEEDS:-2000}
+workload_seeds=${MARBLE_SIM_WORKLOAD_SEEDS:-40}
 results=$PWD/.build/test-results
 export MARBLE_PYTHON=$PWD/.venv/bin/python
 # The set-up leaves it to Python to compile the packages, once.
@@ -82,6 +83,7 @@ compute() {
     renice -n 10 -p "$(exec sh -c 'echo $PPID')" >/dev/null
     step "unit tests that compute" unit_tests --filter "$computing" --xunit-output "$results/computing.xml"
     step "simulator" "$MARBLE_BIN/marble-sim" --seeds "$seeds"
+    step "simulated workload" "$MARBLE_BIN/marble-sim" --workload --seeds "$workload_seeds" --steps 20000
 }
 
 with_oldest_duckdb() {

@@ -62,8 +62,14 @@ struct MarbleSim: AsyncParsableCommand {
     )
     var load = false
 
-    @Flag(help: "Simulate the validation of concurrent transactions instead of a cluster.")
+    @Flag(help: "The same as --workload, which includes concurrent transactions.")
     var commits = false
+
+    @Flag(
+        help:
+            "Run generated tables, writes, transactions and reads on a cluster, and compare them with a model; a run needs about 20000 steps."
+    )
+    var workload: Bool = false
 
     @Flag(help: "Simulate a cluster with partitioned tables; a run needs about 20000 steps.")
     var shards = false
@@ -103,16 +109,21 @@ struct MarbleSim: AsyncParsableCommand {
         guard duration ?? 1 >= 1 else {
             throw ValidationError("--duration is \(duration ?? 0); specify 1 or more")
         }
-        guard !commits || plant == nil && !outcomesOnly && !database && !stale && !verbose else {
-            throw ValidationError("--commits accepts only --seed, --seeds, --steps and --duration")
-        }
         guard !load || !commits && !shards && !database else {
             throw ValidationError("--load can't be combined with --commits, --shards or --database")
         }
-        try validatePlacementOptions()
-        guard !shards || !outcomesOnly && !database && !stale && !commits else {
+        guard
+            !workload && !commits
+                || plant == nil && ![outcomesOnly, database, stale, load, shards].contains(true)
+        else {
             throw ValidationError(
-                "--shards accepts only --seed, --seeds, --steps, --duration, --verbose, --distributed and --traffic"
+                "--workload and --commits accept only --seed, --seeds, --steps, --duration, --jobs and --verbose"
+            )
+        }
+        try validatePlacementOptions()
+        guard !shards || !outcomesOnly && !database && !stale else {
+            throw ValidationError(
+                "--shards accepts only --seed, --seeds, --steps, --duration, --jobs, --verbose, --distributed and --traffic"
             )
         }
         guard jobs >= 1 else { throw ValidationError("--jobs is \(jobs); specify 1 or more") }
@@ -148,8 +159,7 @@ struct MarbleSim: AsyncParsableCommand {
     }
 
     func run() async throws {
-        guard !commits else { return try runCommits() }
-        guard !shards else { return try runShards() }
+        guard !shards, !commits, !workload else { return try await runShards() }
         var batch = SimulationBatch(
             firstSeed: seed, seedCount: seeds, stepCount: steps, nodeCount: nodes,
             plantedBug: plant.flatMap(PlantedBug.init(rawValue:)), checksOutcomesOnly: outcomesOnly,
@@ -179,39 +189,18 @@ struct MarbleSim: AsyncParsableCommand {
         if !result.failures.isEmpty { throw ExitCode(1) }
     }
 
-    private func runShards() throws {
+    private func runShards() async throws {
         guard traffic.isEmpty else {
             let load = TrafficSimulation.Load(
                 rowCount: batchRows ?? 5000, batchesPerSecond: batchRate ?? 4)
             return try TrafficRuns(nodeCounts: traffic, load: load, seed: seed).run()
         }
+        let bug: PlantedPlacementBug? = plant.flatMap(PlantedPlacementBug.init(rawValue:))
         let runs = ShardRuns(
+            kind: !shards ? .workload : distributed ? .distributed(bug) : .replicated,
             firstSeed: seed, seedCount: seeds, stepCount: steps,
-            deadline: duration.map { .now + .seconds($0) }, isVerbose: verbose,
-            isDistributed: distributed,
-            plantedBug: plant.flatMap(PlantedPlacementBug.init(rawValue:)))
-        guard runs.run() else { throw ExitCode(1) }
-    }
-
-    private func runCommits() throws {
-        let deadline = duration.map { ContinuousClock.now + .seconds($0) }
-        var (runCount, commitCount, conflictCount) = (0, 0, 0)
-        while deadline.map({ .now < $0 }) ?? (runCount < seeds) {
-            let seed = seed &+ UInt64(runCount)
-            do {
-                let counts = try CommitSimulation(seed: seed).run(stepCount: steps)
-                commitCount += counts.commits
-                conflictCount += counts.conflicts
-            } catch {
-                print("seed \(seed): \(error)")
-                print("run again: marble-sim --commits --seed \(seed) --steps \(steps)")
-                throw ExitCode(1)
-            }
-            runCount += 1
-        }
-        print(
-            "\(runCount) runs from seed \(seed): \(commitCount) commits, \(conflictCount) conflicts"
-        )
+            deadline: duration.map { .now + .seconds($0) }, jobCount: jobs, isVerbose: verbose)
+        guard await runs.run() else { throw ExitCode(1) }
     }
 
     private static func text(of report: SimulationReport) -> String {

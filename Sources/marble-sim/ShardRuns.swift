@@ -1,57 +1,102 @@
 internal import MarbleSimulator
 
-/// Runs the simulation of partitioned tables for consecutive seeds, and prints the results.
+/// Runs a simulation of whole nodes for consecutive seeds, and prints the results.
 struct ShardRuns {
+    enum Kind {
+        case replicated
+        case distributed(PlantedPlacementBug?)
+        case workload
+    }
+
+    var kind: Kind
     var firstSeed: UInt64
     var seedCount: Int
     var stepCount: Int
-    /// If set, seeds are run until then, and every situation must occur.
+    /// If set, seeds are run until then, and every required situation must occur.
     var deadline: ContinuousClock.Instant?
+    var jobCount: Int
     var isVerbose: Bool
-    var isDistributed: Bool
-    var plantedBug: PlantedPlacementBug?
+
+    private typealias Run = (seed: UInt64, report: ShardSimulation.Report)
 
     private var options: String {
-        "--shards" + (isDistributed ? " --distributed" : "")
-            + (plantedBug.map { " --plant \($0.rawValue)" } ?? "")
+        switch kind {
+        case .replicated: "--shards"
+        case .distributed(let bug):
+            "--shards --distributed" + (bug.map { " --plant \($0.rawValue)" } ?? "")
+        case .workload: "--workload"
+        }
+    }
+
+    private var required: [ShardSituation] {
+        switch kind {
+        case .replicated: ShardSituation.ofReplication
+        case .distributed: ShardSituation.ofPlacement
+        case .workload: ShardSituation.ofWorkload
+        }
     }
 
     /// Stops at the first violation. Returns whether all runs have passed.
-    func run() -> Bool {
+    func run() async -> Bool {
         var situations: [ShardSituation: Int] = [:]
+        var counts: [String: Int] = [:]
         var traceHash: UInt64 = 0
-        var runCount = 0
+        var runCount: Int = 0
+        var failure: Run?
         if seedCount > 1 || deadline != nil { SeedsAtTraps.install() }
-        while deadline.map({ .now < $0 }) ?? (runCount < seedCount) {
-            let seed = firstSeed &+ UInt64(runCount)
-            SeedsAtTraps.begin(seed)
-            let report = ShardSimulation(
-                seed: seed,
-                mode: isDistributed ? .distributed(plantedBug: plantedBug) : .replicated,
-                onTraceLine: isVerbose ? { print($0) } : nil
-            )
-            .run(stepCount: stepCount)
-            SeedsAtTraps.end(seed)
-            if let violation = report.violation {
-                if !isVerbose { print(report.traceTail.joined(separator: "\n")) }
-                print("\nseed \(seed), step \(report.step): \(violation)")
-                print("run again: marble-sim \(options) --seed \(seed) --steps \(stepCount)")
-                return false
+        await withTaskGroup(of: Run.self) { group in
+            func begin() {
+                guard failure == nil, deadline.map({ .now < $0 }) ?? (runCount < seedCount) else {
+                    return
+                }
+                let seed: UInt64 = firstSeed &+ UInt64(runCount)
+                runCount += 1
+                group.addTask { (seed, simulate(seed)) }
             }
-            situations.merge(report.situations, uniquingKeysWith: +)
-            traceHash ^= report.traceHash
-            runCount += 1
+            for _ in 0..<(isVerbose ? 1 : jobCount) { begin() }
+            for await (seed, report) in group {
+                if report.violation != nil, seed <= failure?.seed ?? .max {
+                    failure = (seed, report)
+                }
+                situations.merge(report.situations, uniquingKeysWith: +)
+                counts.merge(report.counts, uniquingKeysWith: +)
+                traceHash ^= report.traceHash
+                begin()
+            }
+        }
+        if let (seed, report) = failure, let violation = report.violation {
+            print(report.traceTail.joined(separator: "\n"))
+            print("\nseed \(seed), step \(report.step): \(violation)")
+            print("run again: marble-sim \(options) --seed \(seed) --steps \(stepCount)")
+            return false
         }
         print("\(runCount) runs from seed \(firstSeed), trace hash \(String(traceHash, radix: 16))")
-        let required = isDistributed ? ShardSituation.ofPlacement : ShardSituation.ofReplication
-        print(
-            (isDistributed ? ShardSituation.allCases : required).map {
-                "\(situations[$0] ?? 0) × \($0.rawValue)"
-            }
-            .joined(separator: ", "))
-        let unmet = required.filter { situations[$0] == nil }
+        let shown: [ShardSituation] = ShardSituation.allCases.filter {
+            situations[$0] != nil || required.contains($0)
+        }
+        print(shown.map { "\(situations[$0] ?? 0) × \($0.rawValue)" }.joined(separator: ", "))
+        if !counts.isEmpty {
+            print(counts.sorted(by: <).map { "\($1) × \($0)" }.joined(separator: ", "))
+        }
+        let unmet: [ShardSituation] = required.filter { situations[$0] == nil }
         guard deadline != nil, !unmet.isEmpty else { return true }
         print("never met: \(unmet.map(\.rawValue).joined(separator: "; "))")
         return false
+    }
+
+    private func simulate(_ seed: UInt64) -> ShardSimulation.Report {
+        SeedsAtTraps.begin(seed)
+        defer { SeedsAtTraps.end(seed) }
+        let onTraceLine: ((String) -> Void)? = isVerbose ? { print($0) } : nil
+        let mode: ShardSimulation.Mode
+        switch kind {
+        case .replicated: mode = .replicated
+        case .distributed(let bug): mode = .distributed(plantedBug: bug)
+        case .workload:
+            return WorkloadSimulation.run(
+                seed: seed, stepCount: stepCount, onTraceLine: onTraceLine)
+        }
+        return ShardSimulation(seed: seed, mode: mode, onTraceLine: onTraceLine).run(
+            stepCount: stepCount)
     }
 }

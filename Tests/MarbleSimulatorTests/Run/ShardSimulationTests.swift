@@ -50,6 +50,15 @@ import Testing
         #expect(large.root.byteCount > 2 * small.root.byteCount)
     }
 
+    @Test func `concurrent runs of a seed are identical`() async {
+        @Sendable func hash() -> UInt64 {
+            ShardSimulation(seed: 4, mode: .distributed()).run(stepCount: 3000).traceHash
+        }
+        async let first: UInt64 = hash()
+        let second: UInt64 = hash()
+        #expect(await first == second)
+    }
+
     @Test func `a run is determined by its seed`() {
         let hashes = [3, 3, 4].map { ShardSimulation(seed: $0).run(stepCount: 3000).traceHash }
         #expect(hashes[0] == hashes[1])

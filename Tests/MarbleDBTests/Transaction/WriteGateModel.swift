@@ -1,10 +1,10 @@
-internal import MarbleArrow
-internal import MarbleDB
-internal import MarbleEnvironment
-internal import MarbleRaft
-internal import MarbleReplication
-internal import NIOConcurrencyHelpers
-internal import NIOCore
+import MarbleArrow
+import MarbleDB
+import MarbleEnvironment
+import MarbleRaft
+import MarbleReplication
+import NIOConcurrencyHelpers
+import NIOCore
 
 /// Runs random transactions and blind writes through the production write gate and database, in a random order of steps, and
 /// checks the validation against a model. The log is a queue: Raft has its own simulation.
@@ -15,27 +15,27 @@ internal import NIOCore
 /// * a commit is refused only if a write since its snapshot overlaps its reads, or the change history is too short;
 /// * a statement that has reserved whole tables commits;
 /// * streams keep their order, and nothing waits forever.
-package final class CommitSimulation {
+final class WriteGateModel {
     /// A fault that the simulation must detect.
-    package enum PlantedBug: CaseIterable, Sendable {
+    enum PlantedBug: CaseIterable, Sendable {
         /// The gate forgets proposals before they are applied.
         case forgetsPendingWrites
         /// Read sets lack the keys of the rows that met their conditions.
         case ignoresOldValues
     }
 
-    package struct Violation: Error, CustomStringConvertible {
-        package let description: String
+    struct Violation: Error, CustomStringConvertible {
+        let description: String
     }
 
     /// What has happened in a run.
-    package struct Counts: Sendable {
-        package var commits = 0
-        package var conflicts = 0
+    struct Counts: Sendable {
+        var commits = 0
+        var conflicts = 0
         /// Commits that had to wait for a proposal or a reservation.
-        package var waits = 0
+        var waits = 0
         /// Blind writes that a reservation held back.
-        package var heldWrites = 0
+        var heldWrites = 0
     }
 
     private typealias Rows = [Int64: Int64]
@@ -109,7 +109,7 @@ package final class CommitSimulation {
     private var lastReservation: WriteGate.ReservationID = 0
     private var counts = Counts()
 
-    package init(seed: UInt64, plantedBug: PlantedBug? = nil) {
+    init(seed: UInt64, plantedBug: PlantedBug? = nil) {
         self.plantedBug = plantedBug
         random = SplitMix64(seed: seed)
         hasShortHistory = seed.isMultiple(of: 4)
@@ -120,7 +120,7 @@ package final class CommitSimulation {
     }
 
     /// Throws a `Violation` for the first broken promise.
-    package func run(stepCount: Int) throws -> Counts {
+    func run(stepCount: Int) throws -> Counts {
         let message = ByteBuffer(bytes: ArrowIPC.encodeSchema(Self.schema))
         try apply(
             database.createTableCommand(

@@ -1,0 +1,15 @@
+"""The simulator's command line."""
+
+import subprocess
+
+import pytest
+from rig.processes import binary
+
+
+@pytest.mark.parametrize("mode", ["--workload", "--shards --distributed"])
+def test_seeds_replay_exactly_in_another_process(mode):
+    """Addresses and the order of hash tables differ between processes."""
+    command = [binary("marble-sim"), *mode.split(), "--seeds", "3", "--steps", "8000", "--jobs"]
+    first, second = (subprocess.check_output([*command, jobs], text=True) for jobs in ("1", "2"))
+    assert "trace hash" in first
+    assert first == second
