@@ -1,0 +1,52 @@
+internal import MarbleCluster
+internal import MarbleEngine
+internal import MarbleFlight
+internal import NIOCore
+internal import Synchronization
+
+/// Gives the engine the node's `RaftServer`, which is created after the services.
+final class ServerRaft: RaftPort {
+    private let configuredID: RaftNodeID
+    private let server = AtomicLazyReference<RaftServer>()
+
+    init(nodeID: RaftNodeID) { configuredID = nodeID }
+
+    func attach(_ raft: RaftServer) { _ = server.storeIfNil(raft) }
+
+    func started() throws(FlightError) -> RaftServer {
+        if let raft = server.load() { return raft }
+        throw FlightError(.unavailable, "node \(nodeID) is starting; try again")
+    }
+
+    var nodeID: RaftNodeID { server.load()?.nodeID ?? configuredID }
+    var isWitness: Bool { server.load()?.isWitness ?? false }
+    var leaderID: RaftNodeID? { server.load()?.leader?.nodeID }
+    var leadingTerm: RaftTerm? { server.load()?.leadingTerm }
+    var appliedIndex: RaftIndex { server.load()?.appliedIndex ?? 0 }
+    var shards: (any ShardsPort)? { server.load()?.shards }
+
+    func distance(to member: RaftNodeID) -> PeerDistance {
+        server.load()?.distance(to: member) ?? PeerDistance()
+    }
+
+    func readIndex() async throws -> RaftIndex { try await started().readIndex() }
+
+    /// The pipeline admits no proposal before this node has led, so the server exists.
+    func propose(
+        _ payloads: [ByteBuffer], owner: any RaftProposalOwner, firstToken: UInt64,
+        in sequence: RaftProposalSequence, haveLinks: Bool
+    ) {
+        server.load()?.propose(
+            payloads, owner: owner, firstToken: firstToken, in: sequence, haveLinks: haveLinks)
+    }
+
+    func entries(from index: RaftIndex, byteCountMax: Int) async throws -> [RaftEntry] {
+        try await started().entries(from: index, byteCountMax: byteCountMax)
+    }
+
+    func pieces(of links: [RaftLink], byteCountMax: Int) async throws -> [StoredLinks.Piece] {
+        try await started().pieces(of: links, byteCountMax: byteCountMax)
+    }
+}
+
+extension RaftShards: ShardsPort {}
