@@ -50,8 +50,7 @@ package struct SQLExpressionEngine: ExpressionEngine {
             SQLRequest(
                 sql: "INSERT INTO \(target) (\(filler)) SELECT true FROM range(\(rowCount))",
                 change: change), on: state, evaluating: "a DEFAULT")
-        let outline: DatabaseState.TableOutline = try state.outline(of: Self.table)
-        return try await outline.withValuesOfTexts(outline.withDurations(values), nil)
+        return try state.outline(of: Self.table).storedForm(of: values)
     }
 
     package func violation(of checks: [TableCheck], in rows: ArrowRecordBatch) async throws

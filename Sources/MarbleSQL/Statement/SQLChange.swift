@@ -172,16 +172,19 @@ package struct SQLRows: Sendable, Equatable {
     package var query: String
     /// What is wanted of the changed rows.
     package var returning: String?
+    /// The columns that an `UPDATE` sets.
+    package var assigned: [String]?
 
     package init(
         table: String, alias: String? = nil, columns: [String]?, query: String,
-        returning: String? = nil
+        returning: String? = nil, assigned: [String]? = nil
     ) {
         self.table = table
         self.alias = alias
         self.columns = columns
         self.query = query
         self.returning = returning
+        self.assigned = assigned
     }
 }
 

@@ -206,17 +206,21 @@ struct StatementReader {
         }
         var from = " " + tokens.text(valuesEnd..<end)
         if tokens.isWord(valuesEnd, "FROM") {
-            // Of several rows that one is joined with, the first counts.
-            let key = keys.map { "\(alias ?? table.sqlName).\($0.sqlName)" }.joined(separator: ", ")
             from =
-                ", \(tokens.text(valuesEnd + 1..<end)) QUALIFY row_number() OVER (PARTITION BY \(key)) = 1"
+                ", \(tokens.text(valuesEnd + 1..<end))" + firstMatch(keys, alias ?? table.sqlName)
         }
         return .update(
             SQLRows(
                 table: table, alias: alias, columns: nil,
                 query:
                     "\(prefix)SELECT \(alias ?? table.sqlName).* REPLACE (\(replaced.joined(separator: ", "))) FROM \(source)\(from)",
-                returning: returning))
+                returning: returning, assigned: assignments.map(\.column.name)))
+    }
+
+    /// Of several rows that one is joined with, the first counts.
+    private func firstMatch(_ keys: [String], _ alias: String) -> String {
+        let key: String = keys.map { "\(alias).\($0.sqlName)" }.joined(separator: ", ")
+        return " QUALIFY row_number() OVER (PARTITION BY \(key)) = 1"
     }
 
     mutating func delete(
@@ -254,7 +258,8 @@ struct StatementReader {
             SQLRows(
                 table: table, alias: alias, columns: returning == nil ? keys : nil,
                 query:
-                    "\(prefix)SELECT \(isJoined ? "DISTINCT " : "")\(list) FROM \(source)\(isJoined ? ", " : " ")\(tokens.text(position..<end))",
+                    "\(prefix)SELECT \(list) FROM \(source)\(isJoined ? ", " : " ")\(tokens.text(position..<end))"
+                    + (isJoined ? firstMatch(keys, alias ?? table.sqlName) : ""),
                 returning: returning))
     }
 

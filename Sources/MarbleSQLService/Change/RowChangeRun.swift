@@ -65,7 +65,7 @@ struct RowChangeRun: Sendable {
         }
         let (rows, returned) = Self.split(found, at: table, returns: insert.returning != nil)
         let stored = try await storedForm(
-            of: rows, in: table, keepsStoredValues: search.conflicts?.kind == .upsert)
+            of: rows, in: table, assigned: search.conflicts?.assigned, mayBeNew: true)
         return try await write(stored, operation, to: table, returning: returned)
     }
 
@@ -114,7 +114,7 @@ struct RowChangeRun: Sendable {
             try await scope.scanKeys(of: table, table.checkKeysAreMicroseconds)
         }
         let stored = try await storedForm(
-            of: written, in: table, keepsStoredValues: operation == .upsert)
+            of: written, in: table, assigned: rows.assigned, mayBeNew: false)
         return try await write(stored, operation, to: table, returning: returned)
     }
 
@@ -189,18 +189,25 @@ struct RowChangeRun: Sendable {
 
     /// DuckDB's rows, with the values that it can't represent as the table has them.
     ///
-    /// - Parameter keepsStoredValues: whether the rows were made of the table's rows with the same keys.
+    /// - Parameter assigned: the columns that get new values; nil unless the rows were made of stored rows with the same keys.
     private func storedForm(
-        of rows: ArrowRecordBatch, in table: DatabaseState.TableOutline, keepsStoredValues: Bool
+        of rows: ArrowRecordBatch, in table: DatabaseState.TableOutline, assigned: [String]?,
+        mayBeNew: Bool
     ) async throws -> ArrowRecordBatch {
         guard rows.rowCount > 0 else { return rows }
-        func find(_ rows: ArrowRecordBatch) async throws -> (rows: ArrowRecordBatch, found: [Int]) {
-            try await scope.rows(withKeys: table.keys(of: rows), of: table)
+        guard let assigned, !table.inexactColumns.isEmpty else {
+            return try table.storedForm(of: rows)
         }
-        let canKeep = keepsStoredValues && !table.primaryKey.isEmpty
-        let rows = try await table.withValuesOfTexts(
-            table.withDurations(rows), canKeep ? find : nil)
-        return canKeep && table.hasNanoseconds ? try await table.withNanoseconds(rows, find) : rows
+        let keys: ArrowRecordBatch = try table.storedForm(
+            of: rows.select(table.primaryKey.compactMap { table.schema.index(of: $0) }))
+        let byteCountMax: Int = sql.host.statementByteCountMax
+        let stored: ReplacedRows? = try await table.rows(
+            withKeys: table.keys(of: keys), in: scope, byteCountMax: byteCountMax)
+        guard let stored else {
+            throw FlightError.statementTooLarge(limit: "\(byteCountMax) bytes of rows")
+        }
+        guard mayBeNew || stored.found.count == rows.rowCount else { throw table.inexactKeys }
+        return try table.storedForm(of: rows, replacing: stored, assigned: assigned)
     }
 }
 

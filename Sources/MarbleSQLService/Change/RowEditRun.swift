@@ -26,9 +26,6 @@ struct RowEditRun {
         var duplicates: ArrowRecordBatch?
     }
 
-    /// Stored rows are looked up in steps, so that the statement fails before they exceed its limit by far.
-    private static let lookUpRowCount: Int = 4096
-
     /// The changes are one entry of the log.
     private var byteCountMax: Int {
         min(sql.host.statementByteCountMax, sql.host.database.commitByteCountMax)
@@ -121,7 +118,7 @@ struct RowEditRun {
             guard !changes.isEmpty else { continue }
             let columns: [Int] = search.assignments[position].map(\.column)
             inserted.append(
-                try await rows(
+                try rows(
                     with: found.select(columns).take(rows: changes), at: columns,
                     replacing: clause.action.removesRow ? removal.rows.take(rows: updated) : nil))
         }
@@ -131,7 +128,7 @@ struct RowEditRun {
         scope.bufferWrites(byteCountMax: byteCountMax)
         for rows in deleted {
             guard try await scope.write(rows, .delete, to: table) == rows.rowCount else {
-                throw inexactKeys
+                throw table.inexactKeys
             }
         }
         for rows in inserted { _ = try await scope.write(rows, .insert, to: table) }
@@ -139,13 +136,6 @@ struct RowEditRun {
 
     private var tooLarge: FlightError {
         FlightError.statementTooLarge(limit: "\(byteCountMax) bytes of old and new rows")
-    }
-
-    private var inexactKeys: FlightError {
-        FlightError(
-            .unimplemented,
-            "SQL can't represent some keys of table \"\(table.name)\" exactly; update or delete these rows with do_put"
-        )
     }
 
     /// - Parameter changes: the position of each row's change.
@@ -171,22 +161,13 @@ struct RowEditRun {
         if table.losesKeyNanoseconds(in: found.schema) {
             try await scope.scanKeys(of: table, table.checkKeysAreMicroseconds)
         }
-        let keys: ArrowRecordBatch = try await table.keys(
-            of: table.withValuesOfTexts(table.withDurations(found), nil))
+        let keys: ArrowRecordBatch = try table.keys(of: table.storedForm(of: found))
         let updated: [Int] = changes.indices.filter { isUpdate(changes[$0]) }
-        var (batches, byteCount): ([ArrowRecordBatch], Int) = ([], 0)
-        for start in stride(from: 0, to: updated.count, by: Self.lookUpRowCount) {
-            let sought: ArrowRecordBatch = try keys.take(
-                rows: updated[start...].prefix(Self.lookUpRowCount))
-            let stored: ArrowRecordBatch = try await scope.rows(withKeys: sought, of: table).rows
-            guard stored.rowCount == sought.rowCount else { throw inexactKeys }
-            batches.append(stored)
-            byteCount += stored.byteCount
-            guard byteCount <= byteCountMax else { throw tooLarge }
-        }
-        return Removal(
-            deleted: keys, rows: batches.isEmpty ? .empty(table.schema) : try .concatenate(batches),
-            changes: updated.map { changes[$0] })
+        let stored: ReplacedRows? = try await table.rows(
+            withKeys: keys.take(rows: updated), in: scope, byteCountMax: byteCountMax)
+        guard let stored else { throw tooLarge }
+        guard stored.found.count == updated.count else { throw table.inexactKeys }
+        return Removal(deleted: keys, rows: stored.rows, changes: updated.map { changes[$0] })
     }
 
     /// Whole rows, of DuckDB's values for the columns at some positions, and the stored values of the other columns.
@@ -194,18 +175,10 @@ struct RowEditRun {
     /// - Parameter stored: nil for new rows, which have values for all columns.
     private func rows(
         with values: ArrowRecordBatch, at positions: [Int], replacing stored: ArrowRecordBatch?
-    ) async throws -> ArrowRecordBatch {
-        var values: ArrowRecordBatch = try table.withDurations(
-            values.named(positions.map { table.schema.fields[$0].name }))
-        if let stored {
-            let old = (rows: stored, found: [Int](0..<stored.rowCount))
-            values = try await table.withValuesOfTexts(values) { _ in old }
-            if table.hasNanoseconds {
-                values = try await table.withNanoseconds(values) { _ in old }
-            }
-        } else {
-            values = try await table.withValuesOfTexts(values, nil)
-        }
+    ) throws -> ArrowRecordBatch {
+        let values: ArrowRecordBatch = try table.storedForm(
+            of: values.named(positions.map { table.schema.fields[$0].name }),
+            replacing: stored.map { ($0, [Int](0..<$0.rowCount)) })
         guard let stored else { return values }
         var (fields, columns) = (stored.schema.fields, stored.columns)
         for (source, position) in positions.enumerated() {

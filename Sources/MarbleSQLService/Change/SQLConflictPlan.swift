@@ -18,6 +18,8 @@ struct SQLConflictPlan {
     }
 
     let kind: Kind
+    /// The columns that a conflicting row gets new values in; nil if it stays as it is.
+    let assigned: [String]?
     private let insert: SQLInsert
     private let table: DatabaseState.TableOutline
     /// The columns of the constraints whose conflicts are resolved.
@@ -49,14 +51,15 @@ struct SQLConflictPlan {
         constraints = try Self.constraints(for: insert, of: table, spelled)
         let isByKey: Bool = constraints == [key]
         let computed: [String] = insert.conflict?.computedColumns.map(spelled) ?? []
+        let updated: [String] = insert.conflict.map { computed + $0.copiedColumns } ?? columns
+        assigned = insert.isIgnoring ? nil : updated
         if isByKey, !computed.contains(where: { key.contains($0) }) {
             if insert.isReplacing, columns.count == names.count { return nil }
             kind = .upsert
         } else if insert.isIgnoring {
             kind = .ignore
         } else {
-            let updated: [String]? = insert.conflict.map { computed + $0.copiedColumns }
-            kind = .edit(SQLEdit(resolvingConflictsOf: insert, updating: updated ?? columns))
+            kind = .edit(SQLEdit(resolvingConflictsOf: insert, updating: updated))
         }
         guard kind == .upsert || !names.contains(where: { $0.sqlKey == "rowid".sqlKey }) else {
             throw FlightError(
@@ -95,7 +98,7 @@ struct SQLConflictPlan {
         return [found]
     }
 
-    /// Sets what follows the statement that finds the new rows.
+    /// Sets the table for the new rows, and what follows the statement that finds them.
     func complete(_ change: inout SQLRowChange) {
         let isNumbered: Bool = table.primaryKey.isEmpty && kind != .ignore
         change.existing = constraints.enumerated().map { number, columns in
@@ -104,6 +107,7 @@ struct SQLConflictPlan {
             if columns != table.primaryKey { existing.keyCountMax = Self.indexedValueCountMax }
             return existing
         }
+        change.preparations[0] = creation(of: target, like: "FROM \(table.name.sqlName)")
         switch kind {
         case .ignore: change.steps = ignoringSteps(change.existing)
         case .upsert: upsert(&change, change.existing[0].view)
@@ -145,10 +149,10 @@ struct SQLConflictPlan {
     private func upsert(_ change: inout SQLRowChange, _ view: String) {
         let key: String = Self.list(constraints[0])
         change.steps =
-            ["CREATE TEMP TABLE \(Self.rows) AS SELECT * FROM \(view) LIMIT 0"]
+            [creation(of: Self.rows, like: "FROM \(view)")]
             + table.schema.settingDefaults(of: Self.rows) + [
                 "ALTER TABLE \(Self.rows) ADD PRIMARY KEY (\(key))",
-                "INSERT INTO \(Self.rows) SELECT * FROM \(view) SEMI JOIN \(target) USING (\(key))",
+                copyOfConflicting("SELECT * FROM \(view)"),
             ] + refusalOfRepeats
         let mode: String =
             insert.isReplacing ? "OR REPLACE " : insert.conflict == nil ? "OR IGNORE " : ""
@@ -172,10 +176,10 @@ struct SQLConflictPlan {
             0::BIGINT AS \(Self.nullColumn) FROM \(view)
             """
         change.steps =
-            ["CREATE TEMP TABLE \(Self.rows) AS \(existing) LIMIT 0"]
+            [creation(of: Self.rows, like: existing)]
             + table.schema.settingDefaults(of: Self.rows) + [
                 "CREATE UNIQUE INDEX marble_conflicts ON \(Self.rows) (\(unique), \(Self.nullColumn))",
-                "INSERT INTO \(Self.rows) \(existing) SEMI JOIN \(target) USING (\(unique))",
+                copyOfConflicting(existing),
             ] + refusalOfRepeats
         let replacing: String = columns.map { "\($0.sqlName) = excluded.\($0.sqlName)" }
             .joined(separator: ", ")
@@ -187,6 +191,23 @@ struct SQLConflictPlan {
             \(insert.conflict?.action ?? "DO UPDATE SET \(replacing)") \
             RETURNING \(own), \(Self.clauseColumn), \(identityNames.joined(separator: ", "))\(returning)
             """
+    }
+
+    private var use: SQLColumnUse {
+        SQLColumnUse(by: (insert.conflict?.action ?? "") + returning, alias: alias)
+    }
+
+    /// Unused columns lose their types: DuckDB can't resolve conflicts beside some, such as arrays of size 0.
+    private func creation(of name: String, like query: String) -> String {
+        let defaulted: [String] = table.schema.fields.filter { $0.sqlDefault != nil }.map(\.name)
+        let needed: [String] = columns + defaulted + constraints.flatMap { $0 }
+        return
+            "CREATE TEMP TABLE \(name) AS \(table.pruned(query, for: use, needed: needed)) LIMIT 0"
+    }
+
+    private func copyOfConflicting(_ existing: String) -> String {
+        let query: String = "\(existing) SEMI JOIN \(target) USING (\(Self.list(constraints[0])))"
+        return "INSERT INTO \(Self.rows) \(table.pruned(query, for: use, needed: constraints[0]))"
     }
 
     private var alias: String { insert.alias ?? table.name.sqlName }

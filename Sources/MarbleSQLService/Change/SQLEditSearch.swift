@@ -181,10 +181,12 @@ struct SQLEditSearch {
     /// The columns that a clause keeps are read only for `RETURNING`.
     private func values(ofClause clause: Int) -> [Assignment] {
         guard edit.returning != nil else { return assignments[clause] }
-        let kept: [Int] = Set(table.schema.fields.indices).subtracting(
-            assignments[clause].map(\.column)
-        )
-        .sorted()
+        let use = SQLColumnUse(by: edit.returning, alias: edit.alias)
+        let unread = Set<String>(table.inexactColumns.filter { !use.mayRead($0) })
+        let assigned = Set<Int>(assignments[clause].map(\.column))
+        let kept: [Int] = table.schema.fields.indices.filter {
+            !assigned.contains($0) && !unread.contains(table.schema.fields[$0].name)
+        }
         let isRead: Bool = edit.clauses[clause].action.removesRow
         return assignments[clause]
             + kept.map { ($0, isRead ? "\(edit.alias).\(name(of: $0))" : "NULL") }

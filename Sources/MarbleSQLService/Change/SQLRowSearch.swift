@@ -29,8 +29,13 @@ struct SQLRowSearch {
     /// - Parameter rowCountMax: the search ends once it has found one row more; nil for no limit.
     init(_ rows: SQLRows, of table: DatabaseState.TableOutline, rowCountMax: Int? = nil) {
         let name = rows.alias ?? table.name.sqlName
-        let query =
-            rowCountMax.map { "SELECT * FROM (\(rows.query)) LIMIT \($0 + 1)" } ?? rows.query
+        var query: String = rows.query
+        if rows.columns == nil {
+            query = table.pruned(
+                query, for: SQLColumnUse(by: rows.returning, alias: name),
+                needed: rows.assigned ?? [])
+        }
+        if let rowCountMax { query = "SELECT * FROM (\(query)) LIMIT \(rowCountMax + 1)" }
         text = "INSERT INTO \(SQLChange.target) \(query)"
         change = SQLRowChange(
             preparations: [Self.target(like: table, columns: rows.columns)],

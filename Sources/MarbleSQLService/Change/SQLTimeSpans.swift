@@ -5,25 +5,12 @@ internal import MarbleSQL
 
 /// Spans of time in rows that DuckDB has made of a table's, as the table has them: DuckDB knows durations as intervals, and
 /// counts their microseconds, where the table may count nanoseconds.
-extension DatabaseState.TableOutline {
-    /// Rows whose intervals are durations where the table has these.
-    func withDurations(_ rows: ArrowRecordBatch) throws(FlightError) -> ArrowRecordBatch {
-        var (fields, columns) = (rows.schema.fields, rows.columns)
-        var isChanged = false
-        for (position, field) in fields.enumerated() {
-            guard field.type == .interval(.monthDayNano), let wanted = schema.index(of: field.name),
-                case .duration = schema.fields[wanted].type
-            else { continue }
-            isChanged = true
-            fields[position].type = .duration(.nanosecond)
-            columns[position] = try Self.durations(columns[position], name: field.name)
+extension ArrowField {
+    /// Durations in place of intervals, if this column has durations.
+    func durations(_ intervals: ArrowArray) throws(FlightError) -> ArrowArray {
+        guard intervals.type == .interval(.monthDayNano), case .duration = type else {
+            return intervals
         }
-        return isChanged ? try .make(fields, columns, like: rows) : rows
-    }
-
-    private static func durations(
-        _ intervals: ArrowArray, name: String
-    ) throws(FlightError) -> ArrowArray {
         let builder = ArrowColumnBuilder(
             .duration(.nanosecond), expectedCount: intervals.length)
         for row in 0..<intervals.length {
@@ -44,9 +31,22 @@ extension DatabaseState.TableOutline {
         return builder.finish()
     }
 
-    /// Whether the table has spans of time, whose nanoseconds DuckDB doesn't see.
-    var hasNanoseconds: Bool { schema.fields.contains { $0.type.hasNanoseconds } }
+    /// Values with the nanoseconds of the stored ones that they replace, where both are the same in microseconds.
+    func restoringNanoseconds(_ values: ArrowArray, before: (_ row: Int) -> ArrowValue?) throws
+        -> ArrowArray
+    {
+        guard type.hasNanoseconds, !values.type.isNanosecondInstant else { return values }
+        let new: ArrowArray = try converted(values)
+        let builder = ArrowColumnBuilder(type, expectedCount: new.length)
+        for row in 0..<new.length {
+            let (value, old): (ArrowValue, ArrowValue) = (new.value(at: row), before(row) ?? .null)
+            builder.append(value.isSameMicrosecond(as: old) ? old : value)
+        }
+        return builder.finish()
+    }
+}
 
+extension DatabaseState.TableOutline {
     /// Whether rows of DuckDB with this schema have a key column in microseconds that the table has in nanoseconds.
     func losesKeyNanoseconds(in found: ArrowSchema) -> Bool {
         primaryKey.contains { name in
@@ -76,7 +76,7 @@ extension DatabaseState.TableOutline {
 
     /// Throws if DuckDB would drop nanoseconds of a parameter that a column could store.
     func checkSpansAreMicroseconds(_ parameters: ArrowRecordBatch) throws(FlightError) {
-        guard hasNanoseconds else { return }
+        guard schema.fields.contains(where: \.type.hasNanoseconds) else { return }
         for position in parameters.columns.indices {
             for row in 0..<parameters.rowCount {
                 let parameter = SQLParameter(position, row: row, of: parameters)
@@ -89,55 +89,6 @@ extension DatabaseState.TableOutline {
                 )
             }
         }
-    }
-
-    /// Rows that have the nanoseconds of the stored ones that they replace, where spans are the same in microseconds.
-    ///
-    /// - Parameter find: returns the stored rows that some rows replace, and the positions of those that replace one.
-    func withNanoseconds(
-        _ rows: ArrowRecordBatch,
-        _ find: (ArrowRecordBatch) async throws -> (rows: ArrowRecordBatch, found: [Int])
-    ) async throws -> ArrowRecordBatch {
-        var byteCountMax = Int.max
-        let (stored, found) = try await find(rows)
-        guard !found.isEmpty else { return rows }
-        var (fields, columns) = (rows.schema.fields, rows.columns)
-        for (position, field) in fields.enumerated() {
-            guard let old = stored.schema.index(of: field.name),
-                stored.schema.fields[old].type.hasNanoseconds, !field.type.isNanosecondInstant,
-                let conversion = ArrowConversion(
-                    from: field.type, to: stored.schema.fields[old].type)
-            else { continue }
-            let type = stored.schema.fields[old].type
-            let new = try conversion.convert(
-                columns[position], name: field.name, byteCountMax: &byteCountMax)
-            let builder = ArrowColumnBuilder(type, expectedCount: new.length)
-            var next = 0
-            for row in 0..<new.length {
-                let value = new.value(at: row)
-                guard next < found.count, found[next] == row else {
-                    builder.append(value)
-                    continue
-                }
-                let before = stored.columns[old].value(at: next)
-                builder.append(value.isSameMicrosecond(as: before) ? before : value)
-                next += 1
-            }
-            fields[position].type = type
-            columns[position] = builder.finish()
-        }
-        return try .make(fields, columns, like: rows)
-    }
-}
-
-extension ArrowRecordBatch {
-    fileprivate static func make(
-        _ fields: [ArrowField], _ columns: [ArrowArray], like rows: ArrowRecordBatch
-    ) throws(FlightError) -> ArrowRecordBatch {
-        do throws(ArrowError) {
-            return try ArrowRecordBatch(
-                schema: ArrowSchema(fields, metadata: rows.schema.metadata), columns: columns)
-        } catch { throw FlightError(.internal, error.message, cause: error) }
     }
 }
 

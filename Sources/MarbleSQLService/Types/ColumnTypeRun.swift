@@ -114,10 +114,12 @@ struct ColumnTypeRun: Sendable {
         let search = SQLRowChange(
             preparations: [], steps: isAltered ? [statement(for: table)] : [],
             result: "SELECT \(retyping.column.sqlName) FROM \(own)", reads: nil, tables: [input])
+        let query: String = table.pruned(
+            "FROM \(input)", for: SQLColumnUse(by: retyping.action, alias: own))
         let state = try DatabaseState(rows: rows.with(schema: table.schema), named: input)
         return try await sql.resources.tables.exposing(rows: state) { token in
             var request = try SQLRequest(
-                sql: "CREATE TEMP TABLE \(own) AS FROM \(input)", change: search, transaction: token
+                sql: "CREATE TEMP TABLE \(own) AS \(query)", change: search, transaction: token
             )
             request.timeZone = sql.session?.timeZone
             sql.namedTypes.resolve(&request)
@@ -194,14 +196,11 @@ struct ColumnTypeRun: Sendable {
     /// Rows with the column's new values. The write refuses nulls where the table allows none.
     private func converted(_ rows: ArrowRecordBatch, _ plan: Plan) async throws -> ArrowRecordBatch
     {
-        var found: ArrowRecordBatch = try await column(of: rows, plan.table)
-        if case .duration = plan.new.type { found = try plan.table.withDurations(found) }
-        // With USING, a column may keep a type that DuckDB returns as another one.
-        let target = ArrowSchema([ArrowField(found.schema.fields[0].name, plan.new.type)])
-        var byteCountMax: Int = host.statementByteCountMax
+        let found: ArrowArray = try await column(of: rows, plan.table).columns[0]
         var columns: [ArrowArray] = rows.columns
-        columns[plan.position] = try ArrowBatchConversion(from: found.schema, to: target)
-            .convert(found, byteCountMax: &byteCountMax).columns[0]
+        // With USING, a column may keep a type that DuckDB returns as another one.
+        columns[plan.position] = try plan.new.converted(
+            plan.new.durations(found), byteCountMax: host.statementByteCountMax)
         return try ArrowRecordBatch(
             schema: ArrowSchema(plan.schema.fields.map { ArrowField($0.name, $0.type) }),
             columns: columns)
