@@ -412,7 +412,8 @@ let package = Package(
             name: "MarbleServerTests",
             dependencies: [
                 "MarbleArrow", "MarbleCluster", "MarbleDB", "MarbleFlight", "MarbleJSON",
-                "MarbleRaft", "MarbleServer", "TestPorts", locks, logging, nioCore, nioPosix,
+                "MarbleRaft", "MarbleSQL", "MarbleSQLService", "MarbleServer", "TestPorts", locks,
+                logging, nioCore, nioPosix,
             ],
             swiftSettings: testSettings),
         .testTarget(

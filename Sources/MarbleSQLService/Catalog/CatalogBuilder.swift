@@ -49,9 +49,9 @@ struct CatalogBuilder: Sendable {
                     of: definition.sources, schemaMessages: messages, objects),
                 digest != definition.digest,
                 let current = try await ViewBinder(sql: sql).rebound(
-                    SQLView(name: view.name, aliases: definition.aliases, query: definition.query))
+                    definition.view(named: view.name, hasSameSources: false))
             {
-                definition = current
+                (definition.columns, definition.schema) = (current.columns, current.schema)
             }
             described.append(
                 SQLCatalog.View(

@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
+internal import NIOCore
 
 /// Resolves the names of a session's statements in one catalog, and expands the views among them.
 struct NameResolver: Sendable {
@@ -10,6 +11,7 @@ struct NameResolver: Sendable {
         let access: TableAccess
         /// The stored name of the table that a name stands for, in any case.
         let table: @Sendable (String) -> String?
+        let schemaMessage: @Sendable (_ table: String) -> ByteBuffer?
         /// A view that is about to be created or replaced.
         var pending: SQLView?
 
@@ -41,13 +43,23 @@ struct NameResolver: Sendable {
                 .map { QualifiedName.prefix(ofSession: $0.uppercased()) }
         }
 
-        func view(_ stored: String) throws(FlightError) -> SQLView? {
-            guard !isPending(stored) else { return pending }
+        func view(_ stored: String) throws(FlightError) -> (SQLView, ViewDefinition?)? {
+            guard !isPending(stored) else { return pending.map { ($0, nil) } }
             guard let object = objects.object(.view, named: stored),
                 access.allows(.reader, table: object.name)
             else { return nil }
             let definition = try ViewDefinition(object)
-            return SQLView(name: object.name, aliases: definition.aliases, query: definition.query)
+            return (SQLView(name: object.name, aliases: [], query: definition.query), definition)
+        }
+
+        /// Whether a view reads the relations that it was created on, unaltered. A session may resolve their names to others.
+        func hasSources(of view: ViewDefinition, reading relations: Set<String>) -> Bool {
+            let sources = Set<[UInt8]>(view.sources.map(\.sqlKey))
+            var messages: [String: ByteBuffer] = [:]
+            for name in view.sources { messages[name] = schemaMessage(name) }
+            return relations.allSatisfy { sources.contains($0.sqlKey) || !hasRelation($0) }
+                && ViewBinder.digest(of: view.sources, schemaMessages: messages, objects)
+                    == view.digest
         }
 
         private func isPending(_ stored: String) -> Bool { pending?.name.sqlKey == stored.sqlKey }
@@ -58,6 +70,8 @@ struct NameResolver: Sendable {
         var names: StatementNames
         /// By `sqlKey`: how many views are nested in each, including itself. 0 while it is being expanded.
         var depths: [[UInt8]: Int] = [:]
+        /// By `sqlKey`: the relations that each reads, at any depth.
+        var reads: [[UInt8]: Set<String>] = [:]
     }
 
     private static let viewDepthMax: Int = 100
@@ -73,7 +87,7 @@ struct NameResolver: Sendable {
             table: { name in
                 database.catalog.hasTable(named: name)
                     ? name : (try? database.catalog.outline(of: name))?.name
-            })
+            }, schemaMessage: { (try? database.catalog.outline(of: $0))?.schemaMessage })
     }
 
     /// Uses the catalog of a snapshot of all tables.
@@ -81,7 +95,8 @@ struct NameResolver: Sendable {
         session = access.session
         catalog = Catalog(
             objects: state.objects, access: access,
-            table: { (try? state.outline(of: $0))?.name })
+            table: { (try? state.outline(of: $0))?.name },
+            schemaMessage: { (try? state.outline(of: $0))?.schemaMessage })
     }
 
     /// Without a session, new temporary names get a placeholder for its ID.
@@ -138,7 +153,7 @@ struct NameResolver: Sendable {
             }
             return depth
         }
-        guard var view = try catalog.view(name) else {
+        guard case (var view, let definition)? = try catalog.view(name) else {
             expansion.names.tables.append(name)
             return 0
         }
@@ -146,11 +161,19 @@ struct NameResolver: Sendable {
         expansion.depths[name.sqlKey] = 0
         let text = try SQLResolvedText(view.query, path: path(inDefinitionOf: view.name))
         var depth: Int = 1
+        var reads = Set<String>(text.relations)
         for read in text.relations {
             depth = max(depth, 1 + (try expand(read, level: level + 1, &expansion)))
+            reads.formUnion(expansion.reads[read.sqlKey] ?? [])
         }
         guard depth <= Self.viewDepthMax else { throw Self.tooDeep }
         expansion.depths[name.sqlKey] = depth
+        expansion.reads[name.sqlKey] = reads
+        if let definition {
+            view = definition.view(
+                named: view.name, hasSameSources: catalog.hasSources(of: definition, reading: reads)
+            )
+        }
         view.query = text.text
         expansion.names.views.append(view)
         expansion.names.spellings.formUnion(text.spellings)

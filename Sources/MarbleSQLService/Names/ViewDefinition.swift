@@ -27,6 +27,18 @@ struct ViewDefinition: Codable, Sendable {
     /// While `ViewBinder.digest` of the sources is the same, so are the columns.
     var digest: String
 
+    /// The view to query. DuckDB's versions name an expression without an alias differently, so the columns get their stored
+    /// names, unless the query may now have other columns.
+    func view(named name: String, hasSameSources: @autoclosure () -> Bool) -> SQLView {
+        let names: [String] = columns.map(\.name)
+        let hasExpressions: Bool = !names.joined().allSatisfy {
+            $0.isLetter || $0.isNumber || $0 == "_"
+        }
+        let keepsNames: Bool =
+            hasExpressions && (SQLColumnUse.listsAllColumns(query) || hasSameSources())
+        return SQLView(name: name, aliases: keepsNames ? names : aliases, query: query)
+    }
+
     func arrowSchema() throws -> ArrowSchema {
         try ArrowIPC.decodeEncapsulatedSchema(ArrowBuffer(ByteBuffer(bytes: schema)))
     }
