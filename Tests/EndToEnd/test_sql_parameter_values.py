@@ -269,6 +269,13 @@ def test_nanoseconds_are_truncated_like_those_of_a_string(db, table, column_type
     assert db.sql(f"from {table} where v = ?", [value]).num_rows == (0 if column_type == "date" else 5)
 
 
+@pytest.mark.parametrize("call", ["year(?)", "extract(day from ?)", "date_trunc('month', ?)", "date_diff('day', date '2026-01-01', ?)"])
+def test_a_calendar_function_does_not_round_nanoseconds(db, call):
+    value = pd.Timestamp("2026-12-31 23:59:59.999999999")
+    literal = call.replace("?", f"timestamp '{value}'")
+    assert db.sql(f"select {call} = {literal} as same, epoch_ns(?) as n", [value, value]).to_pylist() == [{"same": True, "n": value.value}]
+
+
 def test_nested_nanoseconds_are_truncated_only_where_they_do_not_fit(db, table):
     value = pd.Timestamp("2026-12-31 23:59:59.999999999")
     db.sql(f"create table {table} (v struct(a timestamp[], b timestamp_ns, c map(integer, date)))")

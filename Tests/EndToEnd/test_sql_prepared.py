@@ -26,6 +26,8 @@ def converted(value, kind):
     """Like the driver, it narrows numbers silently, ignores time units, and refuses a value of another class."""
     if value is None:
         return None
+    if pa.types.is_list(kind):
+        return [converted(each, kind.value_type) for each in value]
     if pa.types.is_integer(kind) or pa.types.is_floating(kind):
         assert isinstance(value, int | float | Decimal), kind
         half = 2 ** (kind.bit_width - 1)
@@ -124,6 +126,7 @@ CONDITIONS = [
     ("(? is null or name = ?) and (? is null or id = ?)", "cd", "cd", BIG, BIG),
     ("(id = ? or ? is null) and (name = ? or ? is null)", 1, 1, "ab", "ab"),
     ("$1 is null or qty >= $1", 1.5), ("qty = $1 or price = $1", 19.99),
+    ("id = any(?)", [BIG, 5]), ("qty = any(?)", [1.5, 2]), ("name <> all(?) and id > ?", ["ab"], 0), ("price = any(?)", [19.99]),
     ("sold < ?", date(2026, 1, 2)), ("sold - ? < ?", 7, date(2026, 1, 1)), ("sold >= ? - 7", date(2026, 2, 2)),
     ("seen < ?", datetime(2026, 1, 2)), ("seen < ? - interval 1 day", datetime(2026, 1, 3)),
     ("coarse < ?", datetime(2026, 1, 1, 0, 0, 0, 500_000)), ("opens < ?", time(8, 30)),
@@ -146,6 +149,11 @@ QUERIES = [
     ("from range(?)", 2),
 ]
 CHANGES = [
+    ("update {t} set big = big * ? where id = ?", 1.6, BIG),
+    ("delete from {t} where id = any(?)", [BIG]),
+    ("insert into {t} (id, qty, price, seen) select ?, qty, ? as p, ? from {t} where id = ?", BIG + 2, Decimal("1.50"), datetime(2026, 3, 1), 1),
+    ("insert into {t} (id, rate) select ?, ? union all select 8, ?", 7, 0.5, 1.5),
+    ("insert into {t} by name select ? as rate, 7 as id", 0.5),
     ("update {t} set price = price + ?, rate = rate * ? where id = ?", Decimal("19.99"), 1.5, BIG),
     ("update {t} set price = price * (1 - ?), qty = qty * ?, ratio = ratio + ?", Decimal("0.125"), 2.5, 0.5),
     ("update {t} set price = price + ?, total = total + ?, big = big + ?", 5, Decimal("0.01"), BIG),

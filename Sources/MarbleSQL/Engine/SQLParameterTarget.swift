@@ -50,7 +50,7 @@ struct SQLParameterTarget {
     }
 
     /// Nil unless the parameter is a finite timestamp or a time, in nanoseconds.
-    private static func inMicroseconds(_ parameter: SQLParameter) -> SQLParameter? {
+    static func inMicroseconds(_ parameter: SQLParameter) -> SQLParameter? {
         guard case .int(let count) = parameter.value, count.magnitude != Int64.max.magnitude
         else { return nil }
         var field: ArrowField = parameter.field

@@ -103,7 +103,7 @@ final class SQLQuery: @unchecked Sendable {
         }
         let kinds = change == nil ? SQLStatement.readingKinds : SQLStatement.fillingKinds
         guard kinds.contains(statement.kind) else { throw UnsupportedStatement.error(sql) }
-        if change != nil { statement.inferAssignedTypes(in: sql, from: SQLChange.target) }
+        if change != nil { statement.inferAssignedTypes(from: SQLChange.target) }
     }
 
     /// DuckDB doesn't tell names apart by their case, and would take a column for another one.

@@ -15,6 +15,7 @@ final class SQLStatement {
     private static let binderError: Int32 = 24
 
     private let connection: SQLConnection
+    private let sql: String
     private var handle: duckdb_prepared_statement?
     private var result = duckdb_result()
     private var options: duckdb_arrow_options?
@@ -32,6 +33,13 @@ final class SQLStatement {
         }
     }
 
+    /// By position. DuckDB infers no type for these, and would round their nanoseconds, possibly into the next year.
+    private lazy var calendarArguments: Set<Int> = {
+        let names: Set<String> = ParameterSites(sql).calendarArguments
+        let fields: [ArrowField] = (try? parameterSchema())?.fields ?? []
+        return Set(fields.indices.filter { names.contains(fields[$0].name.lowercased()) })
+    }()
+
     /// The schema of the result, once the statement runs.
     var resultSchema: ArrowSchema? { resultColumns?.schema }
 
@@ -39,6 +47,7 @@ final class SQLStatement {
     init(
         _ sql: String, on connection: SQLConnection, form: SQLResultForm = SQLResultForm()
     ) throws(FlightError) {
+        self.sql = sql
         self.form = form
         self.connection = connection
         var statements: duckdb_extracted_statements?
@@ -112,7 +121,7 @@ final class SQLStatement {
     }
 
     /// Gives each parameter in the form `(?) AS column` the type of that column: DuckDB infers none in a select list.
-    func inferAssignedTypes(in sql: String, from table: String) {
+    func inferAssignedTypes(from table: String) {
         guard targets.contains(where: { $0.kind == nil }) else { return }
         let sites = ParameterSites(sql)
         let uses = Dictionary(grouping: sites.all, by: \.identifier)
@@ -141,7 +150,13 @@ final class SQLStatement {
         guard batch.columns.count == parameterCount else {
             throw Self.misfit(parameterCount, batch.columns.count)
         }
-        parameters = batch.columns.indices.map { SQLParameter($0, row: row, of: batch) }
+        parameters = batch.columns.indices.map { position in
+            let parameter = SQLParameter(position, row: row, of: batch)
+            guard let coarse = SQLParameterTarget.inMicroseconds(parameter) else {
+                return parameter
+            }
+            return calendarArguments.contains(position) ? coarse : parameter
+        }
         try bindParameters(as: [])
     }
 

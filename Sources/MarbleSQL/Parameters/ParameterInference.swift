@@ -125,7 +125,21 @@ struct ParameterInference {
 
     private mutating func choose() {
         let all: [ParameterSite] = sites.all
-        let plain: [Int] = all.indices.filter { !all[$0].isArithmetic && all[$0].role != .nullTest }
+        for (sql, indices) in sites.insertions {
+            let stored: ArrowSchema? = try? SQLStatement(sql, on: connection).parameterSchema()
+            for (index, field) in zip(indices, stored?.fields ?? []) where field.type != .null {
+                choices[index] = .type(field.type.widened)
+            }
+        }
+        for index in all.indices where all[index].role == .comparedList {
+            guard let item = bind([index], usesGuesses: false)[index] else { continue }
+            let isNarrow: Bool =
+                item.exactDigits?.precision ?? .max <= NumberParameter.digitCountMax
+            choices[index] = .type(.list(ArrowField("item", isNarrow ? .float64 : item)))
+        }
+        let plain: [Int] = all.indices.filter {
+            !all[$0].isArithmetic && all[$0].role != .nullTest && choices[$0] == nil
+        }
         let known = Dictionary(reported.fields.map { ($0.name.lowercased(), $0.type) }) {
             first, _ in first
         }
@@ -173,9 +187,7 @@ struct ParameterInference {
         }
         if site.role == .compared { return .number(exactScale: nil) }
         if site.role == .other, binds(index, as: .number) { return .number(exactScale: 0) }
-        // JDBC's driver wraps a value around that exceeds a narrower integer type.
-        if case .decimal128 = type { return .type(type) }
-        return .type(.int64)
+        return .type(type.widened)
     }
 
     private mutating func choice(ofArithmetic index: Int) -> Choice {
@@ -264,7 +276,8 @@ struct ParameterInference {
             }
             guard let operand = site.operand else { return "$\(number)" }
             let other: String = ParameterSites(sites.text.text(operand)).statement { _ in "NULL" }
-            return "CASE WHEN true THEN $\(number) ELSE \(other) END"
+            let typed: String = "CASE WHEN true THEN $\(number) ELSE \(other) END"
+            return site.role == .comparedList ? "[\(typed)]" : typed
         }
         let fields: [ArrowField] = (try? statement?.parameterSchema())?.fields ?? []
         return Dictionary(
@@ -289,6 +302,11 @@ extension SQLTokens {
 }
 
 extension ArrowType {
+    /// JDBC's driver wraps a value around that exceeds a narrow integer type.
+    fileprivate var widened: ArrowType {
+        [.int8, .int16, .int32, .uint8, .uint16, .uint32].contains(self) ? .int64 : self
+    }
+
     /// The decimal digits that suffice for the values of an integer or decimal type.
     fileprivate var exactDigits: (precision: Int, scale: Int)? {
         switch self {

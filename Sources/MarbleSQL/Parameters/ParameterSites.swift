@@ -4,6 +4,8 @@ struct ParameterSite {
         /// The value is cast, or stored in a column.
         case converted
         case compared
+        /// The list in `= ANY(?)`.
+        case comparedList
         /// An operand of `+` or `-`.
         case term
         /// An operand of `*`, `/`, `//` or `%`.
@@ -22,6 +24,8 @@ struct ParameterSite {
     var role: Role = .other
     /// The tokens of the other operand, or of the expression whose type the value is cast to.
     var operand: Range<Int>?
+    /// The position of the innermost parenthesis around it.
+    var opening: Int?
 
     var isArithmetic: Bool { role == .term || role == .factor }
 
@@ -67,6 +71,7 @@ struct ParameterSites {
                 (site.role, site.operand) = role(
                     of: range, after: groups[last].opening,
                     isInRow: last == 1 && groups[0].hasValues && !text.isWord(0, "VALUES"))
+                site.opening = groups[last].opening
                 all.append(site)
             }
         }
@@ -85,6 +90,57 @@ struct ParameterSites {
         guard !isSymbol(start - 1, in: "+-*/"), !isSymbol(end, in: "+-*/") else { return false }
         guard text.isSymbol(end, ")"), text.isWord(end + 1, "AS") else { return false }
         return operand.contains { text.name($0)?.sqlKey == text.name(end + 2)?.sqlKey }
+    }
+
+    /// For each select list of an `INSERT … SELECT` with parameters as items: the same insert with `VALUES`, for which DuckDB
+    /// infers their types, and the indices of their sites.
+    var insertions: [(sql: String, indices: [Int])] {
+        guard let insert = text.first(["INSERT"]),
+            let query = text.first(["SELECT", "FROM", "WITH"], from: insert)
+        else { return [] }
+        let starts = [Int: Int](uniqueKeysWithValues: zip(all.map(\.tokens.lowerBound), 0...))
+        let ends: [String] = ["FROM", "WHERE", "UNION", "EXCEPT", "INTERSECT", "ORDER", "LIMIT"]
+        let isByName: Bool = text.areWords(query - 2, ["BY", "NAME"])
+        var (found, end): ([(sql: String, indices: [Int])], Int) = ([], query)
+        while let select = text.first(["SELECT"], from: end) {
+            let start: Int = select + (text.isWord(select + 1, "DISTINCT", "ALL") ? 2 : 1)
+            end = text.first(ends, from: start) ?? text.tokens.count
+            var (indices, values, names): ([Int], [String], [String]) = ([], [], [])
+            for item in text.items(start..<end) {
+                if let index = starts[item.lowerBound],
+                    case let next = all[index].tokens.upperBound,
+                    next == item.upperBound || text.isWord(next, "AS")
+                {
+                    indices.append(index)
+                    values.append("?")
+                    names.append(text.text(item.suffix(1)))
+                } else if !isByName {
+                    values.append("NULL")
+                }
+            }
+            guard !indices.isEmpty else { continue }
+            let head: String =
+                isByName
+                ? "\(text.text(insert..<query - 2)) (\(names.joined(separator: ", ")))"
+                : text.text(insert..<query)
+            found.append(("\(head) VALUES (\(values.joined(separator: ", ")))", indices))
+        }
+        return found
+    }
+
+    /// The parameters that occur only in calls of functions that work in microseconds.
+    var calendarArguments: Set<String> {
+        let others: [ParameterSite] = all.filter { site in
+            site.role != .other
+                || !text.isWord(
+                    (site.opening ?? 0) - 1, "MILLENNIUM", "CENTURY", "DECADE", "YEAR", "ISOYEAR",
+                    "QUARTER", "MONTH", "MONTHNAME", "WEEK", "WEEKOFYEAR", "YEARWEEK", "DAY",
+                    "DAYNAME", "DAYOFMONTH", "DAYOFWEEK", "DAYOFYEAR", "WEEKDAY", "ISODOW",
+                    "LAST_DAY", "HOUR", "MINUTE", "SECOND", "MILLISECOND", "MICROSECOND", "EXTRACT",
+                    "DATE_PART", "DATEPART", "DATE_TRUNC", "DATETRUNC", "DATE_DIFF", "DATEDIFF",
+                    "DATE_SUB", "DATESUB", "AGE", "TIME_BUCKET")
+        }
+        return Set(all.map(\.identifier)).subtracting(others.map(\.identifier))
     }
 
     private func beginsCondition(_ position: Int) -> Bool {
@@ -122,6 +178,11 @@ struct ParameterSites {
         if isSymbol(before, in: "(,"), isSymbol(after, in: ",)"), let opening {
             if isInRow { return (.converted, nil) }
             if text.isWord(opening - 1, "IN") { return (.compared, nil) }
+            if text.isWord(opening - 1, "ANY", "ALL", "SOME") {
+                var end: Int = opening - 2
+                while isSymbol(end, in: "<>=!") { end -= 1 }
+                if let operand = operand(endingAt: end) { return (.comparedList, operand) }
+            }
         }
         while text.isSymbol(before, "("), text.isSymbol(after, ")"), !isName(before - 1) {
             (before, after) = (before - 1, after + 1)

@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleFlight
+internal import MarbleQuery
 
 /// The units in which a client is asked for timestamps and times.
 ///
@@ -21,18 +22,18 @@ enum ParameterTimeUnits {
 
     func applied(to parameters: ArrowSchema) -> ArrowSchema {
         ArrowSchema(
-            parameters.fields.map { field in
-                var field: ArrowField = field
-                switch (self, field.type) {
-                case (.milliseconds, .timestamp(_, let zone)):
-                    field.type = .timestamp(.millisecond, timezone: zone)
-                case (.milliseconds, .time64): field.type = .time32(.millisecond)
-                case (.atLeastMicroseconds, .timestamp(let unit, let zone))
-                where unit != .nanosecond:
-                    field.type = .timestamp(.microsecond, timezone: zone)
-                default: break
+            parameters.fields.map { parameter in
+                parameter.transformed { field in
+                    switch (self, field.type) {
+                    case (.milliseconds, .timestamp(_, let zone)):
+                        field.type = .timestamp(.millisecond, timezone: zone)
+                    case (.milliseconds, .time64): field.type = .time32(.millisecond)
+                    case (.atLeastMicroseconds, .timestamp(let unit, let zone))
+                    where unit != .nanosecond:
+                        field.type = .timestamp(.microsecond, timezone: zone)
+                    default: break
+                    }
                 }
-                return field
             })
     }
 }
