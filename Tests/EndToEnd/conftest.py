@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import shutil
 import subprocess
 import time
 import zlib
@@ -44,6 +45,17 @@ def partitioned_tables():
         if partitioning.IS_ON:
             partitioning.install(monkeypatch)
         yield
+
+
+@pytest.fixture(scope="module", autouse=True)
+def files_of_passed_tests(request, tmp_path_factory):
+    """Deletes a file's shared folders after its other fixtures have ended, unless a test failed. pytest deletes only `tmp_path`."""
+    base = tmp_path_factory.getbasetemp()
+    earlier, failures = set(base.iterdir()), request.session.testsfailed
+    yield
+    if request.session.testsfailed == failures:
+        for folder in set(base.iterdir()) - earlier:
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 @pytest.fixture(scope="module")
