@@ -1,4 +1,4 @@
-"""The table of module imports in docs/internals/architecture.md matches the sources."""
+"""The table of module imports in docs/internals/modules.md matches the sources."""
 
 import pytest
 from module_table import BEGIN, END, PAGE, regenerated
