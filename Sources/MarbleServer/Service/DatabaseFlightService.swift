@@ -71,7 +71,7 @@ struct DatabaseFlightService: FlightService {
         do {
             if let request = PeerRequest(rawValue: action.type) {
                 try context.require(.peer, for: "the action \(action.type)")
-                let answer: ByteBuffer = try await services.engine.answer(request, action.body)
+                let answer: ByteBuffer = try await answer(request, action.body, context)
                 if request != .upkeep { try await writer.gather(FlightResult(body: answer)) }
                 return
             }
@@ -87,6 +87,18 @@ struct DatabaseFlightService: FlightService {
                 context.addResponseTrailer(Forwarding.refusedTrailer, "1")
             }
             throw FlightError(answering: error)
+        }
+    }
+
+    /// Only the requests of commits are logged if they are slow, and without their bodies, which contain rows.
+    private func answer(_ request: PeerRequest, _ body: ByteBuffer, _ context: FlightCallContext)
+        async throws -> ByteBuffer
+    {
+        guard request == .commit || request == .reserve else {
+            return try await services.engine.answer(request, body)
+        }
+        return try await services.callLog.timing(ByteBuffer(), action: request.rawValue, context) {
+            try await services.engine.answer(request, body)
         }
     }
 
