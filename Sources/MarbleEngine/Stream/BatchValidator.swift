@@ -16,6 +16,9 @@ final class BatchValidator: @unchecked Sendable {
     var failure: EngineError?
 
     private let evaluator: StreamEvaluator
+    /// A step is wasted if the table is altered meanwhile, and DuckDB's can take seconds. So that a series of changes can't starve
+    /// a stream, it continues with short steps, which then double.
+    private var stepCountMax: Int
     private var isBusy: Bool = false
     private var isStopped: Bool = false
     private var task: Task<Void, Never>?
@@ -25,6 +28,7 @@ final class BatchValidator: @unchecked Sendable {
     init(_ stream: WriteStream, writer: TableWriter, preparedAt: RaftIndex) {
         (self.stream, self.writer, self.preparedAt) = (stream, writer, preparedAt)
         (streamID, needsEngine) = (stream.node.runtime.random(), writer.needsEngine)
+        stepCountMax = needsEngine && stream.request.tableID != nil ? 1 : .max
         evaluator = StreamEvaluator(
             writer, engine: stream.node.expressions.inTimeZone(stream.request.timeZone))
     }
@@ -61,12 +65,13 @@ final class BatchValidator: @unchecked Sendable {
     ) {
         let buffer: StreamBuffer = stream.buffer
         var (messages, byteCount): ([StreamEvaluator.Message], Int) = ([], 0)
+        let countMax: Int = isLarge ? 1 : min(stepCountMax, buffer.waitingCount)
         repeat {
             let next: StreamMessage = buffer[waiting: messages.count]
             messages.append(
                 .init(header: next.header, body: next.body, appMetadata: next.appMetadata))
             byteCount += next.byteCount
-        } while !isLarge && byteCount < stepByteCountMax && messages.count < buffer.waitingCount
+        } while byteCount < stepByteCountMax && messages.count < countMax
         guard needsEngine || isLarge || byteCount > Self.promptByteCountMax else {
             let output: StreamEvaluator.Output = evaluator.validate(messages)
             finishStep(output)
@@ -93,6 +98,7 @@ final class BatchValidator: @unchecked Sendable {
 
     private func finishStep(_ output: StreamEvaluator.Output) {
         (isBusy, failure) = (false, output.failure.map { EngineError(answering: $0) })
+        stepCountMax = max(stepCountMax, 2 * output.messageCount)
         for _ in 0..<output.messageCount { stream.buffer.take(stream.buffer[waiting: 0]) }
     }
 }
