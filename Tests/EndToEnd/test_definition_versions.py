@@ -104,3 +104,42 @@ def test_a_change_of_columns_that_would_break_a_check_is_refused(cluster, table)
         sql(node, f"alter table {table} rename x to y")
     sql(node, f"alter table {table} rename id to n")
     assert sql(node, f"""insert into {table} values (1, '{{"x": 1}}')""") == [(1,)]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "n set default 'x'",
+        "n set default now()",
+        "n type tinyint",
+        "n type int[] using [n]",
+        "s type int",
+        "s type enum('1')",
+        "code set default 'abc'",
+    ],
+)
+def test_a_change_after_which_a_default_would_not_fit_its_column_is_refused(cluster, table, change):
+    node = cluster.followers()[0]
+    write(node, table, pa.record_batch({"id": [1], "n": [1], "s": ["1"], "code": pa.array([b"ab"], pa.binary(2))}))
+    sql(node, f"alter table {table} alter n set default 1000")
+    sql(node, f"alter table {table} alter s set default 'x'")
+    with pytest.raises(pa.ArrowInvalid, match=r"(?i)default"):
+        sql(node, f"alter table {table} alter {change}")
+    write(node, table, pa.record_batch({"id": [2]}))
+    assert sql(node, f"select n, s, code from {table} where id = 2") == [(1000, "x", None)]
+
+
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_concurrent_statements_all_add_their_columns(cluster, table, in_transaction):
+    node = cluster.leader()
+    sql(node, f"create table {table} (id int)")
+
+    def add(number):
+        own = begin(node) if in_transaction else {}
+        sql(node, f"alter table {table} add c{number} double default {'1' if number % 2 else 'random()'}", **own)
+        if own:
+            sql(node, "commit", **own)
+
+    with ThreadPoolExecutor(3) as pool:
+        list(pool.map(add, range(16)))
+    assert len(sql(node, f"describe {table}")) == 17

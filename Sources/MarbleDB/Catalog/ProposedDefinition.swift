@@ -7,6 +7,7 @@ package struct ProposedDefinition: Sendable {
     package let table: String
     /// The columns, with those defaults and checks that are new, or whose columns change.
     package let expressions: ArrowSchema
+    package let isAltered: Bool
     package private(set) var needsShards: Bool = false
     /// The keys of a new table's metadata that look like table options, but aren't.
     package private(set) var unknownOptions: [String] = []
@@ -33,13 +34,16 @@ package struct ProposedDefinition: Sendable {
             else { return nil }
             self.init(
                 table, try? ColumnAlteration(of: table, adding: added, at: .max)?.definition.schema)
-        default: return nil
+        case .write, .transaction, .dropTable, .truncateTable, .publishTable, .setOptions,
+            .partitionTable, .changeObject, .setLayout, .adoptShards, .compactTable,
+            .compactUnkeyedTable, .expireRows, .expireChanges, .rewriteRuns, .pin, .unpin, nil:
+            return nil
         }
     }
 
     private init?(_ command: CreateTableCommand) {
         guard let schema = Self.schema(command.schemaMessage) else { return nil }
-        (table, expressions) = (command.name, schema)
+        (table, expressions, isAltered) = (command.name, schema, false)
         needsShards = command.partitioning != nil
         unknownOptions = schema.metadata.entries.map(\.key).filter {
             $0.utf8.starts(with: "marble.".utf8) && !Self.options.contains($0)
@@ -71,7 +75,7 @@ package struct ProposedDefinition: Sendable {
                 indexes: [],
                 schema: schema, table: table.name)
         else { return nil }
-        self.table = table.name
+        (self.table, isAltered) = (table.name, true)
         expressions = checks.declared(in: options.shown(in: ArrowSchema(fields)))
     }
 

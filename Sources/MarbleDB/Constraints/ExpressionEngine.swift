@@ -34,8 +34,31 @@ package protocol ExpressionEngine: Sendable {
 extension ExpressionEngine {
     package func inTimeZone(_ timeZone: String?) -> Self { self }
 
+    /// Like `defaults`, with the columns' types.
+    func storedDefaults(of columns: ArrowSchema, rowCount: Int, table: String) async throws
+        -> ArrowRecordBatch
+    {
+        let values: ArrowRecordBatch = try await defaults(of: columns, rowCount: rowCount)
+        guard values.rowCount == rowCount else {
+            throw DatabaseError(
+                .internalError, "DuckDB returned defaults for another number of rows")
+        }
+        var byteCountMax: Int = Table.batchByteCountMax
+        do throws(ArrowError) {
+            return try ArrowBatchConversion(from: values.schema, to: columns)
+                .convert(values, byteCountMax: &byteCountMax)
+        } catch {
+            throw DatabaseError(error, in: "the defaults of table \"\(table)\"")
+        }
+    }
+
     /// Throws unless the checks and defaults that a schema declares can be evaluated. Simple ones don't reach DuckDB.
-    package func validateExpressions(in schema: ArrowSchema, table: String) async throws {
+    ///
+    /// - Parameter isAltered: whether the table may have writers that rely on its defaults. Each default must then also yield a value
+    ///   that fits its column.
+    package func validateExpressions(in schema: ArrowSchema, table: String, isAltered: Bool)
+        async throws
+    {
         let declaresTypes: Bool =
             schema.metadata[TableOptions.Name.sqlTypes.metadataKey]?.lowercased() == "true"
         let schema: ArrowSchema = (declaresTypes ? schema : schema.withoutDeclaredTypes)
@@ -52,7 +75,11 @@ extension ExpressionEngine {
             }
         }
         if !evaluated.isEmpty {
-            _ = try await defaults(of: ArrowSchema(evaluated).allowingNulls, rowCount: 0)
+            let columns: ArrowSchema = ArrowSchema(evaluated).allowingNulls
+            _ =
+                try await isAltered
+                ? storedDefaults(of: columns, rowCount: 1, table: table)
+                : defaults(of: columns, rowCount: 0)
         }
         let checks: [TableCheck] = try TableConstraints(declaredIn: schema, table: table).checks
         guard let enforcer = CheckEnforcer(checks, schema: schema, table: table),
@@ -75,10 +102,8 @@ extension DatabaseState {
             options: TableOptions([.sqlTypes: "true"], schema: rows.schema, table: name))
         let table = Table(id: 0, definition: definition, store: StoreConfiguration())
         var capture = TableCapture.empty
-        do throws(StoreError) {
+        try withTableErrors(name) {
             if rows.rowCount > 0 { try capture.upsert(rows, keyColumns: []) }
-        } catch {
-            throw DatabaseError(error, table: name)
         }
         self.init(index: 0, tables: [name: (table, capture)])
     }

@@ -128,18 +128,8 @@ package struct StreamEvaluator: Sendable {
         let columns: ArrowSchema = writer.evaluatedColumns
         let rowCount: Int = rowCounts.reduce(0, +)
         guard rowCount > 0 else { return .empty(columns) }
-        let values: ArrowRecordBatch = try await engine.defaults(of: columns, rowCount: rowCount)
-        guard values.rowCount == rowCount else {
-            throw DatabaseError(
-                .internalError, "DuckDB returned defaults for another number of rows")
-        }
-        var byteCountMax: Int = Table.batchByteCountMax
-        do throws(ArrowError) {
-            return try ArrowBatchConversion(from: values.schema, to: columns)
-                .convert(values, byteCountMax: &byteCountMax)
-        } catch {
-            throw DatabaseError(error, in: "the defaults of table \"\(writer.table.name)\"")
-        }
+        return try await engine.storedDefaults(
+            of: columns, rowCount: rowCount, table: writer.table.name)
     }
 
     /// - Parameter batches: they have the same layout, and the same checks remain for them.

@@ -111,7 +111,8 @@ final class Proposer: RaftProposalOwner {
         }
         if let definition {
             try await node.expressions.validateExpressions(
-                in: definition.expressions, table: definition.table)
+                in: definition.expressions, table: definition.table, isAltered: definition.isAltered
+            )
         }
         return (try await commit(Proposal(commands, preparedAt: index)), definition)
     }

@@ -1,8 +1,6 @@
 internal import MarbleArrow
-internal import MarbleArrowNIO
 internal import MarbleDB
 internal import MarbleFlight
-internal import MarbleQuery
 internal import MarbleSQL
 internal import NIOCore
 
@@ -90,7 +88,7 @@ struct TableChangeRun: Sendable {
     /// Commits the client's transaction, unless it is already known that the change will be refused.
     private func commitTransaction(before change: CatalogChange) async throws {
         guard transaction != nil else { return }
-        try withStatus { () throws(DatabaseError) in try change.check(in: host.database) }
+        try change.check(in: host.database)
         try await sql.commitImplicitly(transaction, context)
     }
 
@@ -130,9 +128,7 @@ struct TableChangeRun: Sendable {
     }
 
     private func search(_ creation: SQLCreation, result: String) -> SQLRowChange {
-        SQLRowChange(
-            preparations: [], result: result,
-            reads: creation.reads, tables: [])
+        SQLRowChange(preparations: [], result: result, reads: creation.reads, tables: [])
     }
 
     private func createEmpty(
@@ -223,16 +219,25 @@ struct TableChangeRun: Sendable {
         guard !alteration.rebuildsTable else { return try await rebuild(by: alteration) }
         // The commit stays outside of the retries: a conflict there is the transaction's, and ends it.
         if transaction != nil {
-            guard let change = try await change(of: sql.table(alteration.table), by: alteration)
-            else { return }
-            try await commitTransaction(before: change)
-        }
-        _ = try await Autocommit(host: host, context: context).run { scope in
-            if let change = try await change(of: scope.table(alteration.table), by: alteration) {
-                try await host.apply(change, context)
+            let expected: CatalogChange? = try await retrying(on: alteration.table) {
+                try await change(of: $0, by: alteration)
             }
-            return ((), nil)
+            guard let expected else { return }
+            try await commitTransaction(before: expected)
         }
+        try await retrying(on: alteration.table) { table in
+            guard let change = try await change(of: table, by: alteration) else { return }
+            try await host.apply(change, context)
+        }
+    }
+
+    /// Runs `body` again if it fails because another client has altered the table.
+    private func retrying<Result>(
+        on table: String, _ body: (DatabaseState.TableOutline) async throws -> Result
+    ) async throws -> Result {
+        try await Autocommit(host: host, context: context).run { scope in
+            (try await body(scope.table(table)), nil)
+        }.result
     }
 
     /// Adds a primary key, or a column whose default differs from row to row.
@@ -250,7 +255,7 @@ struct TableChangeRun: Sendable {
             return try altered.rebuilt(schema.fields, primaryKey: table.primaryKey)
         }
         let table: DatabaseState.TableOutline = try sql.table(alteration.table)
-        guard let expected = try await definition(of: table) else { return }
+        guard let expected = try await retrying(on: table.name, definition) else { return }
         try await commitTransaction(before: expected.creation(of: table.name))
         try await TableRebuild(host: host, context: context).run(table.name) { table in
             try await definition(of: table)
@@ -283,24 +288,16 @@ struct TableChangeRun: Sendable {
             schema: ArrowSchema, renamed: [String: String], defaults: ArrowRecordBatch?
         )?
     {
+        let altered = ConstraintAlteration(sql: sql, table: table)
         var defaultValue: String? = alteration.defaultValue
         if let text = defaultValue,
             (try? RowExpression(text)) == nil || sql.namedTypes.areUsed(in: text)
         {
-            defaultValue = try await ConstraintAlteration(sql: sql, table: table).storedDefault(
-                after: alteration.steps)
+            defaultValue = try await altered.storedDefault(after: alteration.steps)
         }
-        let target = SQLChange.target
-        func rows(_ steps: [String]) async throws -> ArrowRecordBatch {
-            try await sql.engine.findRows(
-                "INSERT INTO \(target) DEFAULT VALUES",
-                SQLRowChange(
-                    preparations: [SQLRowSearch.target(like: table, columns: nil)], steps: steps,
-                    result: "SELECT * FROM \(target)", reads: nil, tables: [table.name]),
-                parameters, in: nil)
-        }
-        let before = try await rows([])
-        let after = try await rows(alteration.steps)
+        let query: String = "SELECT * FROM \(SQLChange.target)"
+        let before = try await altered.queryCopy(query, after: [], parameters)
+        let after = try await altered.queryCopy(query, after: alteration.steps, parameters)
         guard try sql.table(table.name).id == table.id else {
             throw StatementScope.altered(table.name)
         }

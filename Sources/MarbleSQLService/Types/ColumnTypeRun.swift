@@ -37,10 +37,14 @@ struct ColumnTypeRun: Sendable {
 
     func perform() async throws {
         guard let plan = try await plan(for: sql.table(name)) else { return }
+        if retyping.kind != .field {
+            // To the leader, a copy is a new table.
+            try await host.expressions.validateExpressions(
+                in: host.declaringTypes(of: ArrowSchema([plan.new]), table: name), table: name,
+                isAltered: true)
+        }
         if isConversion(plan) {
-            try withStatus { () throws(DatabaseError) in
-                try plan.conversion.check(in: host.database)
-            }
+            try plan.conversion.check(in: host.database)
             try await sql.commitImplicitly(transaction, context)
             do {
                 if try await convert() { return }
@@ -48,8 +52,7 @@ struct ColumnTypeRun: Sendable {
                 // A value would change, and DuckDB decides whether it is rounded or refused.
             }
         }
-        let expected: CatalogChange = try definition(plan).creation(of: plan.table.name)
-        try withStatus { () throws(DatabaseError) in try expected.check(in: host.database) }
+        try definition(plan).creation(of: plan.table.name).check(in: host.database)
         try await sql.commitImplicitly(transaction, context)
         try await TableRebuild(host: host, context: context).run(plan.table.name) { table in
             guard let plan = try await self.plan(for: table) else {
@@ -183,14 +186,11 @@ struct ColumnTypeRun: Sendable {
 
     private func definition(_ plan: Plan) throws -> TableRebuild.Definition {
         try checkRewrite(plan)
-        let primaryKey: [String] = plan.table.primaryKey
-        let schema: ArrowSchema = try withStatus { () throws(DatabaseError) in
-            try plan.table.successorSchema(fields: plan.schema.fields, primaryKey: primaryKey)
-        }
-        return TableRebuild.Definition(
-            schema: try host.declaringTypes(of: schema, table: plan.table.name),
-            primaryKey: primaryKey,
-            conversion: { try await converted($0, plan) })
+        var definition = try ConstraintAlteration(sql: sql, table: plan.table)
+            .rebuilt(plan.schema.fields, primaryKey: plan.table.primaryKey)
+        definition.schema = try host.declaringTypes(of: definition.schema, table: plan.table.name)
+        definition.conversion = { try await converted($0, plan) }
+        return definition
     }
 
     /// Rows with the column's new values. The write refuses nulls where the table allows none.
