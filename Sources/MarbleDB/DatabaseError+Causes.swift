@@ -66,3 +66,18 @@ extension DatabaseError {
         }
     }
 }
+
+/// Runs `body`, and reports the errors of Arrow and of the store as errors of the table `name`.
+func withTableErrors<Value>(_ name: String, _ body: () throws -> Value) throws(DatabaseError)
+    -> Value
+{
+    do {
+        return try body()
+    } catch let error as ArrowError {
+        throw DatabaseError(error, in: "table \"\(name)\"")
+    } catch let error as StoreError {
+        throw DatabaseError(error, table: name)
+    } catch {
+        throw error as? DatabaseError ?? .init(.internalError, "table \"\(name)\": \(error)")
+    }
+}

@@ -1,4 +1,3 @@
-import MarbleRaft
 import MarbleReplication
 import MarbleStore
 import NIOCore

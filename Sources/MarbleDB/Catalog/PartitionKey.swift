@@ -1,6 +1,5 @@
 import Foundation
 import MarbleArrow
-import MarbleJSON
 import MarbleStore
 
 /// The table option `marble.partition_by`: columns of the primary key, or `*` for a table without one.
@@ -101,7 +100,5 @@ enum PartitionKey {
         return mask
     }
 
-    private static func shown(_ text: String) -> String {
-        JSONValue.quoted(String(text.unicodeScalars.prefix(128)))
-    }
+    private static func shown(_ text: String) -> String { TableConstraints.shown(text) }
 }

@@ -53,13 +53,11 @@ extension Table {
         }
         var (formerColumns, evolution) = (formerColumns, evolution)
         if let history = evolution?.history {
-            do throws(ArrowError) {
+            try withTableErrors(name) {
                 evolution?.history = try history.changed(
                     to: options.hidden(in: definition.schema),
                     sources: Array(schema.fields.indices),
                     defaults: [:], at: index)
-            } catch {
-                throw DatabaseError(error, in: "table \"\(name)\"")
             }
         } else {
             let changed = zip(schema.fields, definition.schema.fields).filter { $0 != $1 }.map(\.0)
@@ -70,18 +68,12 @@ extension Table {
             id: id, definition: definition,
             store: TableRewrite.configuration(configuration, after: capture), writeID: index,
             formerColumns: formerColumns, evolution: evolution)
-        do {
+        try withTableErrors(name) {
             let conversion = try ArrowBatchConversion(from: schema, to: definition.schema)
             try TableRewrite.copy(
                 capture, of: self, to: table, limit: limit, version: capture.version,
                 budget: { max(Self.addedByteCountMax, $0.rowCount * schema.fixedByteCount) }
             ) { try conversion.convert($0, byteCountMax: &$1) }
-        } catch let error as ArrowError {
-            throw DatabaseError(error, in: "table \"\(name)\"")
-        } catch let error as StoreError {
-            throw DatabaseError(error, table: name)
-        } catch {
-            throw DatabaseError(.internalError, "table \"\(name)\" can't be rewritten: \(error)")
         }
         table.store.upsert(.empty(table.schema), version: capture.version)
         return table

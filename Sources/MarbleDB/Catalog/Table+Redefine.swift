@@ -64,7 +64,7 @@ extension Table {
                     fields[new].name, schema.fields[old].type,
                     nullable: schema.fields[old].nullable, metadata: fields[new].metadata)
             })
-        do {
+        try withTableErrors(name) {
             let source = ArrowSchema(names.fields + (command.defaults?.schema.fields ?? []))
             let conversion = try ArrowBatchConversion(from: source, to: definition.schema)
             try TableRewrite.copy(
@@ -80,12 +80,6 @@ extension Table {
                 // Checks nulls where there may be none.
                 return try ArrowRecordBatch(schema: definition.schema, columns: converted.columns)
             }
-        } catch let error as ArrowError {
-            throw DatabaseError(error, in: "table \"\(name)\"")
-        } catch let error as StoreError {
-            throw DatabaseError(error, table: name)
-        } catch {
-            throw DatabaseError(.internalError, "table \"\(name)\" can't be rewritten: \(error)")
         }
         return table
     }

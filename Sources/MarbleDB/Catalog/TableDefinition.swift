@@ -163,9 +163,7 @@ struct TableDefinition {
     private static func positions(
         of primaryKey: [String], in schema: ArrowSchema, table name: String
     ) throws(DatabaseError) -> [Int] {
-        func refuse(_ flaw: String) -> DatabaseError {
-            DatabaseError(.invalidArgument, "table \"\(name)\": \(flaw)")
-        }
+        func refuse(_ flaw: String) -> DatabaseError { TableConstraints.refusal(name, flaw) }
         guard !schema.fields.isEmpty else { throw refuse("the schema has no columns") }
         // Stricter than `ExactText`, on purpose: people can't tell such names apart, and members of earlier
         // versions would refuse the table.

@@ -1,4 +1,3 @@
-import MarbleArrow
 package import MarbleRaft
 import Synchronization
 
@@ -279,10 +278,11 @@ final class ChangeFeed: Sendable {
     {
         state.withLock { state in
             let history = state.histories[tableID] ?? ChangeHistory(after: state.begin)
-            guard history.reachesBack(to: index) else { return nil }
+            let includesVoid: Bool = history.lastExpiry > snapshot
+            guard history.reachesBack(to: index), !includesVoid || index >= history.voidBegin
+            else { return nil }
             return history.changes(
-                after: index, through: .max, byteCountMax: .max,
-                includesVoid: history.lastExpiry > snapshot
+                after: index, through: .max, byteCountMax: .max, includesVoid: includesVoid
             ).changes
         }
     }
@@ -376,32 +376,29 @@ final class ChangeFeed: Sendable {
     func changes(
         for id: UInt64, after index: RaftIndex, through limit: RaftIndex = .max, byteCountMax: Int
     ) throws(ChangeFeedError) -> (changes: [TableChange], through: RaftIndex) {
-        let result = state.withLock { state in
-            Result { () throws(ChangeFeedError) in
-                guard let subscriber = state.subscribers[id] else { throw ChangeFeedError.ended }
-                if let end = subscriber.end { throw end }
-                // Whoever subscribes has waited until all that was acknowledged is here.
-                guard index <= state.end else {
-                    throw ChangeFeedError.unknown(after: index, end: state.end)
-                }
-                state.subscribers[id]?.index = index
-                let history =
-                    state.histories[subscriber.tableID] ?? ChangeHistory(after: state.begin)
-                guard history.reachesBack(to: index) else {
-                    throw ChangeFeedError.forgotten(after: index, begin: history.begin)
-                }
-                var end = min(state.end, limit)
-                if let former = history.former, former.end <= end {
-                    end = former.end - 1
-                    if index >= end { throw ChangeFeedError.columnsChanged(former.end) }
-                }
-                let (changes, isAll) = history.changes(
-                    after: index, through: end, byteCountMax: byteCountMax)
-                let last = isAll ? end : changes.last?.index ?? index
-                return (changes, max(index, last))
+        try state.withLock { (state) throws(ChangeFeedError) in
+            guard let subscriber = state.subscribers[id] else { throw ChangeFeedError.ended }
+            if let end = subscriber.end { throw end }
+            // Whoever subscribes has waited until all that was acknowledged is here.
+            guard index <= state.end else {
+                throw ChangeFeedError.unknown(after: index, end: state.end)
             }
+            state.subscribers[id]?.index = index
+            let history =
+                state.histories[subscriber.tableID] ?? ChangeHistory(after: state.begin)
+            guard history.reachesBack(to: index) else {
+                throw ChangeFeedError.forgotten(after: index, begin: history.begin)
+            }
+            var end = min(state.end, limit)
+            if let former = history.former, former.end <= end {
+                end = former.end - 1
+                if index >= end { throw ChangeFeedError.columnsChanged(former.end) }
+            }
+            let (changes, isAll) = history.changes(
+                after: index, through: end, byteCountMax: byteCountMax)
+            let last = isAll ? end : changes.last?.index ?? index
+            return (changes, max(index, last))
         }
-        return try result.get()
     }
 }
 

@@ -250,28 +250,18 @@ struct ChangeSelection: Sendable {
 
 extension ArrowSchema {
     /// The same columns, all nullable, because a deleted row has only its key.
-    var forChanges: ArrowSchema {
-        ArrowSchema(
-            fields.map { ArrowField($0.name, $0.type, nullable: true, metadata: $0.metadata) },
-            metadata: metadata)
-    }
+    var forChanges: ArrowSchema { ArrowSchema(allowingNulls.fields, metadata: metadata) }
 }
 
 extension ArrowRecordBatch {
     /// The values of a change for the subscribed columns, with nulls for those that it lacks.
     func changeColumns(_ schema: ArrowSchema, rowCount: Int) throws(ArrowError) -> [ArrowArray] {
         var byteCountMax = Table.batchByteCountMax
-        var arrays: [ArrowArray] = []
-        for field in schema.fields {
-            if let values = column(field.name) {
-                arrays.append(values)
-            } else {
-                arrays.append(
-                    try ArrowConversion.nulls(
-                        rowCount, of: field.type, name: field.name, byteCountMax: &byteCountMax))
-            }
+        return try schema.fields.map { (field) throws(ArrowError) in
+            if let values = column(field.name) { return values }
+            return try ArrowConversion.nulls(
+                rowCount, of: field.type, name: field.name, byteCountMax: &byteCountMax)
         }
-        return arrays
     }
 }
 

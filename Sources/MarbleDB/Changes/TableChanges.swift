@@ -114,16 +114,13 @@ package struct TableChanges: Sendable {
         for position in positions where position.index > expiredIndex {
             guard shards.indices.contains(position.shard), let rows = shards[position.shard]
             else { continue }
-            let read: (batches: [ArrowRecordBatch], isAll: Bool)
-            do throws(StoreError) {
-                read = try rows.rows(
+            let (batches, isAll) = try withTableErrors(segment.name) {
+                try rows.rows(
                     from: position.index, offset: position.offset, schema: segment.schema,
                     columns: range.columns, byteCountMax: byteCountMax)
-            } catch {
-                throw DatabaseError(error, table: segment.name)
             }
-            var part = JournalRows(shard: position.shard, batches: [], isAll: read.isAll)
-            for batch in read.batches {
+            var part = JournalRows(shard: position.shard, batches: [], isAll: isAll)
+            for batch in batches {
                 let count: Int = batch.columns[0].count(below: range.end + 1)
                 if count > 0 { part.batches.append(batch.slice(offset: 0, length: count)) }
                 if count < batch.rowCount { part.isAll = true }

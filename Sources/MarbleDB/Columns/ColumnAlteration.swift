@@ -29,13 +29,10 @@ struct ColumnAlteration {
             partitioning: table.partitioning,
             options: table.options.following(
                 sources: sources, from: table.schema, to: schema, table: table.name))
-        let history: ColumnHistory
-        do throws(ArrowError) {
-            history = try table.columnHistory.changed(
+        let history: ColumnHistory = try withTableErrors(table.name) { [definition] in
+            try table.columnHistory.changed(
                 to: definition.options.hidden(in: definition.schema), sources: sources,
                 defaults: Self.values(defaults, for: definition.schema, sources), at: index)
-        } catch {
-            throw DatabaseError(error, in: subject)
         }
         let keepsValues: Bool = zip(definition.schema.fields, sources).allSatisfy { field, source in
             guard let former = source.map({ table.schema.fields[$0] }) else { return true }
@@ -85,7 +82,7 @@ struct ColumnAlteration {
         try TableDefinition.checkNames(of: missing, table: table.name)
         var fields: [ArrowField] = table.schema.fields
         var sources: [Int?] = Array(fields.indices)
-        var names: [[UInt8]: String] = Dictionary(fields.map { (Self.folded($0.name), $0.name) }) {
+        var names: [[UInt8]: String] = Dictionary(fields.map { ($0.name.caseFolded, $0.name) }) {
             first, _ in first
         }
         for var field in missing {
@@ -100,7 +97,7 @@ struct ColumnAlteration {
                     "table \"\(table.name)\": a column without a name can't be added; name the stream's column"
                 )
             }
-            if let other = names.updateValue(field.name, forKey: Self.folded(field.name)) {
+            if let other = names.updateValue(field.name, forKey: field.name.caseFolded) {
                 throw DatabaseError(
                     .failedPrecondition,
                     "table \"\(table.name)\": column \(JSONValue.quoted(field.name)) can't be added, because SQL couldn't distinguish it from column \(JSONValue.quoted(other)); rename the stream's column",
@@ -119,10 +116,5 @@ struct ColumnAlteration {
         try self.init(
             of: table, schemaMessage: ByteBuffer(bytes: ArrowIPC.encodeSchema(schema)),
             primaryKey: table.primaryKey, sources: sources, defaults: nil, at: index)
-    }
-
-    /// A name as SQL compares it: only ASCII letters have a case.
-    private static func folded(_ name: String) -> [UInt8] {
-        name.utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
     }
 }

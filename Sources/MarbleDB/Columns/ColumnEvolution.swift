@@ -59,7 +59,7 @@ extension Table {
     {
         let version: ColumnVersion = columns(writtenAs: id)
         var byteCountMax: Int = Self.batchByteCountMax
-        do throws(ArrowError) {
+        return try withTableErrors(name) {
             switch layout {
             case .keyColumns: return try batch.with(schema: keySchema)
             case .allColumns:
@@ -70,8 +70,6 @@ extension Table {
                 }
                 return try version.mapped(batch, having: positions, byteCountMax: &byteCountMax)
             }
-        } catch {
-            throw DatabaseError(error, in: "table \"\(name)\"")
         }
     }
 
@@ -82,10 +80,9 @@ extension Table {
             command.rowCount * columns(writtenAs: command.tableID).addedByteCount
                 > Self.batchByteCountMax
         else { return }
-        throw DatabaseError(
-            .notFound,
-            "table \"\(name)\" got columns that make the batch too large while the stream was open; write it again in smaller batches",
-            reason: .tableAltered)
+        throw .tableAltered(
+            "table \"\(name)\" got columns that make the batch too large while the stream was open; write it again in smaller batches"
+        )
     }
 
     /// The table's definition under a write ID, without rows.

@@ -1,4 +1,3 @@
-import MarbleArrow
 import MarbleRaft
 import MarbleStore
 

@@ -88,10 +88,13 @@ package final class CommandBuilder: Sendable {
     func writer(
         table name: String, schemaMessage: ByteBuffer
     ) throws(DatabaseError) -> TableWriter {
-        let table = try catalog.find(name)
-        let (schema, _) = try TableDefinition.decodeSchema(
-            schemaMessage, subject: "the stream to table \"\(name)\"")
-        return try writer(to: table.outline(writtenAs: table.writeID), schema: schema)
+        try writer(to: catalog.find(name), schema: Self.schema(schemaMessage, ofStreamTo: name))
+    }
+
+    private static func schema(_ message: ByteBuffer, ofStreamTo table: String)
+        throws(DatabaseError) -> ArrowSchema
+    {
+        try TableDefinition.decodeSchema(message, subject: "the stream to table \"\(table)\"").0
     }
 
     /// A writer that continues an open stream with the current definition of its table, which may have another name by now.
@@ -104,23 +107,20 @@ package final class CommandBuilder: Sendable {
         guard let table = catalog.current.byID[writeID], !table.isJournalSegment else {
             throw .streamOutlived(table: name)
         }
-        let (schema, _) = try TableDefinition.decodeSchema(
-            schemaMessage, subject: "the stream to table \"\(name)\"")
+        let schema: ArrowSchema = try Self.schema(schemaMessage, ofStreamTo: name)
         return try writer(
-            to: table.outline(writtenAs: table.writeID), schema: schema,
+            to: table, schema: schema,
             continued: ContinuedColumns(schema, of: table, since: writeID))
     }
 
     private func writer(
-        to outline: Table, schema: ArrowSchema, input: TableWriter.Input = .raw,
+        to table: Table, schema: ArrowSchema, input: TableWriter.Input = .raw,
         continued: ContinuedColumns? = nil
-    )
-        throws(DatabaseError) -> TableWriter
-    {
+    ) throws(DatabaseError) -> TableWriter {
         try TableWriter(
-            table: outline, schema: schema, configuration: configuration, features: features,
-            input: input, continued: continued, isRefused: isRefused,
-            isApplied: sequencer.hasApplied,
+            table: table.outline(writtenAs: table.writeID), schema: schema,
+            configuration: configuration, features: features, input: input, continued: continued,
+            isRefused: isRefused, isApplied: sequencer.hasApplied,
             currentTable: { [catalog] in catalog.current.byID[$0] }, tableIDs: tableIDs)
     }
 
@@ -151,8 +151,7 @@ package final class CommandBuilder: Sendable {
     package func openWriter(
         table name: String, schemaMessage: ByteBuffer, canAlter: Bool, canAddColumns: Bool = true
     ) throws(DatabaseError) -> TableWriter {
-        let (schema, _) = try TableDefinition.decodeSchema(
-            schemaMessage, subject: "the stream to table \"\(name)\"")
+        let schema: ArrowSchema = try Self.schema(schemaMessage, ofStreamTo: name)
         let definition: TableDefinition
         let preparation: TablePreparation
         if let table = try catalog.current.table(named: name) {
@@ -250,10 +249,9 @@ package final class CommandBuilder: Sendable {
         let changedIndex: RaftIndex = max(
             table.writeID, catalog.withLock { $0.versions.namedAt(name) })
         if let index, index != table.writeID, changedIndex > index {
-            throw DatabaseError(
-                .notFound,
-                "table \"\(name)\" was altered, emptied or replaced at index \(changedIndex), after index \(index); read its columns again, then retry",
-                reason: .tableAltered)
+            throw .tableAltered(
+                "table \"\(name)\" was altered, emptied or replaced at index \(changedIndex), after index \(index); read its columns again, then retry"
+            )
         }
         try TableDefinition.checkNames(
             of: schema.fields.filter { table.schema.index(of: $0.name) == nil }, table: name)
@@ -297,13 +295,11 @@ package final class CommandBuilder: Sendable {
                 primaryKey: definition.primaryKey,
                 sources: sources, defaults: defaults, at: .max)) != nil
         if !keepsRows { try checkRewrite(of: table) }
-        do throws(ArrowError) {
-            return CommandEncoder.redefineTable(
+        return try withTableErrors(name) {
+            CommandEncoder.redefineTable(
                 id: table.writeID, definition, sources: sources,
                 defaults: try defaults?.stream() ?? ByteBuffer(),
                 as: keepsRows ? .changeColumns : .redefineTable)
-        } catch {
-            throw DatabaseError(error, in: "table \"\(name)\"")
         }
     }
 
@@ -541,17 +537,12 @@ package final class CommandBuilder: Sendable {
 
     private func writer(for write: TableWrite) throws(DatabaseError) -> TableWriter {
         let table: Table = try catalog.find(write.table)
-        let (schema, _) = try TableDefinition.decodeSchema(
-            ByteBuffer(bytes: ArrowIPC.encodeSchema(write.rows.schema)),
-            subject: "the stream to table \"\(table.name)\"")
-        return try writer(
-            to: table.outline(writtenAs: table.writeID), schema: schema,
-            input: write.input(for: table))
+        let message = ByteBuffer(bytes: ArrowIPC.encodeSchema(write.rows.schema))
+        let schema: ArrowSchema = try Self.schema(message, ofStreamTo: table.name)
+        return try writer(to: table, schema: schema, input: write.input(for: table))
     }
 
     private func writeIDs(of tables: [String]) throws(DatabaseError) -> [UInt64] {
-        var ids: [UInt64] = []
-        for name in tables { ids.append(try catalog.find(name).writeID) }
-        return ids
+        try tables.map { (name) throws(DatabaseError) in try catalog.find(name).writeID }
     }
 }

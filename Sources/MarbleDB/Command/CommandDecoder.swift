@@ -63,10 +63,10 @@ enum CommandDecoder {
             .createTableWithConstraints:
             return .createTable(try createTable(prefix, payload))
         case .dropTable: return .dropTable(name: try text(bytes, prefix.text))
-        case .alterTable:
-            return .alterTable(
-                AlterTableCommand(
-                    tableID: prefix.tableID, schemaMessage: try slice(payload, prefix.header)))
+        case .alterTable, .addColumns:
+            let command = AlterTableCommand(
+                tableID: prefix.tableID, schemaMessage: try slice(payload, prefix.header))
+            return prefix.operation == .alterTable ? .alterTable(command) : .addColumns(command)
         case .pin:
             guard let purpose = PinPurpose(rawValue: prefix.layout) else {
                 throw undecodable("its pin's purpose \(prefix.layout) is unknown")
@@ -85,10 +85,6 @@ enum CommandDecoder {
         case .transaction: return .transaction(try transaction(prefix, payload))
         case .redefineTable: return .redefineTable(try redefineTable(prefix, payload))
         case .changeColumns: return .changeColumns(try redefineTable(prefix, payload))
-        case .addColumns:
-            return .addColumns(
-                AlterTableCommand(
-                    tableID: prefix.tableID, schemaMessage: try slice(payload, prefix.header)))
         case .checked: throw undecodable("it has two verdicts")
         case .timed: throw undecodable("it has two commit times")
         case .expireChanges:

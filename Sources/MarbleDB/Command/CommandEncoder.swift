@@ -85,9 +85,9 @@ enum CommandEncoder {
 
     private static func text(of definition: TableDefinition) -> ByteBuffer {
         var text = ByteBuffer()
-        writeText(definition.name, to: &text)
+        text.writeText(definition.name)
         text.writeInteger(UInt16(definition.primaryKey.count), endianness: .little)
-        for column in definition.primaryKey { writeText(column, to: &text) }
+        for column in definition.primaryKey { text.writeText(column) }
         return text
     }
 
@@ -207,14 +207,14 @@ enum CommandEncoder {
         var body = ByteBuffer()
         for name in TableOptions.Name.allCases
         where change.set[name] != nil || change.reset.contains(name) {
-            writeText(name.rawValue, to: &body)
+            body.writeText(name.rawValue)
             body.writeInteger(UInt8(change.set[name] == nil ? 0 : 1))
-            if let text = change.set[name] { writeText(text, to: &body) }
+            if let text = change.set[name] { body.writeText(text) }
         }
         if let index = change.index {
-            writeText(index.kind.rawValue, to: &body)
+            body.writeText(index.kind.rawValue)
             body.writeInteger(UInt8(1))
-            writeText(index.json, to: &body)
+            body.writeText(index.json)
         }
         return encode(.setOptions, id: id, body: body)
     }
@@ -302,10 +302,5 @@ enum CommandEncoder {
     private static func pad(_ buffer: inout ByteBuffer, after byteCount: Int) {
         let count: Int = CommandFormat.padding(after: byteCount)
         if count > 0 { buffer.writeRepeatingByte(0, count: count) }
-    }
-
-    private static func writeText(_ text: String, to buffer: inout ByteBuffer) {
-        buffer.writeInteger(UInt16(text.utf8.count), endianness: .little)
-        buffer.writeString(text)
     }
 }

@@ -71,11 +71,9 @@ struct CheckEnforcer: Sendable {
         -> ArrowRecordBatch
     {
         var byteCountMax: Int = Table.batchByteCountMax
-        do throws(ArrowError) {
-            return try ArrowBatchConversion(from: batch.schema, to: wanted)
+        return try withTableErrors(table) {
+            try ArrowBatchConversion(from: batch.schema, to: wanted)
                 .convert(batch, byteCountMax: &byteCountMax)
-        } catch {
-            throw DatabaseError(error, in: "table \"\(table)\"")
         }
     }
 

@@ -21,11 +21,6 @@ struct SimpleCheck {
         return try? RowCondition("not (\(text))", schema: schema)
     }
 
-    private init(expression: RowExpression, schema: ArrowSchema) {
-        self.expression = expression
-        self.schema = schema
-    }
-
     private mutating func take(_ token: RowExpression.Token) -> Bool {
         guard expression.token(position) == token else { return false }
         position += 1

@@ -164,9 +164,7 @@ package struct TableConstraints: Sendable, Equatable {
 
     private static func resolved(
         _ check: TableCheck, _ schema: ArrowSchema, _ table: String, _ remedy: String
-    )
-        throws(DatabaseError) -> TableCheck
-    {
+    ) throws(DatabaseError) -> TableCheck {
         let expression: RowExpression = try parsed(check.expression, table)
         guard !expression.has("lambda") || !expression.tokens.contains(.symbol(":")) else {
             throw refusal(table, "a CHECK expression can't contain a lambda function")
@@ -180,16 +178,13 @@ package struct TableConstraints: Sendable, Equatable {
 
     private static func resolved(
         _ columns: [String], _ schema: ArrowSchema, _ table: String, _ remedy: String
-    )
-        throws(DatabaseError) -> [String]
-    {
+    ) throws(DatabaseError) -> [String] {
         var positions: [Int] = []
         for column in columns {
-            let key: [UInt8] = RowExpression.folded(column.utf8)
+            let key: [UInt8] = column.caseFolded
             guard
                 let position = schema.index(of: column)
-                    ?? schema.fields.firstIndex(where: { RowExpression.folded($0.name.utf8) == key }
-                    )
+                    ?? schema.fields.firstIndex(where: { $0.name.caseFolded == key })
             else {
                 throw refusal(
                     table,
@@ -214,7 +209,7 @@ package struct TableConstraints: Sendable, Equatable {
                 throw refusal(
                     table, "the name \(shown(name)) exceeds \(nameByteCountMax) bytes; shorten it")
             }
-            guard name.isEmpty || keys.insert(RowExpression.folded(name.utf8)).inserted else {
+            guard name.isEmpty || keys.insert(name.caseFolded).inserted else {
                 throw refusal(
                     table, "two constraints or indexes are named \(shown(name)); rename one")
             }
@@ -224,8 +219,7 @@ package struct TableConstraints: Sendable, Equatable {
         mutating func generate(_ columns: [String], suffix: String) -> String {
             let ownName = String(table.split(separator: ".").last ?? "")
             let words: [String] = (StagingTable.isName(table) ? [] : [ownName]) + columns
-            let folded = String(
-                decoding: RowExpression.folded(words.joined(separator: "_").utf8), as: UTF8.self)
+            let folded = String(decoding: words.joined(separator: "_").caseFolded, as: UTF8.self)
             let stem: String = String(folded.unicodeScalars.prefix(60)) + "_" + suffix
             var (name, number): (String, Int) = (stem, 1)
             while !keys.insert(Array(name.utf8)).inserted {

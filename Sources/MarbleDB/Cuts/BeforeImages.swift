@@ -75,13 +75,8 @@ struct BeforeImages: Sendable {
                 images.append((index, .table((table, table.store.capture()))))
             }
         case .anything:
-            images.append(
-                (
-                    index,
-                    .all(
-                        Result { () throws(DatabaseError) in try capture(catalog) }, catalog.objects
-                    )
-                ))
+            let tables = Result { () throws(DatabaseError) in try capture(catalog) }
+            images.append((index, .all(tables, catalog.objects)))
         }
     }
 

@@ -1,6 +1,5 @@
 package import MarbleRaft
 import MarbleReplication
-import MarbleStore
 import Synchronization
 
 /// Keeps before-images of some tables, so that their state at any index since the watch began can be reconstructed.

@@ -9,7 +9,7 @@ final class FileJobs: Sendable {
     private let merger: JobQueue
     private let pace: Mutex<WritePace>
     private let pausedTime = Mutex(Duration.zero)
-    private let failure: FilesFailure
+    let failure: FilesFailure
 
     /// More bytes than this in merges that wait, and writers are slowed, too: reads get slower with each run.
     private static let mergeByteCountMax = 16 << 30
@@ -61,7 +61,7 @@ final class FileJobs: Sendable {
         }
         _ = runAll(merges: isChained)
         guard isChained || !sealer.openJobs.isEmpty else { return }
-        throw currentFailure ?? StoreError(.inputOutput, "a table's files can't be written")
+        throw failure.current ?? StoreError(.inputOutput, "a table's files can't be written")
     }
 
     /// Gives up all jobs, those that are yet to come as well, and ends the threads.
@@ -102,12 +102,6 @@ final class FileJobs: Sendable {
         let merged = min(Double(merger.waitingByteCount) / Double(Self.mergeByteCountMax), 1)
         return max(sealedByteCount, Int(merged * Double(pace.withLock { $0.endByteCount })))
     }
-
-    /// What keeps files from being written now; nil if nothing does.
-    var currentFailure: StoreError? { failure.current }
-
-    /// Calls `body` when files can't be written any more, with the reason, and with nil once they are again.
-    func onFailure(_ body: @escaping @Sendable (StoreError?) -> Void) { failure.observe(body) }
 
     /// What is being done, what waits, and what was done last.
     var descriptions: [CompactionDescription] { sealer.descriptions + merger.descriptions }

@@ -73,7 +73,7 @@ package final class TableStorage: Sendable {
 
     var isWritingFiles: Bool {
         guard let jobs = files?.jobs else { return false }
-        return jobs.sealedByteCount + jobs.mergedByteCount > 0 && jobs.currentFailure == nil
+        return jobs.sealedByteCount + jobs.mergedByteCount > 0 && jobs.failure.current == nil
     }
 
     /// How many bytes may be in memory of all tables together before some are sealed. The same on all nodes.
@@ -137,9 +137,7 @@ package final class TableStorage: Sendable {
     /// Changes which shards of a table this node has. That happens at different entries on different nodes, so it seals nothing.
     func changeCopies<Failure>(
         of table: Table, _ change: (inout ShardCopies) throws(Failure) -> Void
-    )
-        throws(Failure)
-    {
+    ) throws(Failure) {
         defer {
             handOverJobs(of: table)
             if table.store.hasOpenJobs { tablesWithJobs.withLock { $0[table.writeID] = table } }
@@ -169,7 +167,7 @@ package final class TableStorage: Sendable {
             files.jobs.run(jobs, of: table.name, id: table.id)
             tablesWithJobs.withLock { $0[table.writeID] = table }
         }
-        if let failure = table.store.failure { storageFailure.withLock { $0 = failure } }
+        if let failure = table.store.failure { fail(failure) }
     }
 
     /// Reads rows from the files that are there by now.
@@ -179,7 +177,7 @@ package final class TableStorage: Sendable {
         for (id, table) in tables.sorted(by: { $0.key < $1.key }) {
             table.store.placeFiles()
             if !table.store.hasOpenJobs { tablesWithJobs.withLock { $0[id] = nil } }
-            if let failure = table.store.failure { storageFailure.withLock { $0 = failure } }
+            if let failure = table.store.failure { fail(failure) }
         }
     }
 
@@ -237,7 +235,7 @@ package final class TableStorage: Sendable {
             maintenance.count += 1
             return (maintenance.count, isQuiet)
         }
-        if files.jobs.currentFailure != nil { cancelJobsOfDroppedTables(pins) }
+        if files.jobs.failure.current != nil { cancelJobsOfDroppedTables(pins) }
         if count % Maintenance.removalInterval == 0 {
             let rowCount = tableFiles.reduce(0) { $0 + $1.file.rowCount }
             maintenance.withLock { $0.livenessByteCount = rowCount / 8 }
@@ -315,11 +313,11 @@ package final class TableStorage: Sendable {
     package var compactions: [CompactionDescription] { files?.jobs.descriptions ?? [] }
 
     /// What keeps sealed rows from being written to files now, such as a full disk; nil if nothing does.
-    package var filesFailure: StoreError? { files?.jobs.currentFailure }
+    package var filesFailure: StoreError? { files?.jobs.failure.current }
 
     /// Calls `body` when files can't be written any more, with the reason, and with nil once they are again.
     package func onFilesFailure(_ body: @escaping @Sendable (StoreError?) -> Void) {
-        files?.jobs.onFailure(body)
+        files?.jobs.failure.observe(body)
     }
 
     /// Sums since the process started, and what waits now.

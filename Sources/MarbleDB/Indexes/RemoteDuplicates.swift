@@ -10,9 +10,7 @@ enum RemoteDuplicates {
     /// The rows as a capture; nil if there are none.
     static func candidates(
         for batch: ArrowRecordBatch, of table: Table, in remote: any RemoteShards
-    )
-        async throws -> TableCapture?
-    {
+    ) async throws -> TableCapture? {
         guard batch.rowCount <= rowCountMax else { return nil }
         var found: TableCapture = .empty
         for constraint in table.indexes.unique {

@@ -1,4 +1,3 @@
-import MarbleArrow
 import MarbleStore
 
 /// Checks rows against the `UNIQUE` constraints of a table. It changes nothing.
@@ -20,12 +19,9 @@ struct UniqueChecker {
         guard !writes.allSatisfy(\.isDelete) else { return }
         var write = UniqueWrite(writes.map { ($0.rows, $0.change) }, keyColumns: table.keyPositions)
         for constraint in table.indexes.unique {
-            let duplicate: UniqueWrite.Duplicate?
-            do throws(StoreError) {
-                duplicate = try write.firstDuplicate(
+            let duplicate: UniqueWrite.Duplicate? = try withTableErrors(table.name) {
+                try write.firstDuplicate(
                     in: UniqueIndex(of: capture, on: constraint.columns, directory: directory))
-            } catch {
-                throw DatabaseError(error, table: table.name)
             }
             guard let duplicate else { continue }
             throw violation(
@@ -40,12 +36,9 @@ struct UniqueChecker {
     /// Throws if the rows of an earlier definition of the table violate a constraint that it didn't have.
     func checkAdded(since earlier: Table, in capture: TableCapture) throws(DatabaseError) {
         for constraint in table.indexes.unique(beyond: earlier.indexes) {
-            let value: String?
-            do throws(StoreError) {
-                value = try UniqueIndex(of: capture, on: constraint.columns, directory: directory)
+            let value: String? = try withTableErrors(table.name) {
+                try UniqueIndex(of: capture, on: constraint.columns, directory: directory)
                     .duplicate()
-            } catch {
-                throw DatabaseError(error, table: table.name)
             }
             guard let value else { continue }
             throw violation(

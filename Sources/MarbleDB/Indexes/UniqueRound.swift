@@ -1,4 +1,3 @@
-import MarbleArrow
 import MarbleStore
 
 /// Checks the writes of one verdict round against `UNIQUE` constraints, each as if it came first.

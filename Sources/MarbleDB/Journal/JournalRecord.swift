@@ -15,11 +15,7 @@ extension ChangeJournal {
         func write(_ numbers: UInt64...) {
             for number in numbers { record.writeInteger(number, endianness: .little) }
         }
-        func write(name: String) {
-            record.writeInteger(UInt16(name.utf8.count), endianness: .little)
-            record.writeString(name)
-        }
-        write(name: table)
+        record.writeText(table)
         write(begin, isWhole ? 1 : 0, time.bits, expiredIndex, UInt64(rowByteCount))
         write(nameIndex, unlistedVacancyIndex, UInt64(segments.count))
         for segment in segments { write(segment.begin, segment.changesColumns ? 1 : 0) }
@@ -29,7 +25,7 @@ extension ChangeJournal {
         }
         for vacancy in vacancies {
             write(vacancy.index)
-            write(name: vacancy.name)
+            record.writeText(vacancy.name)
         }
         return record
     }

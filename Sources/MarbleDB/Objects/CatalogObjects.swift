@@ -81,10 +81,8 @@ package struct CatalogObjects: Sendable {
     /// One snapshot record for each object.
     var records: [ByteBuffer] {
         sorted.map { object in
-            var record = ByteBuffer()
-            record.writeMultipleIntegers(
-                object.kind.rawValue, UInt16(object.name.utf8.count), endianness: .little)
-            record.writeString(object.name)
+            var record = ByteBuffer(integer: object.kind.rawValue)
+            record.writeText(object.name)
             record.writeString(object.definition)
             return record
         }

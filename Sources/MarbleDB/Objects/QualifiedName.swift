@@ -58,7 +58,5 @@ package struct QualifiedName: Sendable, Hashable {
 
 extension String {
     /// Equal for two names exactly if SQL treats them as one: it ignores the case of ASCII letters only.
-    var caseFolded: [UInt8] {
-        utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
-    }
+    var caseFolded: [UInt8] { RowExpression.folded(utf8) }
 }

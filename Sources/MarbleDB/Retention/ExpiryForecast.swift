@@ -26,9 +26,7 @@ extension SharedCatalog {
         }
         let rows: TableCapture = table.store.capture()
         guard !rows.missingShards.isEmpty else {
-            do throws(StoreError) { return .rowCount(try rows.count(expiry)) } catch {
-                throw DatabaseError(error, table: name)
-            }
+            return try withTableErrors(name) { .rowCount(try rows.count(expiry)) }
         }
         var request = ScanRequest(table: name)
         request.columns = [retention.column]

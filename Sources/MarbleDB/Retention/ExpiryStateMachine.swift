@@ -43,14 +43,12 @@ struct ExpiryStateMachine: Sendable {
         let bytes: [UInt8] = withUnsafeBytes(of: expiry.cutoff.littleEndian) {
             Array($0.prefix(expiry.type.byteWidth ?? 8))
         }
-        do throws(ArrowError) {
+        return try withTableErrors(table.name) {
             let cutoff = try ArrowArray(
                 type: expiry.type, length: 1, validity: nil, values: ArrowBuffer(bytes))
             let row = try ArrowRecordBatch(
                 schema: table.schema.select([expiry.column]), columns: [cutoff])
             return TableChange(index: index, operation: .expire, batches: [row], byteCount: 512)
-        } catch {
-            throw DatabaseError(error, in: "table \"\(table.name)\"")
         }
     }
 

@@ -1,4 +1,3 @@
-import MarbleReplication
 import MarbleStore
 package import NIOCore
 

@@ -1,6 +1,5 @@
 import MarbleArrow
 import MarbleJSON
-import MarbleQuery
 import MarbleStore
 
 /// In tickets of flights with several endpoints: `"keys": [from, below]`, as hexadecimal digits or null, or

@@ -26,11 +26,7 @@ package struct TableReader: Sendable {
                 .intersection(capture.missingShards)
             guard missing.isEmpty else { throw .notHeld(missing, of: table) }
         }
-        do throws(StoreError) {
-            return try capture.rows(withKeys: keys, schema: table.schema)
-        } catch {
-            throw DatabaseError(error, table: name)
-        }
+        return try withTableErrors(name) { try capture.rows(withKeys: keys, schema: table.schema) }
     }
 
     /// Captures tables at one entry, which costs little: they share memory and files with what is written later.
@@ -95,17 +91,14 @@ package struct TableReader: Sendable {
         let condition = try condition(of: request, in: table)
         let capture = try Self.rows(
             of: request, condition, in: source, isPartial: state?.remote != nil)
-        let scan: StoreScan
-        do throws(StoreError) {
-            scan = try StoreScan(
+        let scan: StoreScan = try withTableErrors(table.name) {
+            try StoreScan(
                 capture, schema: table.schema, columns: columns, order: order,
                 offset: request.offset, rowCountMax: request.limit,
                 limit: configuration.scanLimit(columnCount: schema.nestedColumnCount),
                 keyColumns: table.keyPositions, indexes: table.indexes.columns,
                 condition: condition,
                 isConditionLoose: request.isConditionLoose, part: request.part)
-        } catch {
-            throw DatabaseError(error, table: table.name)
         }
         files?.directory.counters.note(scan.extent)
         return TableScan(

@@ -29,20 +29,12 @@ public final class TableScan: Sendable {
     /// Each call finds and copies up to `scanBatchByteCountMax` bytes of rows. In a scan ordered by
     /// key, the first call also sorts.
     public func next() throws(DatabaseError) -> ArrowRecordBatch? {
-        do throws(StoreError) {
-            return try scan.withLock { (scan) throws(StoreError) in try scan.next() }
-        } catch {
-            throw DatabaseError(error, table: table)
-        }
+        try withTableErrors(table) { try scan.withLock { try $0.next() } }
     }
 
     /// The same, but long stretches of a table file are returned as their place. A scan uses only one of the two methods.
     package func nextStored() throws(DatabaseError) -> ScannedRows? {
-        do throws(StoreError) {
-            return try scan.withLock { (scan) throws(StoreError) in try scan.nextStored() }
-        } catch {
-            throw DatabaseError(error, table: table)
-        }
+        try withTableErrors(table) { try scan.withLock { try $0.nextStored() } }
     }
 
     /// What the scan has to look at, and what it can skip.

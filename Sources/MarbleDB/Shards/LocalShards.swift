@@ -2,7 +2,6 @@ package import MarbleRaft
 package import MarbleReplication
 import MarbleStore
 package import NIOCore
-import Synchronization
 
 /// This node's copies of the shards of a distributed database: which it has, and how it gains and loses them. None of that is
 /// replicated. Unless stated otherwise, the methods block while entries are being applied.

@@ -29,10 +29,9 @@ package enum Verdict: Sendable {
 
     /// The refusal of a command that has no verdict, although it needs one.
     static func missing(_ table: Table) -> DatabaseError {
-        DatabaseError(
-            .notFound,
-            "table \"\(table.name)\" was partitioned, distributed or given a UNIQUE constraint before the write was applied; write again",
-            reason: .tableAltered)
+        .tableAltered(
+            "table \"\(table.name)\" was partitioned, distributed or given a UNIQUE constraint before the write was applied; write again"
+        )
     }
 
     // MARK: Bytes

@@ -1,6 +1,5 @@
 import MarbleArrow
 import MarbleArrowNIO
-import MarbleRaft
 package import MarbleReplication
 import MarbleStore
 package import NIOCore
@@ -272,9 +271,11 @@ package struct WriteChecker: Sendable {
             for shard in shards.shards {
                 try checker?.checkAdded(since: table, in: captures.captures[shard])
             }
-        default:
-            precondition(
-                command.operation.traits.verdict != .rewrite, "\(command.operation) has no dry run")
+        case .write, .transaction, .createTable, .dropTable, .truncateTable, .publishTable,
+            .changeColumns, .addColumns, .partitionTable, .changeObject, .setLayout, .adoptShards,
+            .compactTable, .compactUnkeyedTable, .expireRows, .expireChanges, .rewriteRuns, .pin,
+            .unpin:
+            break
         }
     }
 

@@ -205,12 +205,8 @@ package final class PinRegistry: Sendable {
 
     /// The state at an index that is pinned.
     func pinned(_ index: RaftIndex) throws(DatabaseError) -> DatabasePin {
-        guard let pin = pins.withLock({ $0[index] }) else { throw Self.notPinned(index) }
-        return pin
-    }
-
-    private static func notPinned(_ index: RaftIndex) -> DatabaseError {
-        DatabaseError(
+        if let pin = pins.withLock({ $0[index] }) { return pin }
+        throw DatabaseError(
             .notFound,
             """
             this node has no pinned snapshot at index \(index): the pin has expired, or \

@@ -1,4 +1,3 @@
-import MarbleArrow
 package import MarbleRaft
 import MarbleReplication
 import MarbleStore

@@ -102,9 +102,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
         }
         for record in objects.records { try Self.write(.object, record, to: sink) }
         try writeStreams(to: sink)
-        var end = ByteBuffer()
-        end.writeInteger(UInt64(rowCount), endianness: .little)
-        try Self.write(.end, end, to: sink)
+        try Self.write(.end, ByteBuffer(integer: UInt64(rowCount), endianness: .little), to: sink)
     }
 
     private func inlineRows(of rows: TableCapture) -> TableCapture {
@@ -283,7 +281,7 @@ struct DatabaseCapture: RaftSnapshotCapture {
 
 extension ByteBuffer {
     /// A text of at most 65,535 bytes behind its byte count.
-    fileprivate mutating func writeText(_ text: String) {
+    mutating func writeText(_ text: String) {
         writeInteger(UInt16(text.utf8.count), endianness: .little)
         writeString(text)
     }

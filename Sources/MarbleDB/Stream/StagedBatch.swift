@@ -18,18 +18,6 @@ struct StagedBatch: Sendable {
     /// In the order of their numbers.
     private(set) var parts: [ArrowRecordBatch] = []
 
-    init(
-        streamID: UInt64, term: RaftTerm, table: Table, writeID: UInt64,
-        operation: CommandOperation, layout: BatchLayout
-    ) {
-        self.streamID = streamID
-        self.term = term
-        self.table = table
-        self.writeID = writeID
-        self.operation = operation
-        self.layout = layout
-    }
-
     /// Whether a command carries what comes next.
     func isContinued(by command: WriteCommand, _ part: BatchPart) -> Bool {
         command.streamID == streamID && part.number == parts.count && command.tableID == writeID

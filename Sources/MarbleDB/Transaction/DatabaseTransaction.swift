@@ -1,8 +1,6 @@
 package import MarbleArrow
 import MarbleArrowNIO
 import MarbleJSON
-import MarbleRaft
-import MarbleReplication
 import MarbleStore
 import NIOCore
 
@@ -53,7 +51,7 @@ package struct DatabaseTransaction: Sendable {
 
     private let database: Database
     /// The tables as they were when the transaction began.
-    private let snapshot: DatabaseState
+    let snapshot: DatabaseState
     /// The tables as the transaction sees them.
     package private(set) var state: DatabaseState
     /// What may not change before the commit. Writes add their keys, so that the first committer wins; the caller adds the reads
@@ -78,11 +76,6 @@ package struct DatabaseTransaction: Sendable {
         remote = snapshot.remote.map(MaskedShards.init)
     }
 
-    /// Begins with all tables as they are now, in a database that isn't distributed.
-    package init(_ database: Database) throws(DatabaseError) {
-        self.init(database, snapshot: try database.reader.state(of: nil))
-    }
-
     /// Whether there is nothing to write.
     package var isEmpty: Bool { changes.isEmpty }
 
@@ -102,13 +95,6 @@ package struct DatabaseTransaction: Sendable {
                 for: prepared.write.rows, of: table, in: remote)
         }
         return prepared
-    }
-
-    /// Prepares and makes a change, in a transaction without remote shards.
-    package mutating func write(_ write: TableWrite) throws(DatabaseError) -> Int {
-        precondition(remote == nil, "a write to remote shards must be prepared")
-        _ = try state.captured(write.table)
-        return write.rows.rowCount == 0 ? 0 : try apply(converted(write))
     }
 
     /// Makes a change that only the transaction sees. If it throws, it has changed nothing.
@@ -145,7 +131,7 @@ package struct DatabaseTransaction: Sendable {
         }
         var rowCount = batch.rowCount
         var remoteRows: ArrowRecordBatch?
-        do throws(StoreError) {
+        try withTableErrors(table.name) {
             if write.isDelete, !table.isKeyed {
                 let own: [Int] = changes.chunks.map(\.place)
                 var rows = RowMultiset(batch)
@@ -166,8 +152,6 @@ package struct DatabaseTransaction: Sendable {
                 rowCount = try write.apply(to: &capture) + found.rowCount
                 if write.isDelete { changes.deletedKeys.append(keys) }
             }
-        } catch {
-            throw DatabaseError(error, table: table.name)
         }
         if table.isKeyed, var masked = remote {
             try masked.hide(keys, of: table)
@@ -199,12 +183,6 @@ package struct DatabaseTransaction: Sendable {
         remote?.hideAll(of: outline.name)
     }
 
-    /// What the leader has to validate and apply, for a transaction without remote shards.
-    package func commit() throws(DatabaseError) -> Commit {
-        precondition(remote == nil, "the reads of remote shards must be completed")
-        return try commit(reads: reads.completed(from: snapshot))
-    }
-
     /// What the leader has to validate and apply.
     ///
     /// - Parameter reads: the result of `completedReads()`.
@@ -220,16 +198,14 @@ package struct DatabaseTransaction: Sendable {
     }
 
     /// The rows as the table has them.
-    private func converted(_ write: TableWrite) throws(DatabaseError) -> PreparedWrite {
+    func converted(_ write: TableWrite) throws(DatabaseError) -> PreparedWrite {
         let table = try state.captured(write.table).table
         if write.operation == .delete, !table.isKeyed {
             try RowRemoval.check(write.rows, of: table)
-            do throws(ArrowError) {
+            return try withTableErrors(table.name) {
                 // The schema tells the leader whether the table was partitioned.
                 let rows: ArrowRecordBatch = try write.rows.with(schema: table.schema)
                 return PreparedWrite(table: write.table, write: RowWrite(.delete, rows, to: table))
-            } catch {
-                throw DatabaseError(error, in: "table \"\(table.name)\"")
             }
         }
         let writer = try TableWriter(
@@ -246,11 +222,11 @@ package struct DatabaseTransaction: Sendable {
         var writes: [TableWrite] = []
         for (name, changes) in changes.sorted(by: { $0.key < $1.key }) {
             guard let (table, capture) = state.tables[name] else { continue }
-            do throws(StoreError) {
+            try withTableErrors(name) {
                 let keyColumns = Array(table.keyPositions.indices)
                 let removesRows: Bool = !table.isKeyed && !changes.deletedKeys.isEmpty
                 if removesRows {
-                    let rows: ArrowRecordBatch = try Self.joined(changes.deletedKeys)
+                    let rows: ArrowRecordBatch = try .joining(changes.deletedKeys)
                     writes.append(TableWrite(table: name, operation: .delete, rows: rows))
                 }
                 for keys in changes.deletedKeys where table.isKeyed {
@@ -269,17 +245,16 @@ package struct DatabaseTransaction: Sendable {
                     guard let batches = rows[operation] else { continue }
                     writes.append(
                         TableWrite(
-                            table: name, operation: operation, rows: try Self.joined(batches)))
+                            table: name, operation: operation, rows: try .joining(batches)))
                 }
-            } catch {
-                throw DatabaseError(error, table: name)
             }
         }
         return writes
     }
+}
 
-    private static func joined(_ batches: [ArrowRecordBatch]) throws(StoreError) -> ArrowRecordBatch
-    {
+extension ArrowRecordBatch {
+    static func joining(_ batches: [ArrowRecordBatch]) throws(StoreError) -> ArrowRecordBatch {
         if batches.count == 1 { return batches[0] }
         do throws(ArrowError) { return try .concatenate(batches) } catch {
             throw StoreError(.gather, "rows can't be combined into one batch", cause: error)

@@ -117,10 +117,8 @@ private struct WrittenKeys: Sendable {
             levels.removeLast()
         }
         var index = TableCapture.empty
-        do throws(StoreError) {
+        try withTableErrors(table.name) {
             try index.upsert(keys, keyColumns: Array(keys.columns.indices))
-        } catch {
-            throw DatabaseError(error, table: table.name)
         }
         levels.append((keys, index))
     }
@@ -129,17 +127,10 @@ private struct WrittenKeys: Sendable {
     func rows(
         outside batch: ArrowRecordBatch, keyColumns: [Int]
     ) throws(DatabaseError) -> ArrowRecordBatch? {
-        var rows = batch
-        do throws(StoreError) {
-            for level in levels {
-                guard let rest = try level.index.missing(of: rows, keyColumns: keyColumns) else {
-                    return nil
-                }
-                rows = rest
+        try withTableErrors(table.name) {
+            try levels.reduce(batch) { (rows: ArrowRecordBatch?, level) in
+                try rows.flatMap { try level.index.missing(of: $0, keyColumns: keyColumns) }
             }
-        } catch {
-            throw DatabaseError(error, table: table.name)
         }
-        return rows
     }
 }

@@ -1,5 +1,4 @@
 package import MarbleArrow
-import MarbleJSON
 import MarbleStore
 
 /// The rows of a table without a primary key that meet a condition in a snapshot, numbered from 0.
@@ -18,15 +17,10 @@ package struct NumberedRows: Sendable {
     ///   - condition: in the syntax of `where`.
     package init(
         of name: String, where condition: String?, in state: DatabaseState, of database: Database
-    )
-        throws(DatabaseError)
-    {
-        guard let captured = state.tables[name] else {
-            throw Catalog.noTable(JSONValue.quoted(name))
-        }
+    ) throws(DatabaseError) {
+        captured = try state.captured(name)
         self.database = database
         self.state = state
-        self.captured = captured
         request = ScanRequest(table: name)
         request.condition = condition
     }
@@ -85,11 +79,9 @@ package struct NumberedRows: Sendable {
         var request: ScanRequest = request
         (request.table, request.isUnordered) = (captured.table.name, true)
         try await state.remote(of: captured.table)?.scan(request) { counted.count(in: $0) }
-        do throws(StoreError) {
+        return try withTableErrors(captured.table.name) {
             try counted.count(in: captured.capture)
             return try counted.surplus()
-        } catch {
-            throw DatabaseError(error, table: captured.table.name)
         }
     }
 }

@@ -52,9 +52,7 @@ enum OrderedWrites {
             let decoded = try RowWrite(write, to: table)
             keys.append((decoded.keys, decoded.change))
         }
-        do throws(StoreError) { return try ReinsertedRows.find(in: keys) } catch {
-            throw DatabaseError(error, table: table.name)
-        }
+        return try withTableErrors(table.name) { try ReinsertedRows.find(in: keys) }
     }
 
     /// An insert as an upsert of some of its rows, and an insert of any others.
@@ -66,13 +64,11 @@ enum OrderedWrites {
             return [CommandEncoder.write(.upsert, batch, to: table)]
         }
         let others: [Int] = (0..<batch.rowCount).filter { !rows.contains($0) }
-        do throws(ArrowError) {
-            return [
+        return try withTableErrors(table.name) {
+            [
                 CommandEncoder.write(.insert, try batch.take(rows: others), to: table),
                 CommandEncoder.write(.upsert, try batch.take(rows: rows.sorted()), to: table),
             ]
-        } catch {
-            throw DatabaseError(error, in: "table \"\(table.name)\"")
         }
     }
 }

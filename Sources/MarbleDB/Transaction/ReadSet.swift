@@ -158,7 +158,7 @@ package struct ReadSet: Sendable {
                     reads.widen()
                     break
                 }
-                do throws(StoreError) {
+                try withTableErrors(name) {
                     var scan = try StoreScan(
                         capture, schema: table.schema, columns: table.keyPositions, order: .stored,
                         offset: 0, rowCountMax: nil,
@@ -166,8 +166,6 @@ package struct ReadSet: Sendable {
                         keyColumns: table.keyPositions, indexes: table.indexes.columns,
                         condition: test)
                     while !reads.isWhole, let keys = try scan.next() { reads.add(keys: keys) }
-                } catch {
-                    throw DatabaseError(error, table: name)
                 }
             }
             completed.tables[name] = reads

@@ -3,7 +3,6 @@ import MarbleQuery
 import MarbleRaft
 import MarbleReplication
 import MarbleStore
-import Synchronization
 
 /// A read set, bound to this node's tables so that writes can be tested against it.
 struct ReadSetValidator: Sendable {

@@ -68,14 +68,12 @@ package struct SnapshotRows: Sendable {
         }
         let remoteRows = try await remote.rows(withKeys: keys, of: table.name)
         guard remoteRows.rowCount > 0 else { return local }
-        do throws(StoreError) {
+        return try withTableErrors(table.name) {
             var all = TableCapture.empty
             for rows in [local.rows, remoteRows] where rows.rowCount > 0 {
                 try all.upsert(rows, keyColumns: table.keyPositions)
             }
             return try all.rows(withKeys: keys, schema: table.schema)
-        } catch {
-            throw DatabaseError(error, table: table.name)
         }
     }
 }

@@ -1,5 +1,3 @@
-import MarbleArrow
-import MarbleRaft
 import MarbleReplication
 import MarbleStore
 
@@ -27,9 +25,7 @@ struct TransactionStateMachine: Sendable {
             try rows.journal.admit(write, to: table)
             let batch = try RowWrite(write, to: table)
             if write.operation == .insert {
-                do throws(StoreError) { try table.store.checkInsert(batch.rows) } catch {
-                    throw DatabaseError(error, table: table.name)
-                }
+                try withTableErrors(table.name) { try table.store.checkInsert(batch.rows) }
             }
             checked.append((write, table, batch))
         }

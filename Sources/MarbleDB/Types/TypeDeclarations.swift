@@ -59,7 +59,7 @@ package enum TypeDeclarations {
             defaults.schema.fields, defaults.columns
         )
         var byteCountMax: Int = Table.batchByteCountMax
-        do throws(ArrowError) {
+        return try withTableErrors(table) {
             for (position, given) in defaults.schema.fields.enumerated() {
                 guard let own = schema.index(of: given.name),
                     let values = DeclaredValues(schema.fields[own])
@@ -71,8 +71,6 @@ package enum TypeDeclarations {
                 columns[position] = try values.normalized(column) ?? column
             }
             return try ArrowRecordBatch(schema: ArrowSchema(fields), columns: columns)
-        } catch {
-            throw DatabaseError(error, in: "table \"\(table)\"")
         }
     }
 }

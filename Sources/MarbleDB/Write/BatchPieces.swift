@@ -131,11 +131,9 @@ enum BatchPieces {
                 rows.append(ShardRows(shard: Int(shard), rows: piece.rows))
                 continue
             }
-            do throws(StoreError) {
-                rows += try partitioning.split(
+            rows += try withTableErrors(table.name) {
+                try partitioning.split(
                     piece.rows, keyColumns: table.keyPositions(in: command.layout))
-            } catch {
-                throw DatabaseError(error, table: table.name)
             }
         }
         let (pieces, byteCount) = try encode(

@@ -42,9 +42,8 @@ struct ContinuedColumns: Sendable {
 extension DatabaseError {
     /// The error of an open stream that can't continue with its table.
     package static func streamOutlived(table: String) -> DatabaseError {
-        DatabaseError(
-            .notFound,
-            "table \"\(table)\" was dropped, or got other columns, while the stream was open; check its columns, then write again",
-            reason: .tableAltered)
+        .tableAltered(
+            "table \"\(table)\" was dropped, or got other columns, while the stream was open; check its columns, then write again"
+        )
     }
 }

@@ -32,11 +32,7 @@ struct MergeResolver {
         let parts: [RowMerge.Merged] = try merge.rows(
             for: batch, in: store, byteCountMax: &byteCountMax)
         guard parts.count > 1 else { return parts.first ?? (.empty(table.schema), 0) }
-        do throws(ArrowError) {
-            return (try .concatenate(parts.map(\.rows)), parts.reduce(0) { $0 + $1.byteCount })
-        } catch {
-            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
-        }
+        return (try .joining(parts.map(\.rows)), parts.reduce(0) { $0 + $1.byteCount })
     }
 
     /// A batch that didn't go through the shards, divided among them.

@@ -254,17 +254,12 @@ final class RowStateMachine: Sendable {
             guard let staged = try stage(part, of: command, batch, for: table, term) else {
                 return batch.rowCount
             }
-            do throws(ArrowError) { partial = try .concatenate(staged.parts) } catch {
-                throw DatabaseError(error, in: "table \"\(table.name)\"")
-            }
+            partial = try withTableErrors(table.name) { try .concatenate(staged.parts) }
         }
         let merge = try MergeResolver(command, to: table)
         if let store = table.partitioned {
-            let divided: ShardedWrite
-            do throws(StoreError) {
-                divided = try merge.divide(partial, by: store.partitioning)
-            } catch {
-                throw DatabaseError(error, table: table.name)
+            let divided: ShardedWrite = try withTableErrors(table.name) {
+                try merge.divide(partial, by: store.partitioning)
             }
             return try write(divided, of: command, to: table, store, version: version)
         }

@@ -192,9 +192,7 @@ public final class TableWriter: Sendable {
     func pieces(
         of checked: Checked, replacingRowsWith rows: ArrowRecordBatch? = nil, streamID: UInt64,
         seed: UInt64
-    )
-        throws(DatabaseError) -> LinkedWriteQueue.Write
-    {
+    ) throws(DatabaseError) -> LinkedWriteQueue.Write {
         guard let partitioning else {
             preconditionFailure("only a partitioned table has pieces")
         }
@@ -279,7 +277,10 @@ public final class TableWriter: Sendable {
         var header = try target.decode(header: ArrowBuffer(message.header))
         try checkByteCount(message, rowCount: header.rowCount, byteCountMax)
         if header.compression != nil {
-            let plain = try decompress(header, message.body, byteCountMax: byteCountMax)
+            let plain = try withTableErrors(target.name) {
+                try ArrowIPC.decompress(
+                    header: header, body: ArrowBuffer(message.body), byteCountMax: byteCountMax)
+            }
             header = plain.header
             message = (
                 ByteBuffer(copying: plain.header.metadata), ByteBuffer(copying: plain.body)
@@ -315,7 +316,7 @@ public final class TableWriter: Sendable {
     {
         var columns: [ArrowArray] = batch.columns
         var isChanged: Bool = false
-        do throws(ArrowError) {
+        return try withTableErrors(target.name) {
             for (position, field) in batch.schema.fields.enumerated()
             where operation != .delete || target.primaryKey.contains(field.name) {
                 guard
@@ -324,8 +325,6 @@ public final class TableWriter: Sendable {
                 (columns[position], isChanged) = (column, true)
             }
             return isChanged ? try ArrowRecordBatch(schema: batch.schema, columns: columns) : nil
-        } catch {
-            throw DatabaseError(error, in: "table \"\(target.name)\"")
         }
     }
 
@@ -380,11 +379,8 @@ public final class TableWriter: Sendable {
     private func reading<Value: Sendable>(
         _ body: (inout ArrowDictionaries) throws(ArrowError) -> Value
     ) throws(DatabaseError) -> Value {
-        let result = dictionaries.withLock { dictionaries in
-            Result { () throws(ArrowError) in try body(&dictionaries) }
-        }
         do throws(ArrowError) {
-            return try result.get()
+            return try dictionaries.withLock { (known) throws(ArrowError) in try body(&known) }
         } catch {
             var error = DatabaseError(error, in: "table \"\(target.name)\"")
             if hasMissingTypes {
@@ -393,17 +389,6 @@ public final class TableWriter: Sendable {
                     + "run this version"
             }
             throw error
-        }
-    }
-
-    private func decompress(
-        _ header: RecordBatchHeader, _ body: ByteBuffer, byteCountMax: Int
-    ) throws(DatabaseError) -> (header: RecordBatchHeader, body: ArrowBuffer) {
-        do throws(ArrowError) {
-            return try ArrowIPC.decompress(
-                header: header, body: ArrowBuffer(body), byteCountMax: byteCountMax)
-        } catch {
-            throw DatabaseError(error, in: "table \"\(target.name)\"")
         }
     }
 
