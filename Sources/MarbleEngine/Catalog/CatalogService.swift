@@ -1,7 +1,6 @@
 internal import Logging
 internal import MarbleArrow
 package import MarbleDB
-internal import MarbleEnvironment
 package import MarbleRaft
 internal import MarbleReplication
 package import NIOCore

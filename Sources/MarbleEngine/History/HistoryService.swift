@@ -1,4 +1,3 @@
-internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleJSON
 package import MarbleRaft

@@ -1,7 +1,6 @@
 internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleJSON
-internal import MarbleRaft
 internal import MarbleReplication
 internal import NIOCore
 

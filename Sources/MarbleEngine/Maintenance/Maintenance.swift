@@ -1,5 +1,4 @@
 internal import MarbleDB
-internal import MarbleReplication
 internal import NIOCore
 
 /// Removes what is no longer needed: expired rows and changes, dead rows in runs, and abandoned staging and temporary tables.

@@ -76,39 +76,36 @@ private struct TypeNames {
     let nullable: String?
 
     init(_ type: ArrowType) {
-        (logical, arrow, nullable) = Self.names(of: type)
-    }
-
-    private static func names(of type: ArrowType) -> (String, String, String?) {
-        switch type {
-        case .null: return ("empty", "null", nil)
-        case .bool: return ("bool", "bool", "boolean")
-        case .int8: return ("int8", "int8", "Int8")
-        case .int16: return ("int16", "int16", "Int16")
-        case .int32: return ("int32", "int32", "Int32")
-        case .int64: return ("int64", "int64", "Int64")
-        case .uint8: return ("uint8", "uint8", "UInt8")
-        case .uint16: return ("uint16", "uint16", "UInt16")
-        case .uint32: return ("uint32", "uint32", "UInt32")
-        case .uint64: return ("uint64", "uint64", "UInt64")
-        case .float16: return ("float16", "halffloat", nil)
-        case .float32: return ("float32", "float", nil)
-        case .float64: return ("float64", "double", nil)
-        case .utf8: return ("unicode", "string", nil)
-        case .largeUtf8: return ("unicode", "large_string", nil)
-        case .utf8View: return ("unicode", "string_view", nil)
-        case .binary: return ("bytes", "binary", nil)
-        case .largeBinary: return ("object", "large_binary", nil)
-        case .date32: return ("date", "date32[day]", nil)
-        case .date64: return ("date", "date64[ms]", nil)
-        case .time32(let unit): return ("time", "time32[\(symbol(of: unit))]", nil)
-        case .time64(let unit): return ("time", "time64[\(symbol(of: unit))]", nil)
-        case .duration(let unit): return ("object", "duration[\(symbol(of: unit))]", nil)
-        case .timestamp(let unit, let zone):
-            guard let zone else { return ("datetime", "timestamp[\(symbol(of: unit))]", nil) }
-            return ("datetimetz", "timestamp[\(symbol(of: unit)), tz=\(zone)]", nil)
-        default: return ("object", "", nil)
-        }
+        (logical, arrow, nullable) =
+            switch type {
+            case .null: ("empty", "null", nil)
+            case .bool: ("bool", "bool", "boolean")
+            case .int8: ("int8", "int8", "Int8")
+            case .int16: ("int16", "int16", "Int16")
+            case .int32: ("int32", "int32", "Int32")
+            case .int64: ("int64", "int64", "Int64")
+            case .uint8: ("uint8", "uint8", "UInt8")
+            case .uint16: ("uint16", "uint16", "UInt16")
+            case .uint32: ("uint32", "uint32", "UInt32")
+            case .uint64: ("uint64", "uint64", "UInt64")
+            case .float16: ("float16", "halffloat", nil)
+            case .float32: ("float32", "float", nil)
+            case .float64: ("float64", "double", nil)
+            case .utf8: ("unicode", "string", nil)
+            case .largeUtf8: ("unicode", "large_string", nil)
+            case .utf8View: ("unicode", "string_view", nil)
+            case .binary: ("bytes", "binary", nil)
+            case .largeBinary: ("object", "large_binary", nil)
+            case .date32: ("date", "date32[day]", nil)
+            case .date64: ("date", "date64[ms]", nil)
+            case .time32(let unit): ("time", "time32[\(Self.symbol(of: unit))]", nil)
+            case .time64(let unit): ("time", "time64[\(Self.symbol(of: unit))]", nil)
+            case .duration(let unit): ("object", "duration[\(Self.symbol(of: unit))]", nil)
+            case .timestamp(let unit, nil): ("datetime", "timestamp[\(Self.symbol(of: unit))]", nil)
+            case .timestamp(let unit, let zone?):
+                ("datetimetz", "timestamp[\(Self.symbol(of: unit)), tz=\(zone)]", nil)
+            default: ("object", "", nil)
+            }
     }
 
     private static func symbol(of unit: ArrowTimeUnit) -> String {

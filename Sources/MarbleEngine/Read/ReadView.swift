@@ -36,12 +36,7 @@ package struct ReadView: Sendable {
         return state
     }
 
-    /// The same tables with the rows and bytes of all shards that have a reachable holder.
-    package func descriptions(of tables: [TableDescription]) async -> [TableDescription] {
-        await counts(of: tables).map(\.table)
-    }
-
-    /// Like `descriptions(of:)`, with the shards that could not be counted.
+    /// The same tables with the rows and bytes of all shards that have a reachable holder, and the other shards.
     package func counts(
         of tables: [TableDescription]
     ) async -> [(table: TableDescription, uncounted: ShardSet)] {
@@ -51,10 +46,9 @@ package struct ReadView: Sendable {
         var builder = CutBuilder(reads: self, names: names.count == 1 ? names : nil)
         guard let cut = try? await builder.consistent() else {
             return tables.map { table in
-                (
-                    table,
-                    (try? database.reader.demand(of: ScanRequest(table: table.name)))?.missing ?? []
-                )
+                let demand: ShardDemand? = try? database.reader.demand(
+                    of: ScanRequest(table: table.name))
+                return (table, demand?.missing ?? [])
             }
         }
         return tables.map { table in

@@ -64,11 +64,7 @@ struct ShardPeers: Sendable {
             var isTicking = false
             while !Task.isCancelled {
                 for node in search.nodesToAsk(directory) {
-                    group.addTask {
-                        do { return (node, .success(try await ask(node))) } catch {
-                            return (node, .failure(error))
-                        }
-                    }
+                    group.addTask { (node, await outcome(of: ask, at: node)) }
                 }
                 guard search.isWaiting(isLive: isLive) else { break }
                 if !isTicking {
@@ -108,13 +104,13 @@ package func concurrently<Answer: Sendable>(
     _ call: @escaping @Sendable (RaftNodeID) async throws -> Answer
 ) async -> [(node: RaftNodeID, result: Result<Answer, any Error>)] {
     await withTaskGroup(of: (node: RaftNodeID, result: Result<Answer, any Error>).self) { group in
-        for node in nodes.sorted() {
-            group.addTask {
-                do { return (node, .success(try await call(node))) } catch {
-                    return (node, .failure(error))
-                }
-            }
-        }
+        for node in nodes.sorted() { group.addTask { (node, await outcome(of: call, at: node)) } }
         return await group.reduce(into: []) { $0.append($1) }.sorted { $0.node < $1.node }
     }
+}
+
+private func outcome<Answer>(of call: (RaftNodeID) async throws -> Answer, at node: RaftNodeID)
+    async -> Result<Answer, any Error>
+{
+    do { return .success(try await call(node)) } catch { return .failure(error) }
 }

@@ -1,6 +1,5 @@
 internal import MarbleArrow
 internal import MarbleDB
-internal import MarbleRaft
 internal import NIOCore
 
 /// Serves this node's shards to the nodes that answer clients' reads. It never passes a ticket on.

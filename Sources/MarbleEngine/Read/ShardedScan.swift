@@ -1,6 +1,5 @@
 internal import MarbleArrow
 internal import MarbleDB
-internal import MarbleRaft
 internal import MarbleReplication
 internal import MarbleStore
 

@@ -1,6 +1,5 @@
 internal import Logging
 internal import MarbleDB
-internal import MarbleRaft
 internal import MarbleReplication
 
 /// Carries out the planner's decisions, on the root's leader.

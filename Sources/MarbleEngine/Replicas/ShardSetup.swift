@@ -1,5 +1,4 @@
 internal import MarbleDB
-internal import MarbleRaft
 internal import MarbleReplication
 
 /// Gives a cluster its shards once it has a partitioned table. It runs on the leader.

@@ -1,4 +1,3 @@
-internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
@@ -7,34 +6,14 @@ internal import MarbleSQLService
 internal import NIOCore
 
 /// Runs a node's actions, here or on the leader, and records them in the audit log.
-final class AdminService: Sendable {
-    private let router: LeaderRouter
-    private let engine: Engine
-    private let callLog: CallLog
-    private let backups: BackupMonitor
-    private let tables: TableActions
-    private let members: MemberActions
-    private let balance: BalanceActions
-    private let shardMap: ShardMapAction
-    private let settings: SettingsActions
-    private let diagnostics: DiagnosticActions
+struct AdminService: Sendable {
+    let engine: Engine
+    let router: LeaderRouter
+    let diagnostics: DiagnosticActions
+    let backups: BackupMonitor
+    let callLog: CallLog
 
-    init(
-        engine: Engine, router: LeaderRouter, diagnostics: DiagnosticActions,
-        backups: BackupMonitor,
-        callLog: CallLog
-    ) {
-        (self.engine, self.router) = (engine, router)
-        self.callLog = callLog
-        self.backups = backups
-        tables = TableActions(engine: engine)
-        members = MemberActions(router: router)
-        balance = BalanceActions(router: router, observations: diagnostics.observations)
-        shardMap = ShardMapAction(
-            database: engine.node.database, barrier: engine.node.barrier, router: router)
-        settings = SettingsActions(router: router, live: diagnostics.settings)
-        self.diagnostics = diagnostics
-    }
+    private var tables: TableActions { TableActions(engine: engine) }
 
     /// Runs a client's action.
     func perform(
@@ -78,50 +57,52 @@ final class AdminService: Sendable {
     {
         let access = TableAccess(context.identity, engine.node.database)
         let pins = PinActions(engine: engine, context: context)
-        let reader = try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")
+        let members = MemberActions(router: router)
+        let balance = BalanceActions(router: router, observations: diagnostics.observations)
+        let settings = SettingsActions(router: router, live: diagnostics.settings)
+        var reader = try JSONObjectReader(text: body, subject: "the body of \(kind.rawValue)")
         let text: ByteBuffer =
             switch kind {
             case .tables: try await tables.listTables(reader, for: access)
-            case .createTable: try await tables.createTable(reader)
-            case .dropTable: try await tables.change(reader, CatalogChange.drop)
-            case .truncateTable: try await tables.change(reader, CatalogChange.truncate)
-            case .alterTable: try await tables.alterTable(reader)
-            case .writeTables: try await tables.writeTables(reader)
+            case .createTable: try await tables.createTable(&reader)
+            case .dropTable: try await tables.change(&reader, CatalogChange.drop)
+            case .truncateTable: try await tables.change(&reader, CatalogChange.truncate)
+            case .alterTable: try await tables.alterTable(&reader)
+            case .writeTables: try await tables.writeTables(&reader)
             case .status: try await diagnostics.status(reader)
             case .health: try await diagnostics.health(reader)
             case .metrics: try await diagnostics.metrics(reader, for: access)
-            case .setLogLevel: try diagnostics.setLogLevel(reader)
+            case .setLogLevel: try diagnostics.setLogLevel(&reader)
             case .settings: try settings.settings(reader)
-            case .changeSetting: try settings.changeSetting(reader)
+            case .changeSetting: try settings.changeSetting(&reader)
             case .reloadSettings: try await settings.reloadSettings(reader)
-            case .transferLeadership: try await members.transferLeadership(reader)
+            case .transferLeadership: try await members.transferLeadership(&reader)
             case .members: try await members.members(reader)
-            case .addMember: try await members.addMember(reader)
-            case .promoteMember: try await members.promoteMember(reader)
-            case .removeMember: try await members.removeMember(reader)
-            case .replaceMember: try await members.replaceMember(reader)
+            case .addMember: try await members.addMember(&reader)
+            case .promoteMember: try await members.promoteMember(&reader)
+            case .removeMember: try await members.removeMember(&reader)
+            case .replaceMember: try await members.replaceMember(&reader)
             case .balance: try await balance.balance(reader)
             case .pauseBalance: try await balance.setPaused(true, reader)
             case .resumeBalance: try await balance.setPaused(false, reader)
-            case .recoverShards: try await balance.recoverShards(reader)
-            case .shardMap: try await shardMap.shardMap(reader)
-            case .pin: try await pins.pin(reader, purpose: .client)
-            case .unpin: try await pins.unpin(reader, purpose: .client)
-            case .pinBackup: try await pins.pin(reader, purpose: .backup)
-            case .unpinBackup: try await pins.unpin(reader, purpose: .backup)
+            case .recoverShards: try await balance.recoverShards(&reader)
+            case .shardMap: try await ShardMapAction(router: router).shardMap(&reader)
+            case .pin: try await pins.pin(&reader, purpose: .client)
+            case .unpin: try await pins.unpin(&reader, purpose: .client)
+            case .pinBackup: try await pins.pin(&reader, purpose: .backup)
+            case .unpinBackup: try await pins.unpin(&reader, purpose: .backup)
             case .recordBackup: try await backups.recordBackup(reader)
             case .retainLog:
                 try await backups.retainLog(
-                    reader, of: router.raft(),
+                    &reader, of: router.raft(),
                     byteCountMax: settings.live.read { $0.archiveLogByteCountMax }
                 )
-            case .compact: try await tables.change(reader, CatalogChange.compact)
-            case .session: try await tables.session(reader, of: access)
-            case .cancelStatement: try diagnostics.cancelStatement(reader)
+            case .compact: try await tables.change(&reader, CatalogChange.compact)
+            case .session: try await tables.session(&reader, of: access)
+            case .cancelStatement: try diagnostics.cancelStatement(&reader)
             }
         return FlightResult(body: text)
     }
-
 }
 
 extension FlightCallContext {

@@ -33,8 +33,7 @@ struct BalanceActions: Sendable {
     }
 
     /// `recover_shards`: `{"lost": [node ID], "dry_run"}` → `ShardRecovery`.
-    func recoverShards(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
+    func recoverShards(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let given = reader.value("lost")
         let isDryRun = try reader.bool("dry_run") ?? false
         try reader.finish()

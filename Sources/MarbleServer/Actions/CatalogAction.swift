@@ -1,5 +1,3 @@
-internal import Foundation
-internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleDB
 internal import MarbleFlight
@@ -30,34 +28,31 @@ struct CatalogAction {
             }
         case .options(let table, let values):
             self.init(.alterTable, table) { writer in
-                writer.key("set")
-                writer.object { for case (let name, let text?) in values { $0.member(name, text) } }
-                writer.member("reset", names: values.filter { $0.text == nil }.map(\.name))
+                writer.object("set") {
+                    for case (let name, let text?) in values { $0.member(name, text) }
+                }
+                writer.member("reset", strings: values.filter { $0.text == nil }.map(\.name))
             }
         case .create(let table, let schema, let primaryKey):
             self.init(.createTable, table) { writer in
                 writer.member("schema", base64: schema)
-                writer.member("primary_key", names: primaryKey)
+                if let primaryKey { writer.member("primary_key", strings: primaryKey) }
             }
         case .columns(let table, let schema, let renamed, let defaults, let index):
             let defaults: ByteBuffer? = try defaults?.stream()
             self.init(.alterTable, table) { writer in
                 writer.member("schema", base64: schema)
-                writer.key("renamed")
-                writer.object { for (new, old) in renamed { $0.member(new, old) } }
+                writer.object("renamed") { for (new, old) in renamed { $0.member(new, old) } }
                 if let defaults { writer.member("defaults", base64: defaults) }
                 if let index { writer.member("columns_unchanged_since", index) }
             }
         case .write(let writes, let index, let tables):
             let streams: [(TableWrite, ByteBuffer)] = try writes.map { ($0, try $0.rows.stream()) }
             self.init(.writeTables) { writer in
-                writer.key("writes")
-                writer.array(streams) { writer, write in
-                    writer.object { writer in
-                        writer.member("table", write.0.table)
-                        writer.member("operation", write.0.operation.rawValue)
-                        writer.member("rows", base64: write.1)
-                    }
+                writer.objects("writes", streams) { writer, write in
+                    writer.member("table", write.0.table)
+                    writer.member("operation", write.0.operation.rawValue)
+                    writer.member("rows", base64: write.1)
                 }
                 writer.condition(unchangedSince: index, tables: tables)
             }
@@ -94,16 +89,6 @@ extension JSONWriter {
     mutating func condition(unchangedSince index: UInt64?, tables: [String]?) {
         guard let index else { return }
         member("unchanged_since", index)
-        member("unchanged_tables", names: tables)
-    }
-
-    fileprivate mutating func member(_ name: String, base64 bytes: ByteBuffer) {
-        member(name, Data(bytes.readableBytesView).base64EncodedString())
-    }
-
-    fileprivate mutating func member(_ name: String, names: [String]?) {
-        guard let names else { return }
-        key(name)
-        array(names) { $0.value($1) }
+        if let tables { member("unchanged_tables", strings: tables) }
     }
 }

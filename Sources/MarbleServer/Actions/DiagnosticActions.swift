@@ -1,11 +1,9 @@
 internal import Foundation
 internal import Logging
 internal import MarbleCluster
-internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleMetrics
-internal import MarbleRaft
 internal import MarbleSQL
 internal import MarbleSQLService
 internal import NIOCore
@@ -39,53 +37,45 @@ struct DiagnosticActions: Sendable {
             writer.member("version", MarbleVersion.current)
             writer.member("unix_time_ms", Int64(Date().timeIntervalSince1970 * 1000))
             if pool?.placements != nil { writer.member("distributed", true) }
-            writer.key("settings")
-            writer.object { writer in
+            writer.object("settings") { writer in
                 for setting in NodeSetting.common {
                     writer.member(setting.rawValue, settings.value(of: setting))
                 }
             }
             writer.key("network")
             network.write(to: &writer)
-            writer.key("groups")
-            writer.array(groups) { Self.write($1, to: &$0) }
+            writer.objects("groups", groups) { Self.write($1, to: &$0) }
         }
     }
 
     private static func write(_ group: RaftStatus, to writer: inout JSONWriter) {
-        writer.object { writer in
-            writer.member("group", group.groupID)
-            if let shard = ShardPool.shard(ofGroup: group.groupID) { writer.member("shard", shard) }
-            writer.member("role", group.role.name)
-            writer.member("term", group.term)
-            writer.key("leader")
-            if let leader = group.leader {
-                writer.object { writer in
-                    writer.member("node_id", leader.nodeID)
-                    writer.member("endpoint", leader.endpoint)
-                }
-            } else {
-                writer.null()
+        writer.member("group", group.groupID)
+        if let shard = ShardPool.shard(ofGroup: group.groupID) { writer.member("shard", shard) }
+        writer.member("role", group.role.name)
+        writer.member("term", group.term)
+        writer.key("leader")
+        if let leader = group.leader {
+            writer.object { writer in
+                writer.member("node_id", leader.nodeID)
+                writer.member("endpoint", leader.endpoint)
             }
-            writer.member("commit_index", group.commitIndex)
-            writer.member("applied_index", group.appliedIndex)
-            writer.member("first_index", group.firstIndex)
-            writer.member("last_index", group.lastIndex)
-            writer.key("members")
-            writer.array(group.members) { writer, member in
-                writer.object { writer in
-                    writer.member("node_id", member.nodeID)
-                    writer.member("endpoint", member.endpoint)
-                    writer.member("kind", member.kind.rawValue)
-                    writer.member("membership", member.membership.rawValue)
-                    if member.isUndecided { writer.member("undecided", true) }
-                    if member.isWitness { writer.member("witness", true) }
-                    writer.key("match_index")
-                    if let index = member.matchIndex { writer.value(index) } else { writer.null() }
-                    writer.member("healthy", member.isHealthy)
-                    if let reason = member.reason { writer.member("reason", reason) }
-                }
-            }
+        } else {
+            writer.null()
+        }
+        writer.member("commit_index", group.commitIndex)
+        writer.member("applied_index", group.appliedIndex)
+        writer.member("first_index", group.firstIndex)
+        writer.member("last_index", group.lastIndex)
+        writer.objects("members", group.members) { writer, member in
+            writer.member("node_id", member.nodeID)
+            writer.member("endpoint", member.endpoint)
+            writer.member("kind", member.kind.rawValue)
+            writer.member("membership", member.membership.rawValue)
+            if member.isUndecided { writer.member("undecided", true) }
+            if member.isWitness { writer.member("witness", true) }
+            writer.member("match_index", orNull: member.matchIndex)
+            writer.member("healthy", member.isHealthy)
+            if let reason = member.reason { writer.member("reason", reason) }
         }
     }
 
@@ -107,29 +97,24 @@ struct DiagnosticActions: Sendable {
         let counters = try router.raft().metrics.counters
         let families = await observations.metricFamilies(for: access)
         return JSONWriter.object { writer in
-            writer.key("counters")
-            writer.object { writer in
+            writer.object("counters") { writer in
                 for (name, counter) in counters { writer.member(name, counter.value) }
             }
-            writer.key("metrics")
-            writer.array(families.flatMap { family in family.samples.map { (family, $0) } }) {
-                writer, each in each.1.write(of: each.0, to: &writer)
-            }
+            let samples = families.flatMap { family in family.samples.map { (family, $0) } }
+            writer.objects("metrics", samples) { $1.1.write(of: $1.0, to: &$0) }
         }
     }
 
     /// `set_log_level`: `{"component", "level"}` → `{"levels": {component: level}}`.
-    func setLogLevel(_ reader: JSONObjectReader) throws -> ByteBuffer {
-        var reader = reader
+    func setLogLevel(_ reader: inout JSONObjectReader) throws -> ByteBuffer {
         let component = try reader.string("component")
             .map { name throws(ServerError) in try LogComponent(name: name, of: "\"component\"") }
         let givenLevel = try reader.string("level")
         try reader.finish()
         guard let givenLevel else { throw reader.missing("level") }
-        logging.setLevel(try Logger.Level(name: givenLevel, of: "\"level\""), of: component)
+        logging.setLevel(try Logger.Level(word: givenLevel, of: "\"level\""), of: component)
         return JSONWriter.object { writer in
-            writer.key("levels")
-            writer.object { writer in
+            writer.object("levels") { writer in
                 for component in LogComponent.allCases {
                     writer.member(component.rawValue, logging.level(of: component).rawValue)
                 }
@@ -138,8 +123,7 @@ struct DiagnosticActions: Sendable {
     }
 
     /// `cancel_statement`: `{"id"}` → `{"id"}`.
-    func cancelStatement(_ reader: JSONObjectReader) throws -> ByteBuffer {
-        var reader = reader
+    func cancelStatement(_ reader: inout JSONObjectReader) throws -> ByteBuffer {
         let given = try reader.count("id")
         try reader.finish()
         guard let id = given.map({ UInt64($0) }) else { throw reader.missing("id") }

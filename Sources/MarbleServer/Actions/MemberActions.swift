@@ -1,7 +1,6 @@
 internal import MarbleCluster
 internal import MarbleFlight
 internal import MarbleJSON
-internal import MarbleRaft
 internal import NIOCore
 
 /// The actions that list and change the members, and the leader.
@@ -15,8 +14,7 @@ struct MemberActions: Sendable {
     }
 
     /// `add_member`: `{"endpoint", "witness"}`; the answer has its `node_id`, too.
-    func addMember(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
+    func addMember(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let given = try reader.string("endpoint")
         let isWitness = try reader.bool("witness") ?? false
         try reader.finish()
@@ -28,34 +26,32 @@ struct MemberActions: Sendable {
     }
 
     /// `promote_member`: `{"node_id", "dry_run"}`.
-    func promoteMember(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
+    func promoteMember(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let nodeID = try reader.nodeID("node_id")
-        return try await changeVoters(.promote(nodeID), reader) {
+        return try await changeVoters(.promote(nodeID), &reader) {
             try await $0.promoteMember(nodeID)
         }
     }
 
     /// `remove_member`: `{"node_id", "dry_run"}`.
-    func removeMember(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
+    func removeMember(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let nodeID = try reader.nodeID("node_id")
-        return try await changeVoters(.remove(nodeID), reader) { try await $0.removeMember(nodeID) }
+        return try await changeVoters(.remove(nodeID), &reader) {
+            try await $0.removeMember(nodeID)
+        }
     }
 
     /// `replace_member`: `{"node_id", "by", "dry_run"}`.
-    func replaceMember(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
+    func replaceMember(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let nodeID = try reader.nodeID("node_id")
         let successor = try reader.nodeID("by")
-        return try await changeVoters(.replace(nodeID, by: successor), reader) {
+        return try await changeVoters(.replace(nodeID, by: successor), &reader) {
             try await $0.replaceMember(nodeID, by: successor)
         }
     }
 
     /// `transfer_leadership`: `{"node_id"}` → `{"leader": {"node_id"}}`.
-    func transferLeadership(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
+    func transferLeadership(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let chosen = try reader.count("node_id").map(UInt64.init)
         try reader.finish()
         let raft = try router.raft()
@@ -77,17 +73,15 @@ struct MemberActions: Sendable {
         }
         let leader = chosen ?? raft.leader?.nodeID ?? router.nodeID
         return JSONWriter.object { writer in
-            writer.key("leader")
-            writer.object { $0.member("node_id", leader) }
+            writer.object("leader") { $0.member("node_id", leader) }
         }
     }
 
     /// Makes a change, or only says what it would lead to if the rest of the action's body asks for that.
     private func changeVoters(
-        _ planned: RaftServer.VoterChange, _ reader: JSONObjectReader,
+        _ planned: RaftServer.VoterChange, _ reader: inout JSONObjectReader,
         _ make: (RaftServer) async throws -> Void
     ) async throws -> ByteBuffer {
-        var reader = reader
         let isDryRun = try reader.bool("dry_run") ?? false
         try reader.finish()
         if isDryRun { return shown(try await change { try await $0.members(after: planned) }) }
@@ -111,14 +105,11 @@ struct MemberActions: Sendable {
         let voterCount = members.count { $0.kind == .voter }
         return JSONWriter.object { writer in
             if let nodeID { writer.member("node_id", nodeID) }
-            writer.key("members")
-            writer.array(members) { writer, member in
-                writer.object { writer in
-                    writer.member("node_id", member.nodeID)
-                    writer.member("endpoint", member.endpoint)
-                    writer.member("kind", member.kind.rawValue)
-                    if member.isWitness { writer.member("witness", true) }
-                }
+            writer.objects("members", members) { writer, member in
+                writer.member("node_id", member.nodeID)
+                writer.member("endpoint", member.endpoint)
+                writer.member("kind", member.kind.rawValue)
+                if member.isWitness { writer.member("witness", true) }
             }
             writer.member("voters", Int64(voterCount))
             writer.member("majority", Int64(voterCount / 2 + 1))

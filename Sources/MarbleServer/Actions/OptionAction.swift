@@ -61,8 +61,7 @@ struct OptionAction: Sendable {
             ? CatalogReceipt(index: 0, rowCount: catalog.dryRun(change)) : catalog.applyHere(change)
         return JSONWriter.object { writer in
             writer.member("table", table)
-            writer.key("index")
-            if isDryRun { writer.null() } else { writer.value(receipt.index) }
+            writer.member("index", orNull: isDryRun ? nil : receipt.index)
             writer.member("rows", receipt.rowCount)
         }
     }

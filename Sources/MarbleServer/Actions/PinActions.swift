@@ -1,5 +1,4 @@
 internal import Foundation
-internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
@@ -16,8 +15,7 @@ struct PinActions: Sendable {
     static let pinSecondsDefault: Int64 = 300
 
     /// `pin` and `pin_backup`: `{"seconds", "index"}` → `{"index", "until"}`. A node that plans a flight adds `"flight": true`.
-    func pin(_ reader: JSONObjectReader, purpose: PinPurpose) async throws -> ByteBuffer {
-        var reader = reader
+    func pin(_ reader: inout JSONObjectReader, purpose: PinPurpose) async throws -> ByteBuffer {
         let seconds = try reader.count("seconds") ?? Self.pinSecondsDefault
         let extended = try reader.count("index").map(UInt64.init)
         let isFlight = try reader.bool("flight") ?? false
@@ -35,8 +33,7 @@ struct PinActions: Sendable {
     /// `unpin` and `unpin_backup`: `{"index"}` → `{"index"}`.
     ///
     /// A node that has served an endpoint of a flight adds its ticket as `"read"`. The pin is then released after the last one.
-    func unpin(_ reader: JSONObjectReader, purpose: PinPurpose) async throws -> ByteBuffer {
-        var reader = reader
+    func unpin(_ reader: inout JSONObjectReader, purpose: PinPurpose) async throws -> ByteBuffer {
         let given = try reader.count("index").map(UInt64.init)
         let read = try reader.string("read").map { try ScanRequest(json: ByteBuffer(string: $0)) }
         let owner: String? = try reader.string("owner")

@@ -15,21 +15,17 @@ struct SettingsActions: Sendable {
             writer.member("node_id", router.nodeID)
             writer.member(
                 "config_file", configuration.origin?.filePath.map { .string($0) } ?? JSONValue.null)
-            writer.key("settings")
-            writer.array(NodeSetting.allCases) { writer, setting in
-                writer.object { writer in
-                    writer.member("setting", setting.rawValue)
-                    writer.member("value", configuration.value(of: setting))
-                    writer.member("source", configuration.source(of: setting).rawValue)
-                    writer.member("can_change", setting.declaration.canChange)
-                }
+            writer.objects("settings", NodeSetting.allCases) { writer, setting in
+                writer.member("setting", setting.rawValue)
+                writer.member("value", configuration.value(of: setting))
+                writer.member("source", configuration.source(of: setting).rawValue)
+                writer.member("can_change", setting.declaration.canChange)
             }
         }
     }
 
     /// `change_setting`: `{"setting", "value"}` → `{"node_id", "setting", "value", "previous", "notes": [text]}`.
-    func changeSetting(_ reader: JSONObjectReader) throws -> ByteBuffer {
-        var reader = reader
+    func changeSetting(_ reader: inout JSONObjectReader) throws -> ByteBuffer {
         let name = try reader.requiredString("setting")
         let given = reader.value("value")
         try reader.finish()
@@ -56,8 +52,7 @@ struct SettingsActions: Sendable {
             writer.member("setting", name)
             writer.member("value", after.value(of: setting))
             writer.member("previous", before.value(of: setting))
-            writer.key("notes")
-            writer.array(Self.notes(on: setting, after)) { $0.value($1) }
+            writer.member("notes", strings: Self.notes(on: setting, after))
         }
     }
 
@@ -84,21 +79,14 @@ struct SettingsActions: Sendable {
     func reloadSettings(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
         let (new, changed, waiting) = try await live.reload()
-        func write(_ settings: [NodeSetting], to writer: inout JSONWriter) {
-            writer.array(settings) { writer, setting in
-                writer.object { writer in
+        return JSONWriter.object { writer in
+            writer.member("node_id", router.nodeID)
+            for (name, settings) in [("changed", changed), ("waiting", waiting)] {
+                writer.objects(name, settings) { writer, setting in
                     writer.member("setting", setting.rawValue)
                     writer.member("value", new.value(of: setting))
                 }
             }
         }
-        return JSONWriter.object { writer in
-            writer.member("node_id", router.nodeID)
-            writer.key("changed")
-            write(changed, to: &writer)
-            writer.key("waiting")
-            write(waiting, to: &writer)
-        }
     }
-
 }

@@ -22,51 +22,37 @@ struct TableActions: Sendable {
         try await engine.node.barrier.linearize()
         let tables = await engine.reads.counts(of: access.readableTables)
         return JSONWriter.object { writer in
-            writer.key("tables")
-            writer.array(tables) { writer, counted in
+            writer.objects("tables", tables) { writer, counted in
                 let (table, uncounted) = counted
-                writer.object { writer in
-                    writer.member("name", table.name)
-                    writer.member("rows", table.rowCount)
-                    writer.member("bytes", table.byteCount)
-                    if !uncounted.isEmpty {
-                        writer.key("uncounted_shards")
-                        writer.array(uncounted.shards) { $0.value($1) }
-                    }
-                    writer.key("primary_key")
-                    writer.array(table.primaryKey) { $0.value($1) }
-                    writer.key("partition_by")
-                    if let columns = table.partitionColumns {
-                        writer.array(columns) { $0.value($1) }
-                    } else {
-                        writer.null()
-                    }
-                    if !table.options.texts.isEmpty {
-                        writer.key("options")
-                        writer.object { writer in
-                            for name in TableOptions.Name.allCases {
-                                if let text = table.options.texts[name] {
-                                    writer.member(name.rawValue, text)
-                                }
+                writer.member("name", table.name)
+                writer.member("rows", table.rowCount)
+                writer.member("bytes", table.byteCount)
+                if !uncounted.isEmpty {
+                    writer.key("uncounted_shards")
+                    writer.array(uncounted.shards) { $0.value($1) }
+                }
+                writer.member("primary_key", strings: table.primaryKey)
+                writer.member("partition_by", strings: table.partitionColumns)
+                if !table.options.texts.isEmpty {
+                    writer.object("options") { writer in
+                        for name in TableOptions.Name.allCases {
+                            if let text = table.options.texts[name] {
+                                writer.member(name.rawValue, text)
                             }
                         }
                     }
-                    writer.key("columns")
-                    writer.array(table.schema.fields) { writer, field in
-                        writer.object { writer in
-                            writer.member("name", field.name)
-                            writer.member("type", "\(field.type)")
-                            writer.member("nullable", field.nullable)
-                        }
-                    }
+                }
+                writer.objects("columns", table.schema.fields) { writer, field in
+                    writer.member("name", field.name)
+                    writer.member("type", "\(field.type)")
+                    writer.member("nullable", field.nullable)
                 }
             }
         }
     }
 
     /// `create_table`: `{"table", "schema", "primary_key"}` → `{"table", "index"}`.
-    func createTable(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
+    func createTable(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let givenName = try reader.string("table")
         let givenSchema = try reader.string("schema")
         let primaryKey = try reader.strings("primary_key")
@@ -90,10 +76,9 @@ struct TableActions: Sendable {
     }
 
     /// `drop_table`, `compact` and `truncate_table`: `{"table"}` → `{"table", "index"}`. The last one adds `"rows"`.
-    func change(_ reader: JSONObjectReader, _ change: (String) -> CatalogChange) async throws
+    func change(_ reader: inout JSONObjectReader, _ change: (String) -> CatalogChange) async throws
         -> ByteBuffer
     {
-        var reader = reader
         let givenName = try reader.string("table")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("table") }
@@ -101,8 +86,7 @@ struct TableActions: Sendable {
     }
 
     /// `alter_table`: `{"table", "rename_to"}`, `{"table", "partition_by"}` or `{"table", "schema", "renamed", "defaults"}` → `{"table", "index"}`.
-    func alterTable(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
+    func alterTable(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let name = try reader.string("table")
         let other = try reader.string("rename_to")
         let partitionKey = try reader.string("partition_by")
@@ -163,8 +147,7 @@ struct TableActions: Sendable {
     }
 
     /// `write_tables`: `{"writes": [{"table", "operation", "rows"}], "unchanged_since", "unchanged_tables"}` → `{"index", "rows"}`.
-    func writeTables(_ reader: JSONObjectReader) async throws -> ByteBuffer {
-        var reader = reader
+    func writeTables(_ reader: inout JSONObjectReader) async throws -> ByteBuffer {
         let given = reader.value("writes")
         let index = try reader.count("unchanged_since")
         let tables = try reader.strings("unchanged_tables")
@@ -208,8 +191,9 @@ struct TableActions: Sendable {
 
     /// `session`: `{"session"}` → `{"session", "last_sequence", "index"}`, both null for a session that has written
     /// nothing.
-    func session(_ reader: JSONObjectReader, of access: TableAccess) async throws -> ByteBuffer {
-        var reader = reader
+    func session(_ reader: inout JSONObjectReader, of access: TableAccess) async throws
+        -> ByteBuffer
+    {
         let givenName = try reader.string("session")
         try reader.finish()
         guard let name = givenName else { throw reader.missing("session") }
@@ -218,10 +202,8 @@ struct TableActions: Sendable {
         let last = database.lastWrite(ofSession: stored)
         return JSONWriter.object { writer in
             writer.member("session", name)
-            writer.key("last_sequence")
-            if let last { writer.value(last.sequence) } else { writer.null() }
-            writer.key("index")
-            if let last { writer.value(last.index) } else { writer.null() }
+            writer.member("last_sequence", orNull: last?.sequence)
+            writer.member("index", orNull: last?.index)
         }
     }
 

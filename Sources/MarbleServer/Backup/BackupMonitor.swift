@@ -38,9 +38,8 @@ final class BackupMonitor: Sendable {
 
     /// `retain_log`: `{"archive", "location", "index", "lag_seconds", "missing_entries"}` → `{"first_index", "commit_index"}`.
     func retainLog(
-        _ reader: JSONObjectReader, of raft: RaftServer, byteCountMax: Int
+        _ reader: inout JSONObjectReader, of raft: RaftServer, byteCountMax: Int
     ) async throws -> ByteBuffer {
-        var reader = reader
         let id = try reader.requiredString("archive")
         let location = try reader.string("location") ?? id
         let index = try reader.count("index")

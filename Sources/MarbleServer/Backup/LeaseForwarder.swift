@@ -20,8 +20,7 @@ final class LeaseForwarder: Sendable {
 
     /// Forwards an action that has succeeded on this node, if it is a client's `retain_log`. Failures are ignored until the next time.
     func forward(_ action: FlightAction, _ context: FlightCallContext) async {
-        guard action.type == ServerAction.retainLog.rawValue,
-            context.metadata.first(Forwarding.header) == nil,
+        guard action.type == ServerAction.retainLog.rawValue, !context.isForwarded,
             router.directory.pool?.placements != nil,
             let body = try? JSONValue(parsing: action.body, subject: action.type),
             let archive = body["archive"]?.stringValue

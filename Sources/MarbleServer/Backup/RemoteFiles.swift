@@ -57,9 +57,9 @@ extension DatabaseFlightService: StateFileRelay {
         _ context: FlightCallContext
     ) async throws -> Bool {
         // The header marks the call of a node that is relaying the file itself.
-        guard services.router.node.database.isDistributed,
-            context.metadata.first(Forwarding.header) == nil
-        else { return false }
+        guard services.router.node.database.isDistributed, !context.isForwarded else {
+            return false
+        }
         try await RemoteFiles(router: services.router).relay(name, from: offset, to: writer)
         return true
     }

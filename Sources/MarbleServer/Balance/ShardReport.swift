@@ -170,21 +170,16 @@ struct ShardReport {
         ]
         var observations = counts.map { MetricObservation($0.key, Double($0.value)) }
         for step in BalanceReport.Move.State.allCases {
-            observations.append(
-                MetricObservation(
-                    "shard_moves", Double(balance.moves.count { $0.state == step }),
-                    dimensions: [("state", step.rawValue)]))
+            let count: Int = balance.moves.count { $0.state == step }
+            observations.add("shard_moves", count, by: ("state", step.rawValue))
         }
         observations.append(
             MetricObservation(
                 "shard_move_remaining_bytes",
                 balance.moves.reduce(0) { $0 + Double($1.byteCount - $1.copiedByteCount) }))
         for (shard, size) in sizes.enumerated() where own[shard] {
-            let dimensions = [("shard", String(shard))]
-            observations += [
-                MetricObservation("shard_rows", Double(size.rowCount), dimensions: dimensions),
-                MetricObservation("shard_bytes", Double(size.byteCount), dimensions: dimensions),
-            ]
+            observations.add("shard_rows", size.rowCount, by: ("shard", String(shard)))
+            observations.add("shard_bytes", size.byteCount, by: ("shard", String(shard)))
         }
         return observations
     }

@@ -60,7 +60,7 @@ extension NodeConfiguration {
         case .shardReplicaCount: shardReplicaCount = try setting.number(text)
         case .repairDelay: repairDelay = .milliseconds(try setting.number(text))
         case .moveBytesPerSecond: moveBytesPerSecond = try setting.number(text)
-        case .logLevel: logLevel = try Logger.Level(name: text, of: setting.rawValue)
+        case .logLevel: logLevel = try Logger.Level(word: text, of: setting.rawValue)
         case .logLevels:
             let texts = text.split(separator: ",").map { SavedText.trimmed(String($0)) }
             logLevels = try LogComponent.levels(texts, of: setting.rawValue)

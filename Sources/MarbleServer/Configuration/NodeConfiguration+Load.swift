@@ -60,24 +60,14 @@ private struct NodeConfigurationLoader {
     let reader: ConfigReader
 
     func load() async throws(ServerError) -> NodeConfiguration {
-        let endpoint = try Self.endpoint(try await required(.endpoint), "endpoint (--endpoint)")
-        var joined: Endpoint?
-        if let text = try await string(.join) {
-            joined = try Self.endpoint(text, "join (--join)")
-        }
-        var nodes: [Endpoint] = []
-        for text in try await endpoints(isOptional: joined != nil) {
-            nodes.append(try Self.endpoint(text, "node_endpoints (--nodes)"))
-        }
-        if nodes.isEmpty { nodes = [endpoint] }
-        var advertised: Endpoint?
-        if let text = try await string(.advertisedEndpoint) {
-            advertised = try Self.endpoint(text, "advertised_endpoint (--advertised-endpoint)")
-        }
+        let endpoint = try Self.endpoint(try await required(.endpoint), .endpoint)
+        let joined: Endpoint? = try await self.endpoint(.join)
+        let nodes: [Endpoint] = try await endpoints(.nodeEndpoints)
+        guard joined != nil || !nodes.isEmpty else { throw missing(.nodeEndpoints) }
         var configuration = try NodeConfiguration(
             endpoint: endpoint,
-            advertisedEndpoint: advertised,
-            nodeEndpoints: nodes,
+            advertisedEndpoint: try await self.endpoint(.advertisedEndpoint),
+            nodeEndpoints: nodes.isEmpty ? [endpoint] : nodes,
             joinedEndpoint: joined,
             clusterID: try await required(.clusterID),
             dataDirectory: try await dataDirectory(),
@@ -91,7 +81,7 @@ private struct NodeConfigurationLoader {
             messageByteCountMax: try await number(.messageByteCountMax)
                 ?? NodeConfiguration.messageByteCountMaxDefault,
             memoryByteCountMax: try await number(.memoryByteCountMax),
-            logLevel: try await level(), logLevels: try await levels(),
+            logLevel: try await choice(.logLevel) ?? .info, logLevels: try await levels(),
             security: try await security())
         configuration.isWitness = try await boolean(.witness) ?? false
         guard !configuration.isWitness || joined != nil || configuration.isMember else {
@@ -113,12 +103,10 @@ private struct NodeConfigurationLoader {
         }
         configuration.leaderPriority = try await number(.leaderPriority) ?? 0
         configuration.transferBytesPerSecond = try await number(.transferBytesPerSecond) ?? 0
-        if let byteCount = try await number(.changesByteCountMax) {
-            configuration.changesByteCountMax = byteCount
-        }
-        if let byteCount = try await number(.archiveLogByteCountMax) {
-            configuration.archiveLogByteCountMax = byteCount
-        }
+        configuration.changesByteCountMax =
+            try await number(.changesByteCountMax) ?? configuration.changesByteCountMax
+        configuration.archiveLogByteCountMax =
+            try await number(.archiveLogByteCountMax) ?? configuration.archiveLogByteCountMax
         configuration.stalledReadTimeout =
             try await milliseconds(.stalledReadTimeout) ?? configuration.stalledReadTimeout
         configuration.zone = try await string(.zone) ?? ""
@@ -157,9 +145,7 @@ private struct NodeConfigurationLoader {
 
     private func network() async throws(ServerError) -> PeerNetworkSettings {
         var network = PeerNetworkSettings()
-        for text in try await strings(.peerAddresses) ?? [] {
-            network.addresses.append(try Self.endpoint(text, "peer_addresses (--peer-addresses)"))
-        }
+        network.addresses = try await endpoints(.peerAddresses)
         network.compression = try await choice(.peerCompression) ?? network.compression
         network.rdma = try await choice(.rdma) ?? network.rdma
         return network
@@ -170,12 +156,7 @@ private struct NodeConfigurationLoader {
         _ key: NodeSetting
     ) async throws(ServerError) -> Choice? {
         guard let text = try await string(key) else { return nil }
-        guard let choice = Choice(rawValue: text) else {
-            let words = Choice.allCases.map(\.rawValue).joined(separator: ", ")
-            throw ServerError(
-                .configuration, "\(key.rawValue) must be one of \(words), not \"\(text)\"")
-        }
-        return choice
+        return try Choice(word: text, of: key.rawValue)
     }
 
     private func security() async throws(ServerError) -> NodeSecurity {
@@ -209,14 +190,8 @@ private struct NodeConfigurationLoader {
         guard let key = try await path(.tlsKeyPath) else { throw missing(.tlsKeyPath) }
         var tls = NodeSecurity.TLS(certificatePath: certificate, keyPath: key)
         tls.rootCertificatesPath = try await path(.tlsRootCertificatesPath)
-        if let text = try await string(.tlsClientAuthentication) {
-            guard let wanted = NodeSecurity.ClientAuthentication(rawValue: text) else {
-                throw ServerError(
-                    .configuration,
-                    "tls_client_auth must be one of none, optional, required, not \"\(text)\"")
-            }
-            tls.clientAuthentication = wanted
-        }
+        tls.clientAuthentication =
+            try await choice(.tlsClientAuthentication) ?? tls.clientAuthentication
         return tls
     }
 
@@ -229,9 +204,9 @@ private struct NodeConfigurationLoader {
         return text
     }
 
-    private static func endpoint(
-        _ text: String, _ field: String
-    ) throws(ServerError) -> Endpoint {
+    private static func endpoint(_ text: String, _ key: NodeSetting) throws(ServerError) -> Endpoint
+    {
+        let field: String = "\(key.rawValue) (--\(key.flagName))"
         let endpoint: Endpoint
         do {
             endpoint = try Endpoint(text, field: field)
@@ -245,6 +220,15 @@ private struct NodeConfigurationLoader {
         return endpoint
     }
 
+    private func endpoint(_ key: NodeSetting) async throws(ServerError) -> Endpoint? {
+        try await string(key).map { text throws(ServerError) in try Self.endpoint(text, key) }
+    }
+
+    private func endpoints(_ key: NodeSetting) async throws(ServerError) -> [Endpoint] {
+        let texts: [String] = try await strings(key) ?? []
+        return try texts.map { text throws(ServerError) in try Self.endpoint(text, key) }
+    }
+
     private func missing(_ key: NodeSetting) -> ServerError {
         let value = key.declaration.placeholder.map { " \($0)" } ?? ""
         return ServerError(
@@ -253,11 +237,16 @@ private struct NodeConfigurationLoader {
                 + " environment, or \"\(key.rawValue)\" in the configuration file")
     }
 
-    private func malformed(_ key: NodeSetting, _ error: any Error) -> ServerError {
-        // The command line and the file were checked already, so it is the environment's text.
-        ServerError(
-            .configuration, "\(key.environmentName) must be \(key.declaration.kind.description)",
-            cause: error)
+    private func fetch<Value>(_ key: NodeSetting, _ read: (ConfigKey) async throws -> Value?)
+        async throws(ServerError) -> Value?
+    {
+        do { return try await read(ConfigKey([key.rawValue])) } catch {
+            // The command line and the file were checked already, so it is the environment's text.
+            throw ServerError(
+                .configuration,
+                "\(key.environmentName) must be \(key.declaration.kind.description)",
+                cause: error)
+        }
     }
 
     private func required(_ key: NodeSetting) async throws(ServerError) -> String {
@@ -280,35 +269,18 @@ private struct NodeConfigurationLoader {
     }
 
     private func untrimmed(_ key: NodeSetting) async throws(ServerError) -> String? {
-        do {
-            return try await reader.fetchString(forKey: ConfigKey([key.rawValue]))
-        } catch {
-            throw malformed(key, error)
-        }
-    }
-
-    private func endpoints(isOptional: Bool) async throws(ServerError) -> [String] {
-        let texts = try await strings(.nodeEndpoints) ?? []
-        guard isOptional || !texts.isEmpty else { throw missing(.nodeEndpoints) }
-        return texts
+        try await fetch(key) { try await reader.fetchString(forKey: $0) }
     }
 
     private func strings(_ key: NodeSetting) async throws(ServerError) -> [String]? {
-        do {
-            let texts = try await reader.fetchStringArray(forKey: ConfigKey([key.rawValue]))
-            return texts?.map { SavedText.trimmed($0) }
-        } catch {
-            throw malformed(key, error)
+        let texts: [String]? = try await fetch(key) {
+            try await reader.fetchStringArray(forKey: $0)
         }
+        return texts?.map { SavedText.trimmed($0) }
     }
 
     private func number(_ key: NodeSetting) async throws(ServerError) -> Int? {
-        let number: Int?
-        do {
-            number = try await reader.fetchInt(forKey: ConfigKey([key.rawValue]))
-        } catch {
-            throw malformed(key, error)
-        }
+        let number: Int? = try await fetch(key) { try await reader.fetchInt(forKey: $0) }
         if let number { try key.check(number) }
         return number
     }
@@ -318,16 +290,7 @@ private struct NodeConfigurationLoader {
     }
 
     private func boolean(_ key: NodeSetting) async throws(ServerError) -> Bool? {
-        do {
-            return try await reader.fetchBool(forKey: ConfigKey([key.rawValue]))
-        } catch {
-            throw malformed(key, error)
-        }
-    }
-
-    private func level() async throws(ServerError) -> Logger.Level {
-        guard let text = try await string(.logLevel) else { return .info }
-        return try Logger.Level(name: text, of: "log_level")
+        try await fetch(key) { try await reader.fetchBool(forKey: $0) }
     }
 
     private func levels() async throws(ServerError) -> [LogComponent: Logger.Level] {

@@ -1,5 +1,4 @@
 internal import Configuration
-internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
 internal import NIOCore

@@ -1,6 +1,3 @@
-internal import MarbleCluster
-internal import MarbleDB
-
 /// The settings of a node: names, values that they take, defaults, and what they do. Command line, environment,
 /// configuration file, checks and `docs/reference/configuration.md` have them from here.
 ///

@@ -1,5 +1,3 @@
-internal import MarbleArrow
-internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight

@@ -18,4 +18,9 @@ final class LeaderRouter: Sendable {
     var isWitness: Bool { node.raft.isWitness }
 
     func raft() throws(FlightError) -> RaftServer { try peers.raft.started() }
+
+    func clientEndpoint(of node: RaftNodeID) -> Endpoint? {
+        guard node == nodeID else { return (try? raft())?.clientEndpoint(of: node) }
+        return configuration.advertisedEndpoint ?? configuration.endpoint
+    }
 }

@@ -1,7 +1,6 @@
 internal import MarbleCluster
 internal import MarbleEngine
 internal import MarbleFlight
-internal import MarbleRaft
 
 /// What a witness, which has no tables, does with calls that need some: it has the leader answer them, or says who can.
 struct WitnessProxy: Sendable {

@@ -26,20 +26,19 @@ extension LogComponent {
                     "\(setting) has \"\(text)\", which isn't component=level, such as raft=debug")
             }
             levels[try LogComponent(name: String(name), of: setting)] =
-                try Logger.Level(name: String(level), of: setting)
+                try Logger.Level(word: String(level), of: setting)
         }
         return levels
     }
 }
 
-extension Logger.Level {
-    /// - Parameter setting: where the name stands, for the message.
-    init(name: String, of setting: String) throws(ServerError) {
-        guard let level = Logger.Level(rawValue: name) else {
-            let known = Logger.Level.allCases.map(\.rawValue).joined(separator: ", ")
-            throw ServerError(
-                .configuration, "\(setting) must be one of \(known), not \"\(name)\"")
+extension CaseIterable where Self: RawRepresentable<String> {
+    /// The case that `word` names in the value of `setting`.
+    init(word: String, of setting: String) throws(ServerError) {
+        guard let choice = Self(rawValue: word) else {
+            let known: String = Self.allCases.map(\.rawValue).joined(separator: ", ")
+            throw ServerError(.configuration, "\(setting) must be one of \(known), not \"\(word)\"")
         }
-        self = level
+        self = choice
     }
 }

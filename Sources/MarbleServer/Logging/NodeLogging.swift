@@ -41,14 +41,8 @@ public final class NodeLogging: Sendable {
 
     /// Changes the level of one component, or of all components.
     public func setLevel(_ level: Logger.Level, of component: LogComponent?) {
-        state.withLockedValue { state in
-            if let component {
-                state.levels[component] = level
-            } else {
-                state.level = level
-                state.levels = [:]
-            }
-        }
+        guard let component else { return setLevels(level, ofComponents: [:]) }
+        state.withLockedValue { $0.levels[component] = level }
     }
 
     /// Returns the logger of a component. Level changes also apply to existing loggers.
@@ -67,13 +61,7 @@ private struct ComponentLogHandler: LogHandler {
     let component: LogComponent
     let logging: NodeLogging
     /// A level that was set on this copy of a logger only.
-    private var ownLevel: Logger.Level?
-
-    init(base: any LogHandler, component: LogComponent, logging: NodeLogging) {
-        self.base = base
-        self.component = component
-        self.logging = logging
-    }
+    var ownLevel: Logger.Level?
 
     var logLevel: Logger.Level {
         get { ownLevel ?? logging.level(of: component) }

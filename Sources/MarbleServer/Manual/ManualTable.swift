@@ -9,8 +9,15 @@ package struct ManualTable: Sendable {
 
     /// All but those of the command line, which the argument parser has.
     package static let all =
-        NodeSetting.manualTables + ServerAction.manualTables + [TicketKey.manualTable]
-        + MetricCatalog.manualTables + [StatusMeaning.manualTable, ErrorReason.manualTable]
+        NodeSetting.manualTables + ServerAction.manualTables + [ticketKeys]
+        + MetricCatalog.manualTables + [StatusMeaning.manualTable, reasons]
+
+    private static let ticketKeys = ManualTable(
+        name: "keys of tickets", columns: ["key", "meaning"],
+        rows: TicketKey.allCases.map { ["`\($0.rawValue)`", $0.meaning] })
+    private static let reasons = ManualTable(
+        name: "reasons", columns: ["reason", "status", "meaning and remedy"],
+        rows: ErrorReason.catalog.map { ["`\($0.reason)`", "`\($0.status)`", $0.remedy] })
 
     package var markdown: String {
         func line(_ cells: [String]) -> String { "| \(cells.joined(separator: " | ")) |" }

@@ -46,20 +46,16 @@ struct NodeObservations: Sendable {
     /// What the operating system says of the process and its disk. Blocking.
     private static func observeSystem(dataDirectory: String) -> [MetricObservation] {
         var observations = [MetricObservation("process_max_fds", Double(OpenFiles.limit))]
-        func observe(_ label: String, _ value: (some BinaryInteger)?) {
-            if let value { observations.append(MetricObservation(label, Double(value))) }
-        }
-        observe("process_open_fds", OpenFiles.count)
-        observe("process_resident_memory_bytes", ProcessMemory.residentByteCount)
+        observations.add("process_open_fds", OpenFiles.count)
+        observations.add("process_resident_memory_bytes", ProcessMemory.residentByteCount)
         let disk = try? DiskUse.disk(of: dataDirectory)
-        observe("data_disk_bytes", disk?.byteCount)
-        observe("data_disk_free_bytes", disk?.freeByteCount)
+        observations.add("data_disk_bytes", disk?.byteCount)
+        observations.add("data_disk_free_bytes", disk?.freeByteCount)
         for (label, name) in [
             ("log_bytes", "log"), ("snapshots_bytes", "snapshots"), ("table_files_bytes", "tables"),
         ] {
-            observe(
-                label,
-                try? DiskUse.byteCount(ofFilesIn: FilePaths.join(dataDirectory, name)))
+            observations.add(
+                label, try? DiskUse.byteCount(ofFilesIn: FilePaths.join(dataDirectory, name)))
         }
         return observations
     }
@@ -67,16 +63,12 @@ struct NodeObservations: Sendable {
     private func observeTables(_ tables: [TableDescription]) -> [MetricObservation] {
         let largest = tables.sorted { ($1.byteCount, $0.name) < ($0.byteCount, $1.name) }
             .prefix(Self.observedTableCountMax)
-        return [MetricObservation("tables", Double(tables.count))]
-            + largest.flatMap { table in
-                let dimensions = [("table", table.name)]
-                return [
-                    MetricObservation(
-                        "table_rows", Double(table.rowCount), dimensions: dimensions),
-                    MetricObservation(
-                        "table_bytes", Double(table.byteCount), dimensions: dimensions),
-                ]
-            }
+        var observations: [MetricObservation] = [MetricObservation("tables", Double(tables.count))]
+        for table in largest {
+            observations.add("table_rows", table.rowCount, by: ("table", table.name))
+            observations.add("table_bytes", table.byteCount, by: ("table", table.name))
+        }
+        return observations
     }
 
     private func observeStorage() -> [MetricObservation] {
@@ -120,14 +112,11 @@ struct NodeObservations: Sendable {
         }
         let files = database.storage.tableFiles.map(\.file)
         for (level, files) in Dictionary(grouping: files, by: \.level) {
-            let dimensions = [("level", String(level))]
-            func observe(_ label: String, _ value: Int) {
-                observations.append(
-                    MetricObservation(label, Double(value), dimensions: dimensions))
-            }
-            observe("table_files", files.count)
-            observe("table_file_rows", files.reduce(0) { $0 + $1.rowCount })
-            observe("table_file_dead_rows", files.reduce(0) { $0 + $1.rowCount - $1.liveCount })
+            let level: (String, String) = ("level", String(level))
+            let deadCount: Int = files.reduce(0) { $0 + $1.rowCount - $1.liveCount }
+            observations.add("table_files", files.count, by: level)
+            observations.add("table_file_rows", files.reduce(0) { $0 + $1.rowCount }, by: level)
+            observations.add("table_file_dead_rows", deadCount, by: level)
         }
         return observations
     }
@@ -145,10 +134,17 @@ struct NodeObservations: Sendable {
             // A new leader doesn't know the log of a member that has never answered it.
             guard member.isHealthy || member.matchIndex ?? 0 > 0 else { continue }
             let lag = group.lastIndex - min(member.matchIndex ?? 0, group.lastIndex)
-            observations.append(
-                MetricObservation(
-                    "raft_peer_lag_entries", Double(lag), dimensions: [("peer", member.endpoint)]))
+            observations.add("raft_peer_lag_entries", lag, by: ("peer", member.endpoint))
         }
         return observations
+    }
+}
+
+extension [MetricObservation] {
+    /// Adds a gauge, unless its value is unknown.
+    mutating func add(
+        _ label: String, _ value: (some BinaryInteger)?, by labels: (String, String)...
+    ) {
+        if let value { append(MetricObservation(label, Double(value), dimensions: labels)) }
     }
 }

@@ -7,14 +7,11 @@ struct SQLMetrics: Sendable {
     private let durations: CoreMetrics.Timer
 
     init(factory: any MetricsFactory) {
-        counters = Dictionary(
-            uniqueKeysWithValues: RunningStatements.Outcome.allCases.map { outcome in
-                let dimensions = [("outcome", outcome.rawValue)]
-                return (
-                    outcome,
-                    Counter(label: "sql_statements", dimensions: dimensions, factory: factory)
-                )
-            })
+        counters = RunningStatements.Outcome.allCases.reduce(into: [:]) { counters, outcome in
+            counters[outcome] = Counter(
+                label: "sql_statements", dimensions: [("outcome", outcome.rawValue)],
+                factory: factory)
+        }
         durations = CoreMetrics.Timer(label: "sql_statement_duration", factory: factory)
     }
 

@@ -32,17 +32,14 @@ package struct NetworkStatus: Sendable, Equatable {
             if let zone { writer.member("zone", zone) }
             if let count = receiveBufferByteCountMax { writer.member("tcp_rmem_max", count) }
             if let count = sendBufferByteCountMax { writer.member("tcp_wmem_max", count) }
-            writer.key("peers")
-            writer.array(peers) { writer, peer in
-                writer.object { writer in
-                    writer.member("node_id", peer.nodeID)
-                    if let zone = peer.zone { writer.member("zone", zone) }
-                    if let seconds = peer.roundTripSeconds {
-                        writer.member("round_trip_ms", (seconds * 1e6).rounded() / 1000)
-                    }
-                    if let rate = peer.bytesPerSecond.flatMap({ Int64(exactly: $0.rounded()) }) {
-                        writer.member("bytes_per_second", rate)
-                    }
+            writer.objects("peers", peers) { writer, peer in
+                writer.member("node_id", peer.nodeID)
+                if let zone = peer.zone { writer.member("zone", zone) }
+                if let seconds = peer.roundTripSeconds {
+                    writer.member("round_trip_ms", (seconds * 1e6).rounded() / 1000)
+                }
+                if let rate = peer.bytesPerSecond.flatMap({ Int64(exactly: $0.rounded()) }) {
+                    writer.member("bytes_per_second", rate)
                 }
             }
         }

@@ -69,7 +69,7 @@ final class NodeServices: Sendable {
             database: database, router: router, metrics: metrics, backups: backups,
             tableReads: engine.scans, statements: statements, settings: settings,
             stalledReads: stalledReads)
-        resources = NodeResources(router: router, readiness: readiness, observations: observations)
+        resources = NodeResources(readiness: readiness, observations: observations)
         let diagnostics = DiagnosticActions(
             router: router, readiness: readiness, observations: observations, settings: settings,
             logging: logging, statements: statements)
@@ -79,13 +79,12 @@ final class NodeServices: Sendable {
 
         pins = FlightPins(engine: engine)
         let host = NodeSQLHost(
-            engine: engine, router: router, settings: settings, sqlProcess: sqlProcess,
-            callLog: callLog)
+            access: .denyingAll(database), engine: engine, router: router, settings: settings,
+            sqlProcess: sqlProcess, callLog: callLog)
         flightSQL = FlightSQLService(sql: SQLService(host: host, resources: sql))
-        let system = SystemFlightSources(
-            router: router, observations: observations, statements: statements)
         reads = ReadService(
-            engine: engine, pins: pins, system: system, flightSQL: flightSQL, callLog: callLog)
+            engine: engine, pins: pins, observations: observations, flightSQL: flightSQL,
+            callLog: callLog)
     }
 
     /// Starts the background work, once Raft is running.

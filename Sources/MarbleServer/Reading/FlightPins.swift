@@ -1,10 +1,8 @@
 internal import Foundation
-internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
 internal import MarbleSQLService
-internal import MarbleStore
 internal import NIOCore
 
 /// Pins the snapshot of a flight with several endpoints, and extends and releases that pin.

@@ -4,6 +4,7 @@ internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
+internal import MarbleSQLService
 internal import NIOCore
 
 /// Describes the flights of tables: their schemas, tickets and locations.
@@ -80,9 +81,7 @@ struct FlightPlanner: Sendable {
     /// - Returns: nil if the read can't be divided this way, or needs a single shard.
     func shardEndpoints(
         _ request: ScanRequest, _ context: FlightCallContext
-    ) async throws -> [(
-        request: ScanRequest, locations: [FlightLocation], expiration: FlightTimestamp?
-    )]? {
+    ) async throws -> [ShardEndpoint]? {
         guard request.endpointCountMax > 1, database.isDistributed, request.limit == nil,
             request.offset == 0, request.order == nil, request.part == nil,
             try database.reader.demand(of: request)?.needed.count ?? 0 > 1
@@ -200,15 +199,8 @@ struct FlightPlanner: Sendable {
     }
 
     private func location(of node: RaftNodeID) -> FlightLocation? {
-        let endpoint =
-            node == router.nodeID
-            ? configuration.advertisedEndpoint ?? configuration.endpoint
-            : (try? router.raft())?.clientEndpoint(of: node)
-        return endpoint.map(location(at:))
-    }
-
-    private func location(at endpoint: Endpoint) -> FlightLocation {
-        FlightLocation(
+        guard let endpoint = router.clientEndpoint(of: node) else { return nil }
+        return FlightLocation(
             host: endpoint.host, port: endpoint.port, usesTLS: configuration.security.tls != nil)
     }
 }

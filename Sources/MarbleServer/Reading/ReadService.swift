@@ -1,4 +1,3 @@
-internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
@@ -13,7 +12,7 @@ final class ReadService: Sendable {
     private let barrier: ReadBarrier
     private let engine: Engine
     private let pins: FlightPins
-    private let system: SystemFlightSources
+    private let observations: NodeObservations
     private let flightSQL: FlightSQLService
     private let callLog: CallLog
     private let planner: FlightPlanner
@@ -21,12 +20,12 @@ final class ReadService: Sendable {
     let leases: LeaseForwarder
 
     init(
-        engine: Engine, pins: FlightPins, system: SystemFlightSources,
+        engine: Engine, pins: FlightPins, observations: NodeObservations,
         flightSQL: FlightSQLService, callLog: CallLog
     ) {
-        (self.engine, router, barrier) = (engine, system.router, engine.node.barrier)
+        (self.engine, router, barrier) = (engine, observations.router, engine.node.barrier)
         self.pins = pins
-        self.system = system
+        self.observations = observations
         self.flightSQL = flightSQL
         self.callLog = callLog
         planner = FlightPlanner(router: router, pins: pins)
@@ -84,7 +83,7 @@ final class ReadService: Sendable {
         _ request: SystemRequest, to writer: FlightWriter<FlightData>, _ context: FlightCallContext
     ) async throws {
         let rows = try SystemFlightRows(
-            sources: system, request: request, access: access(context).tables)
+            sources: observations, request: request, access: access(context).tables)
         try await writer.write(FlightData(schema: rows.schema))
         let rowCount = try await rows.write { try await writer.write(FlightData(batch: $0)) }
         let index = try router.raft().appliedIndex
@@ -170,7 +169,7 @@ final class ReadService: Sendable {
         _ request: SystemRequest, _ descriptor: FlightDescriptor, _ context: FlightCallContext
     ) throws -> FlightInfo {
         let rows = try SystemFlightRows(
-            sources: system, request: request, access: access(context).tables)
+            sources: observations, request: request, access: access(context).tables)
         return FlightInfo(
             schema: ByteBuffer(encapsulating: rows.schema), descriptor: descriptor,
             endpoints: [FlightEndpoint(ticket: FlightTicket(request.json))], isOrdered: true)

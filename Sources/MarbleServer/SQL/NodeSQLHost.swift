@@ -1,5 +1,4 @@
 internal import MarbleArrow
-internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
@@ -10,28 +9,15 @@ internal import NIOCore
 
 /// A node, as its SQL service uses it.
 struct NodeSQLHost: SQLHost {
-    let database: Database
     var access: TableAccess
-    private let engine: Engine
-    private let earlierLeader: EarlierLeader
-    private let planner: FlightPlanner
-    private let settings: LiveSettings
-    private let sqlProcess: SQLProcess
-    private let callLog: CallLog
+    let engine: Engine
+    let router: LeaderRouter
+    let settings: LiveSettings
+    let sqlProcess: SQLProcess
+    let callLog: CallLog
 
-    init(
-        engine: Engine, router: LeaderRouter, settings: LiveSettings, sqlProcess: SQLProcess,
-        callLog: CallLog
-    ) {
-        database = engine.node.database
-        access = .denyingAll(database)
-        self.engine = engine
-        earlierLeader = EarlierLeader(router: router, catalog: engine.catalog)
-        planner = FlightPlanner(router: router, pins: FlightPins(engine: engine))
-        self.settings = settings
-        self.sqlProcess = sqlProcess
-        self.callLog = callLog
-    }
+    var database: Database { engine.node.database }
+    private var pins: FlightPins { FlightPins(engine: engine) }
 
     var version: String { MarbleVersion.current }
 
@@ -63,7 +49,7 @@ struct NodeSQLHost: SQLHost {
     func shardEndpoints(
         _ request: ScanRequest, _ context: FlightCallContext
     ) async throws -> [ShardEndpoint]? {
-        try await planner.shardEndpoints(request, context)
+        try await FlightPlanner(router: router, pins: pins).shardEndpoints(request, context)
     }
 
     func schema(ofEndpoint request: ScanRequest) async throws -> ArrowSchema {
@@ -74,7 +60,7 @@ struct NodeSQLHost: SQLHost {
     }
 
     func reportRead(ofEndpoint request: ScanRequest, _ context: FlightCallContext) {
-        planner.pins.reportRead(request, context)
+        pins.reportRead(request, context)
     }
 
     func callEngine<Result>(_ body: (FlightClient) async throws -> Result) async throws -> Result {
@@ -107,7 +93,7 @@ struct NodeSQLHost: SQLHost {
             if let rowCount = try await engine.commits.commit(commit, reservation: reservation) {
                 return rowCount
             }
-            return try await earlierLeader.commit(commit)
+            return try await EarlierLeader(router: router, catalog: engine.catalog).commit(commit)
         }
     }
 

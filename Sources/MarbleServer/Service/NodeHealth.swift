@@ -20,8 +20,6 @@ struct NodeHealth {
     /// A node that takes no new calls.
     static let stopping = NodeHealth(notServing: "the node is stopping; use another node")
 
-    private init(components: [Component]) { self.components = components }
-
     private init(notServing reason: String) {
         components = [
             Component(
@@ -67,7 +65,7 @@ struct NodeHealth {
         for case (let name, let status?) in optional {
             components.append(Component(name: name, status: status, isNeeded: false))
         }
-        self.init(components: components.sorted { $0.name < $1.name })
+        self.components = components.sorted { $0.name < $1.name }
     }
 
     private static func vote(_ raft: RaftServer) -> HealthStatus {
@@ -100,11 +98,9 @@ struct NodeHealth {
 
     /// The member `components` of an object.
     func write(to writer: inout JSONWriter) {
-        writer.key("components")
-        writer.object { writer in
+        writer.object("components") { writer in
             for component in components {
-                writer.key(component.name)
-                writer.object { writer in
+                writer.object(component.name) { writer in
                     writer.member("healthy", component.status.isHealthy)
                     if case .unhealthy(let reason) = component.status {
                         writer.member("reason", reason)

@@ -2,7 +2,6 @@ internal import Logging
 internal import MarbleCluster
 internal import MarbleDB
 internal import MarbleEngine
-internal import MarbleFlight
 internal import NIOConcurrencyHelpers
 
 /// Where a node is in its life, as its clients see it.

@@ -9,12 +9,10 @@ internal import NIOCore
 final class NodeResources: Sendable {
     private static let stopped = FlightHTTPResponse(status: 503, body: ByteBuffer())
 
-    private let router: LeaderRouter
     private let readiness: NodeReadiness
     private let observations: NodeObservations
 
-    init(router: LeaderRouter, readiness: NodeReadiness, observations: NodeObservations) {
-        self.router = router
+    init(readiness: NodeReadiness, observations: NodeObservations) {
         self.readiness = readiness
         self.observations = observations
     }
@@ -57,7 +55,7 @@ final class NodeResources: Sendable {
         let health = readiness.nodeHealth
         let body = JSONWriter.object { writer in
             writer.member("ready", health.isReady)
-            if router.isWitness { writer.member("witness", true) }
+            if observations.router.isWitness { writer.member("witness", true) }
             health.write(to: &writer)
         }
         return FlightHTTPResponse(status: health.isReady ? 200 : 503, body: body)

@@ -1,5 +1,4 @@
 internal import MarbleArrow
-internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleJSON
 internal import NIOCore
@@ -151,10 +150,7 @@ extension SystemRequest {
     var json: ByteBuffer {
         JSONWriter.object { writer in
             writer.member("system", flight.rawValue)
-            if let columns {
-                writer.key("columns")
-                writer.array(columns) { $0.value($1) }
-            }
+            if let columns { writer.member("columns", strings: columns) }
             if let limit { writer.member("limit", limit) }
             if let from { writer.member("from", from) }
         }

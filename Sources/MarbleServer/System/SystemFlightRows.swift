@@ -11,24 +11,15 @@ internal import MarbleSQLService
 internal import MarbleStore
 internal import NIOCore
 
-/// The components that system flights describe.
-struct SystemFlightSources: Sendable {
-    let router: LeaderRouter
-    let observations: NodeObservations
-    let statements: RunningStatements
-
-    var database: Database { router.node.database }
-}
-
 /// Makes the rows of the system flights, batch after batch.
 struct SystemFlightRows {
-    let sources: SystemFlightSources
+    let sources: NodeObservations
     let request: SystemRequest
     let positions: [Int]?
     /// Selects the rows that are about tables or statements.
     private let access: TableAccess
 
-    init(sources: SystemFlightSources, request: SystemRequest, access: TableAccess)
+    init(sources: NodeObservations, request: SystemRequest, access: TableAccess)
         throws(FlightError)
     {
         self.access = access
@@ -58,7 +49,7 @@ struct SystemFlightRows {
         case .metrics: try await emit(await metrics())
         case .tables: try await emit(tables())
         case .pins: try await emit(pins())
-        case .shards: try await emit(sources.observations.shardReport().rows())
+        case .shards: try await emit(sources.shardReport().rows())
         case .sstables: try await emit(files())
         case .statements: try await emit(statements())
         case .compactions: try await emit(compactions())
@@ -135,13 +126,12 @@ struct SystemFlightRows {
     }
 
     private func metrics() async throws -> ArrowRecordBatch {
-        let families = await sources.observations.metricFamilies(for: access)
+        let families = await sources.metricFamilies(for: access)
         let samples = families.flatMap { family in family.samples.map { (family, $0) } }
         return try batch(of: samples) { family, sample in
-            var labels = JSONWriter()
-            sample.writeLabels(to: &labels)
+            let labels: ByteBuffer = JSONWriter.object(sample.writeLabels)
             let names: [ArrowValue?] = [
-                family.name, family.kind.rawValue, String(buffer: labels.buffer),
+                family.name, family.kind.rawValue, String(buffer: labels),
             ].map(ArrowValue.text)
             switch sample.value {
             case .number(let number): return names + [.double(number), nil, nil]
@@ -153,8 +143,8 @@ struct SystemFlightRows {
 
     private func tables() async throws -> ArrowRecordBatch {
         try await sources.router.node.barrier.linearize()
-        let tables = await ReadView(sources.router.node).descriptions(of: access.readableTables)
-        return try batch(of: tables) {
+        let tables = await ReadView(sources.router.node).counts(of: access.readableTables)
+        return try batch(of: tables.map(\.table)) {
             [
                 .text($0.name), .joining($0.primaryKey), .count($0.rowCount),
                 .uint($0.createdIndex),
