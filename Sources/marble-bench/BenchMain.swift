@@ -29,3 +29,11 @@ func printLine(_ text: String) {
     // Where nobody reads any more there is nobody to tell.
     try? FileHandle.standardOutput.write(contentsOf: Data((text + "\n").utf8))
 }
+
+/// Prints a result as one line of JSON.
+func printJSON(_ result: some Encodable) throws {
+    let encoder = JSONEncoder()
+    encoder.keyEncodingStrategy = .convertToSnakeCase
+    encoder.outputFormatting = .sortedKeys
+    printLine(String(decoding: try encoder.encode(result), as: UTF8.self))
+}

@@ -105,10 +105,7 @@ struct ArrowBenchCommand: ParsableCommand {
             let megabytes = result.messagesPerS * result.payloadBytes / 1e6
             return printLine("\(Int(result.messagesPerS)) batches/s, \(Int(megabytes)) MB/s")
         }
-        let encoder = JSONEncoder()
-        encoder.keyEncodingStrategy = .convertToSnakeCase
-        encoder.outputFormatting = .sortedKeys
-        printLine(String(decoding: try encoder.encode(result), as: UTF8.self))
+        try printJSON(result)
     }
 }
 

@@ -1,5 +1,4 @@
 import ArgumentParser
-import MarbleFlight
 
 struct CommitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -31,18 +30,12 @@ struct CommitCommand: AsyncParsableCommand {
     func run() async throws {
         let target = try await CommitTarget(
             cluster: endpoints, valueByteCount: options.payload, isPartitioned: partitioned)
-        let (options, window, clients) = (options, window.inFlight, clients)
-        let result = try await FlightClient.withLoadClient(
-            to: target.leader, connections: options.connections
-        ) { client, eventLoop in
-            try await Load.run(on: eventLoop, options: options) { load in
-                (0..<clients).map { _ in
-                    StreamClient(
-                        load: load, flightClient: client, work: target.work, window: window)
-                }
+        try await Load.run(
+            .entry, at: target.leader, options: options, clients: clients, inFlight: window.inFlight
+        ) { load in
+            (0..<clients).map { _ in
+                StreamClient(load: load, work: target.work, window: window.inFlight)
             }
         }
-        try LoadReport(.entry, result, options: options, clients: clients, inFlight: window)
-            .printed(asJSON: options.json)
     }
 }

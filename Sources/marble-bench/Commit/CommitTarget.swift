@@ -42,7 +42,6 @@ struct CommitTarget: Sendable {
             try await Task.sleep(for: leaderPollInterval)
         }
         throw BenchError(
-            .unavailable,
             "no endpoint reports that it is the leader; check that a majority of the nodes are running",
             cause: failure)
     }

@@ -1,5 +1,4 @@
 import ArgumentParser
-import MarbleFlight
 
 struct LatencyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -34,22 +33,13 @@ struct LatencyCommand: AsyncParsableCommand {
     func run() async throws {
         let target = try await CommitTarget(
             cluster: endpoints, valueByteCount: options.payload, isPartitioned: partitioned)
-        let (options, rate, clients) = (options, rate, clients)
-        let result = try await FlightClient.withLoadClient(
-            to: target.leader, connections: options.connections
-        ) { client, eventLoop in
-            try await Load.run(on: eventLoop, options: options, isScheduled: true) { load in
-                let streams = (0..<clients).map { _ in
-                    StreamClient(load: load, flightClient: client, work: target.work, window: 0)
-                }
-                return [
-                    OpenLoop(
-                        load: load, eventLoop: eventLoop, streams: streams, ratePerSecond: rate)
-                ]
+        try await Load.run(
+            .entry, at: target.leader, options: options, clients: clients, ratePerSecond: rate
+        ) { load in
+            let streams = (0..<clients).map { _ in
+                StreamClient(load: load, work: target.work, window: 0)
             }
+            return [OpenLoop(load: load, streams: streams, ratePerSecond: rate)]
         }
-        try LoadReport(
-            .entry, result, options: options, clients: clients, scheduledPerSecond: rate
-        ).printed(asJSON: options.json)
     }
 }

@@ -15,17 +15,9 @@ struct FlightGetCommand: AsyncParsableCommand {
     @OptionGroup var options: LoadOptions
 
     func run() async throws {
-        let options = options
         let ticket = FlightTicket(ByteBuffer(string: "\(options.payload)"))
-        let tls = security.tls
-        let result = try await FlightClient.withLoadClient(
-            to: endpoint, tls: tls, connections: options.connections
-        ) { client, eventLoop in
-            try await Load.run(on: eventLoop, options: options) { load in
-                [GetClient(load: load, flightClient: client, ticket: ticket)]
-            }
+        try await Load.run(.message, at: endpoint, tls: security.tls, options: options) { load in
+            [GetClient(load: load, ticket: ticket)]
         }
-        try LoadReport(.message, result, options: options, clients: 1)
-            .printed(asJSON: options.json)
     }
 }

@@ -1,6 +1,5 @@
 import ArgumentParser
 import MarbleFlight
-import NIOCore
 
 struct FlightPutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -19,16 +18,10 @@ struct FlightPutCommand: AsyncParsableCommand {
         let work = StreamClient.Work(
             method: .doPut, opening: [table.opening(path: "benchmark")],
             messages: [table.numbers(byteCount: options.payload)])
-        let (options, window) = (options, window.inFlight)
-        let tls = security.tls
-        let result = try await FlightClient.withLoadClient(
-            to: endpoint, tls: tls, connections: options.connections
-        ) { client, eventLoop in
-            try await Load.run(on: eventLoop, options: options) { load in
-                [StreamClient(load: load, flightClient: client, work: work, window: window)]
-            }
+        try await Load.run(
+            .message, at: endpoint, tls: security.tls, options: options, inFlight: window.inFlight
+        ) { load in
+            [StreamClient(load: load, work: work, window: window.inFlight)]
         }
-        try LoadReport(.message, result, options: options, clients: 1, inFlight: window)
-            .printed(asJSON: options.json)
     }
 }

@@ -24,17 +24,11 @@ struct FlightStreamCommand: AsyncParsableCommand {
 
     func run() async throws {
         let work = work
-        let (options, window) = (options, window.inFlight)
-        let tls = security.tls
-        let result = try await FlightClient.withLoadClient(
-            to: endpoint, tls: tls, connections: options.connections
-        ) { client, eventLoop in
-            try await Load.run(on: eventLoop, options: options) { load in
-                [StreamClient(load: load, flightClient: client, work: work, window: window)]
-            }
+        try await Load.run(
+            .message, at: endpoint, tls: security.tls, options: options, inFlight: window.inFlight
+        ) { load in
+            [StreamClient(load: load, work: work, window: window.inFlight)]
         }
-        try LoadReport(.message, result, options: options, clients: 1, inFlight: window)
-            .printed(asJSON: options.json)
     }
 
     private var work: StreamClient.Work {

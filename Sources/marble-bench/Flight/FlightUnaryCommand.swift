@@ -18,18 +18,10 @@ struct FlightUnaryCommand: AsyncParsableCommand {
         let request = FlightData(
             dataHeader: ByteBuffer(string: "benchmark"),
             appMetadata: ByteBuffer(repeating: UInt8(ascii: "v"), count: options.payload))
-        let (options, inFlight) = (options, window.inFlight)
-        let tls = security.tls
-        let result = try await FlightClient.withLoadClient(
-            to: endpoint, tls: tls, connections: options.connections
-        ) { client, eventLoop in
-            try await Load.run(on: eventLoop, options: options) { load in
-                (0..<inFlight).map { _ in
-                    UnaryClient(load: load, flightClient: client, request: request)
-                }
-            }
+        try await Load.run(
+            .call, at: endpoint, tls: security.tls, options: options, inFlight: window.inFlight
+        ) { load in
+            (0..<window.inFlight).map { _ in UnaryClient(load: load, request: request) }
         }
-        try LoadReport(.call, result, options: options, clients: 1, inFlight: inFlight)
-            .printed(asJSON: options.json)
     }
 }

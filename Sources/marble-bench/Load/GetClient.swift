@@ -8,22 +8,20 @@ final class GetClient: FlightStreamDelegate, LoadClient, @unchecked Sendable {
     // Sendable because the client hands it to the load's event loop; it is only touched there.
 
     private let load: Load
-    private let flightClient: FlightClient
     private let ticket: FlightTicket
     private var stream: FlightStream?
     private var checker = BatchChecker()
     private var lastBatch = NIODeadline.uptimeNanoseconds(0)
     private var isOver = false
 
-    init(load: Load, flightClient: FlightClient, ticket: FlightTicket) {
+    init(load: Load, ticket: FlightTicket) {
         self.load = load
-        self.flightClient = flightClient
         self.ticket = ticket
     }
 
     func start() {
         lastBatch = .now()
-        let stream = flightClient.openStream(.doGet, delegate: self)
+        let stream = load.flightClient.openStream(.doGet, delegate: self)
         self.stream = stream
         stream.send(FlightData(appMetadata: ticket.bytes))
         stream.endInput()

@@ -24,31 +24,46 @@ final class Load: @unchecked Sendable {
     let meter: LoadMeter
     /// Whether operations count from when they were due rather than from when they were sent.
     let isScheduled: Bool
-    private let eventLoop: any EventLoop
+    let flightClient: FlightClient
+    let eventLoop: any EventLoop
     private let finished: EventLoopPromise<Void>
     private var clients: [any LoadClient] = []
     private var openCount = 0
     private var messageCount = 0
 
-    private init(eventLoop: any EventLoop, options: LoadOptions, isScheduled: Bool) {
+    private init(
+        _ client: FlightClient, on eventLoop: any EventLoop, options: LoadOptions, isScheduled: Bool
+    ) {
         let begin = NIODeadline.now() + options.warmUpTime
         meter = LoadMeter(begin: begin, end: begin + options.measuredTime)
         self.isScheduled = isScheduled
         self.eventLoop = eventLoop
+        flightClient = client
         finished = eventLoop.makePromise()
     }
 
-    /// Runs clients until the measured time is over and what they started is done.
+    /// Runs clients until the measured time is over and what they started is done, and prints the report.
     ///
     /// - Parameter makeClients: called on the event loop.
     static func run(
-        on eventLoop: any EventLoop, options: LoadOptions, isScheduled: Bool = false,
+        _ operation: LoadReport.Operation, at address: ServerAddress, tls: FlightClientTLS? = nil,
+        options: LoadOptions, clients: Int = 1, inFlight: Int? = nil, ratePerSecond: Double? = nil,
         makeClients: @escaping @Sendable (Load) -> [any LoadClient]
-    ) async throws -> LoadResult {
-        try await eventLoop.flatSubmit {
-            let load = Load(eventLoop: eventLoop, options: options, isScheduled: isScheduled)
-            return load.start(makeClients(load)).map { load.result }
-        }.get()
+    ) async throws {
+        let report: LoadReport = try await FlightClient.withLoadClient(
+            to: address, tls: tls, connections: options.connections
+        ) { client, eventLoop in
+            try await eventLoop.flatSubmit {
+                let load = Load(
+                    client, on: eventLoop, options: options, isScheduled: ratePerSecond != nil)
+                return load.start(makeClients(load)).map {
+                    LoadReport(
+                        operation, load.meter, options: options, clients: clients,
+                        inFlight: inFlight, scheduledPerSecond: ratePerSecond)
+                }
+            }.get()
+        }
+        try report.printed(asJSON: options.json)
     }
 
     private func start(_ clients: [any LoadClient]) -> EventLoopFuture<Void> {
@@ -76,29 +91,4 @@ final class Load: @unchecked Sendable {
         clients.removeAll()
         finished.succeed()
     }
-
-    private var result: LoadResult {
-        // Late operations of an open loop count, and with them the time that they took.
-        let end = isScheduled ? max(meter.end, meter.lastCompletion) : meter.end
-        return LoadResult(
-            seconds: Double((end - meter.begin).nanoseconds) / 1e9,
-            completed: meter.completedCount, completedTotal: meter.completedTotalCount,
-            errors: meter.errorCount,
-            firstError: meter.firstError, p50Microseconds: meter.latency(percentile: 50),
-            p99Microseconds: meter.latency(percentile: 99),
-            p999Microseconds: meter.latency(percentile: 99.9))
-    }
-}
-
-/// What a load has measured.
-struct LoadResult: Sendable {
-    let seconds: Double
-    let completed: Int
-    /// Including those before and after the measured time.
-    let completedTotal: Int
-    let errors: Int
-    let firstError: FlightError?
-    let p50Microseconds: Double
-    let p99Microseconds: Double
-    let p999Microseconds: Double
 }

@@ -39,8 +39,8 @@ struct LoadOptions: ParsableArguments {
         }
     }
 
-    var measuredTime: TimeAmount { TimeAmount(seconds: seconds) }
-    var warmUpTime: TimeAmount { TimeAmount(seconds: warmUp) }
+    var measuredTime: TimeAmount { .nanoseconds(Int64(seconds * 1e9)) }
+    var warmUpTime: TimeAmount { .nanoseconds(Int64(warmUp * 1e9)) }
 }
 
 /// How many operations one client keeps outstanding.
@@ -52,11 +52,5 @@ struct WindowOptions: ParsableArguments {
         guard (1...(1 << 20)).contains(inFlight) else {
             throw ValidationError("--in-flight must be between 1 and 1048576")
         }
-    }
-}
-
-extension TimeAmount {
-    init(seconds: Double) {
-        self = .nanoseconds(Int64(seconds * 1e9))
     }
 }

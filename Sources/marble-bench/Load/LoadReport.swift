@@ -1,4 +1,6 @@
 import Foundation
+import MarbleFlight
+import NIOCore
 
 /// A load's result as it is printed. Benchmarks/README.md holds the meaning of the JSON's keys.
 struct LoadReport: Encodable {
@@ -35,8 +37,8 @@ struct LoadReport: Encodable {
     private var rate: Double { Double(completed) / seconds }
 
     init(
-        _ operation: Operation, _ result: LoadResult, options: LoadOptions, clients: Int,
-        inFlight: Int? = nil, scheduledPerSecond: Double? = nil
+        _ operation: Operation, _ meter: LoadMeter, options: LoadOptions, clients: Int,
+        inFlight: Int?, scheduledPerSecond: Double?
     ) {
         self.operation = operation
         self.clients = clients
@@ -44,33 +46,31 @@ struct LoadReport: Encodable {
         connections = options.connections
         payloadBytes = options.payload
         scheduledPerS = scheduledPerSecond
-        seconds = result.seconds
-        completed = result.completed
-        completedTotal = result.completedTotal
-        errors = result.errors
-        firstError = result.firstError.map { "\($0)" }
-        let rate = Double(result.completed) / result.seconds
+        // Late operations of an open loop count, and with them the time that they took.
+        let end = scheduledPerSecond == nil ? meter.end : max(meter.end, meter.lastCompletion)
+        seconds = Double((end - meter.begin).nanoseconds) / 1e9
+        completed = meter.completedCount
+        completedTotal = meter.completedTotalCount
+        errors = meter.errorCount
+        firstError = meter.firstError.map { "\($0)" }
+        let rate = Double(completed) / seconds
         messagesPerS = operation == .message ? rate : nil
         callsPerS = operation == .call ? rate : nil
         entriesPerS = operation == .entry ? rate : nil
-        p50Us = result.p50Microseconds
-        p99Us = result.p99Microseconds
-        p999Us = result.p999Microseconds
+        p50Us = meter.latency(percentile: 50)
+        p99Us = meter.latency(percentile: 99)
+        p999Us = meter.latency(percentile: 99.9)
     }
 
     /// Prints one line. Throws where there is nothing to tell but an error.
     func printed(asJSON: Bool) throws {
         guard completed > 0 else {
             throw BenchError(
-                .nothingCompleted,
                 "no \(operation.rawValue) was completed in \(seconds) s: "
                     + (firstError ?? "the server didn't respond; check its log"))
         }
         guard asJSON else { return printLine(text) }
-        let encoder = JSONEncoder()
-        encoder.keyEncodingStrategy = .convertToSnakeCase
-        encoder.outputFormatting = .sortedKeys
-        printLine(String(decoding: try encoder.encode(self), as: UTF8.self))
+        try printJSON(self)
     }
 
     private var text: String {

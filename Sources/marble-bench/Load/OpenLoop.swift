@@ -6,15 +6,13 @@ final class OpenLoop: LoadClient, @unchecked Sendable {
     // Sendable because tasks of the event loop hold it; it is only touched there.
 
     private let load: Load
-    private let eventLoop: any EventLoop
     private let streams: [StreamClient]
     private let intervalNanoseconds: Double
     private var firstDue = NIODeadline.uptimeNanoseconds(0)
     private var sentCount = 0
 
-    init(load: Load, eventLoop: any EventLoop, streams: [StreamClient], ratePerSecond: Double) {
+    init(load: Load, streams: [StreamClient], ratePerSecond: Double) {
         self.load = load
-        self.eventLoop = eventLoop
         self.streams = streams
         intervalNanoseconds = 1e9 / ratePerSecond
     }
@@ -47,6 +45,6 @@ final class OpenLoop: LoadClient, @unchecked Sendable {
             for stream in streams { stream.finish() }
             return
         }
-        eventLoop.assumeIsolated().scheduleTask(deadline: due) { self.sendDue() }
+        load.eventLoop.assumeIsolated().scheduleTask(deadline: due) { self.sendDue() }
     }
 }

@@ -31,7 +31,7 @@ struct SampleTable: Sendable {
     func oneRow(value: [UInt8]) -> FlightData {
         var builder = ArrowRecordBatchBuilder(schema: schema, expectedRowCount: 1)
         builder.columns[0].append(value)
-        return message(builder.finish())
+        return FlightData(batch: builder.finish())
     }
 
     /// A record batch of `numbers` whose values have about so many bytes.
@@ -42,15 +42,6 @@ struct SampleTable: Sendable {
             builder.columns[0].append(Int64(row))
             builder.columns[1].append(Double(row) / 8)
         }
-        return message(builder.finish())
-    }
-
-    private func message(_ batch: ArrowRecordBatch) -> FlightData {
-        let encoded = ArrowIPC.encodeRecordBatch(batch)
-        var body = ByteBufferAllocator().buffer(capacity: encoded.bodyByteCount)
-        for segment in encoded.segments {
-            segment.withUnsafeBytes { _ = body.writeBytes($0) }
-        }
-        return FlightData(dataHeader: ByteBuffer(bytes: encoded.header), dataBody: body)
+        return FlightData(batch: builder.finish())
     }
 }

@@ -23,12 +23,8 @@ struct ServerAddressList: ExpressibleByArgument, Sendable {
     let addresses: [ServerAddress]
 
     init?(argument: String) {
-        var addresses: [ServerAddress] = []
-        for text in argument.split(separator: ",") {
-            guard let address = ServerAddress(argument: String(text)) else { return nil }
-            addresses.append(address)
-        }
-        guard !addresses.isEmpty else { return nil }
-        self.addresses = addresses
+        let texts: [Substring] = argument.split(separator: ",")
+        addresses = texts.compactMap { ServerAddress(argument: String($0)) }
+        guard !texts.isEmpty, addresses.count == texts.count else { return nil }
     }
 }

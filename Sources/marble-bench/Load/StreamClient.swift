@@ -16,7 +16,6 @@ final class StreamClient: FlightStreamDelegate, LoadClient, @unchecked Sendable 
     }
 
     private let load: Load
-    private let flightClient: FlightClient
     private let work: Work
     private let window: Int
     private var stream: FlightStream?
@@ -25,16 +24,15 @@ final class StreamClient: FlightStreamDelegate, LoadClient, @unchecked Sendable 
     private var isFinished = false
 
     /// - Parameter window: messages to keep outstanding; 0 where a schedule says when to send.
-    init(load: Load, flightClient: FlightClient, work: Work, window: Int) {
+    init(load: Load, work: Work, window: Int) {
         self.load = load
-        self.flightClient = flightClient
         self.work = work
         self.window = window
         starts = CircularBuffer(initialCapacity: max(window, 64))
     }
 
     func start() {
-        let stream = flightClient.openStream(work.method, delegate: self)
+        let stream = load.flightClient.openStream(work.method, delegate: self)
         self.stream = stream
         stream.send(contentsOf: work.opening)
         let now = NIODeadline.now()

@@ -6,20 +6,18 @@ final class UnaryClient: FlightStreamDelegate, LoadClient, @unchecked Sendable {
     // Sendable because the client hands it to the load's event loop; it is only touched there.
 
     private let load: Load
-    private let flightClient: FlightClient
     private let request: FlightData
     private var stream: FlightStream?
     private var startedAt = NIODeadline.uptimeNanoseconds(0)
 
-    init(load: Load, flightClient: FlightClient, request: FlightData) {
+    init(load: Load, request: FlightData) {
         self.load = load
-        self.flightClient = flightClient
         self.request = request
     }
 
     func start() {
         startedAt = .now()
-        let stream = flightClient.openStream(.doAction, delegate: self)
+        let stream = load.flightClient.openStream(.doAction, delegate: self)
         self.stream = stream
         stream.send(request)
         stream.endInput()

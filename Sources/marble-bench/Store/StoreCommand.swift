@@ -3,6 +3,7 @@ import Foundation
 import MarbleArrow
 import MarbleDB
 import MarbleEnvironment
+import MarbleFlight
 import MarbleReplication
 import NIOCore
 
@@ -43,12 +44,9 @@ struct StoreCommand: ParsableCommand {
     }
 
     private func report(_ name: String, _ result: StoreResult) throws {
-        let encoder = JSONEncoder()
-        encoder.keyEncodingStrategy = .convertToSnakeCase
-        encoder.outputFormatting = .sortedKeys
         var named = result
         named.benchmark = name
-        printLine(String(decoding: try encoder.encode(named), as: UTF8.self))
+        try printJSON(named)
     }
 }
 
@@ -125,14 +123,9 @@ private struct LoadedStore {
                 value.withUnsafeMutableBytes { $0.storeBytes(of: number, as: UInt64.self) }
                 value.withUnsafeBytes { builder.columns[1].append(bytes: $0) }
             }
-            let encoded = ArrowIPC.encodeRecordBatch(builder.finish())
-            var body = ByteBufferAllocator().buffer(capacity: encoded.bodyByteCount)
-            for segment in encoded.segments {
-                segment.withUnsafeBytes { _ = body.writeBytes($0) }
-            }
+            let data = FlightData(batch: builder.finish())
             let payload = try writer.encode(
-                dataHeader: ByteBuffer(bytes: encoded.header), dataBody: body,
-                appMetadata: ByteBuffer())
+                dataHeader: data.dataHeader, dataBody: data.dataBody, appMetadata: ByteBuffer())
             if let payload { try apply(payload) }
             times.append(.now - began)
         }
