@@ -1,6 +1,5 @@
 import ArgumentParser
 import MarbleJSON
-import MarbleServer
 import NIOCore
 
 /// Shows and changes the settings of a node that runs.

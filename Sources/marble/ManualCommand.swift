@@ -1,7 +1,6 @@
 import ArgumentParser
 import MarbleJSON
 import MarbleServer
-import NIOCore
 
 /// Prints what `Scripts/reference.py` writes into `docs/`; not for people.
 struct ManualCommand: ParsableCommand {
@@ -10,9 +9,9 @@ struct ManualCommand: ParsableCommand {
         shouldDisplay: false)
 
     func run() throws {
-        let text = JSONWriter.object { writer in
+        let text = JSONWriter.line { writer in
             for table in ManualTable.all { writer.member(table.name, table.markdown) }
         }
-        try StandardOutput.line(String(buffer: text))
+        try StandardOutput.line(text)
     }
 }

@@ -20,9 +20,6 @@ enum MarbleMain {
         } catch let error as ServerError {
             StandardOutput.error("marble: error: \(error.message)")
             exit(1)
-        } catch let error as ArrowToolError {
-            StandardOutput.error("marble: error: \(error.message)")
-            exit(1)
         } catch let error as FileError {
             StandardOutput.error("marble: error: \(error.message)")
             exit(1)

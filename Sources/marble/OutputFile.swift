@@ -1,5 +1,6 @@
 import Foundation
 import MarbleArrow
+import MarbleFiles
 
 /// A file that appears, or is replaced, only when it is complete; or a pipe, a device, or `-` for standard output.
 struct OutputFile {
@@ -56,9 +57,7 @@ struct OutputFile {
         -> FileHandle
     {
         let descriptor = open(name, flags | O_CLOEXEC, 0o666)
-        guard descriptor >= 0 else {
-            throw ArrowToolError(message: "\(path) can't be written: \(reason())")
-        }
+        guard descriptor >= 0 else { throw failure(path) }
         return FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
     }
 
@@ -67,11 +66,11 @@ struct OutputFile {
         // Some file systems report only on closing that they are full.
         let isWhole = (try? handle?.close()) != nil
         guard isWhole, rename(replacement.temporary, replacement.target) == 0 else {
-            throw ArrowToolError(message: "\(path) can't be written: \(Self.reason())")
+            throw Self.failure(path)
         }
     }
 
-    /// Removes the unfinished output.
+    /// Removes the output, unless it is finished.
     func discard() {
         if let replacement {
             try? FileManager.default.removeItem(atPath: replacement.temporary)
@@ -83,11 +82,11 @@ struct OutputFile {
         do {
             try handle.write(contentsOf: Data(bytes))
         } catch {
-            throw ArrowToolError(message: "\(path) can't be written: \(Self.reason())")
+            throw Self.failure(path)
         }
     }
 
-    private static func reason() -> String {
-        String(cString: strerror(errno))
+    private static func failure(_ path: String) -> FileError {
+        FileError("\(path) can't be written: \(String(cString: strerror(errno)))")
     }
 }

@@ -69,12 +69,13 @@ struct ServeCommand: AsyncParsableCommand {
     var stopsWithInput = false
 
     private var settings: NodeSettings {
+        func items(_ list: String) -> [String] {
+            list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
+        }
         var settings = NodeSettings()
         settings.endpoint = endpoint
         settings.advertisedEndpoint = advertisedEndpoint
-        settings.nodeEndpoints = nodes.map { list in
-            list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
-        }
+        settings.nodeEndpoints = nodes.map(items)
         settings.listenHost = listenHost
         settings.allowedHosts = allowedHosts?.split(separator: ",").map(String.init)
         settings.join = join
@@ -95,14 +96,10 @@ struct ServeCommand: AsyncParsableCommand {
         settings.archiveLogByteCountMax = archiveLogByteCountMax
         settings.stalledReadTimeoutMilliseconds = stalledReadTimeoutMilliseconds
         settings.logLevel = logLevel
-        settings.logLevels = logLevels.map { list in
-            list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
-        }
+        settings.logLevels = logLevels.map(items)
         settings.zone = zone
         settings.leaderZone = leaderZone
-        settings.peerAddresses = peerAddresses.map { list in
-            list.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
-        }
+        settings.peerAddresses = peerAddresses.map(items)
         settings.peerCompression = peerCompression
         settings.rdma = rdma
         settings.shardReplicaCount = shardReplicaCount

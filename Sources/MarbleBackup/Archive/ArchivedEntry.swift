@@ -1,7 +1,6 @@
 package import Foundation
 import MarbleArrow
 package import MarbleRaft
-import MarbleReplication
 package import NIOCore
 
 /// A committed log entry in an archive.
@@ -15,18 +14,6 @@ package struct ArchivedEntry: Sendable, Equatable {
     /// False for Raft's own entries, which the database does not apply.
     package var isCommand: Bool
     package var payload: ByteBuffer
-
-    package init(
-        index: RaftIndex, term: RaftTerm, time: Date, earliestTime: Date, isCommand: Bool,
-        payload: ByteBuffer
-    ) {
-        self.index = index
-        self.term = term
-        self.time = time
-        self.earliestTime = earliestTime
-        self.isCommand = isCommand
-        self.payload = payload
-    }
 
     private static let schema = ArrowSchema([
         ArrowField("index", .uint64, nullable: false),

@@ -1,6 +1,5 @@
 import MarbleDB
 import MarbleEnvironment
-import MarbleRaft
 import MarbleReplication
 import NIOCore
 

@@ -1,5 +1,4 @@
 import Foundation
-import MarbleArrow
 import MarbleEnvironment
 import MarbleRaft
 

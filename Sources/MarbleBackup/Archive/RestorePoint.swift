@@ -1,5 +1,4 @@
 package import Foundation
-import MarbleEnvironment
 package import MarbleRaft
 
 /// The target of a point-in-time recovery: a backup, and the log entries to replay on it.

@@ -1,6 +1,5 @@
 import MarbleDB
 package import MarbleEnvironment
-import MarbleReplication
 import MarbleStore
 
 extension BackupDirectory {

@@ -115,9 +115,7 @@ package struct BackupSource: Sendable {
                     }
                 }
             }
-            var results: [String: Result<JSONValue, any Error>] = [:]
-            for await (endpoint, result) in tasks { results[endpoint] = result }
-            return results
+            return await tasks.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
     }
 }

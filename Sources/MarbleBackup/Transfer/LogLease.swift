@@ -1,7 +1,6 @@
 import MarbleFlight
 import MarbleJSON
 import MarbleRaft
-import NIOCore
 import Synchronization
 
 /// Makes all nodes retain the entries that aren't archived yet, and reports the archive's state for their metrics.

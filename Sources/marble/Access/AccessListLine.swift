@@ -31,12 +31,5 @@
                 throw ValidationError("the name must have 1 to 255 bytes, without spaces")
             }
         }
-
-        /// Adds the line to the file as `AccessListFile.add` does. Returns false if there is no file.
-        func add(_ line: String, after announce: () throws -> Void = {}) throws -> Bool {
-            guard let file else { return false }
-            try AccessListFile.add(line, to: file, after: announce)
-            return true
-        }
     }
 #endif

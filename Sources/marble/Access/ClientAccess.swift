@@ -46,12 +46,6 @@ struct ClientAccess: ParsableArguments {
     /// - Throws: a configuration error that names the token's file.
     func configuration() throws(ServerError) -> FlightClientConfiguration {
         var configuration = FlightClientConfiguration(host: "", port: 0)
-        try apply(to: &configuration)
-        return configuration
-    }
-
-    /// - Throws: a configuration error that names the token's file.
-    func apply(to configuration: inout FlightClientConfiguration) throws(ServerError) {
         if tls || rootPath != nil {
             #if !Security
                 try NodeSecurity.refuse("TLS")
@@ -64,19 +58,19 @@ struct ClientAccess: ParsableArguments {
             }
             configuration.tls = settings
         }
-        guard let token = try token() else { return }
-        configuration.authorization = { "Bearer \(token)" }
+        if let token = try token() { configuration.authorization = { "Bearer \(token)" } }
+        return configuration
     }
 
-    /// Runs `body` with a client of a node, and gives what a call says as the command's error.
+    /// Runs `body` with a client of an available node, and gives what a call says as the command's error.
     func call<Answer: Sendable>(
-        _ endpoint: String, middleware: [FlightClientMiddlewareFactory] = [],
+        _ cluster: ClusterAddress, middleware: [FlightClientMiddlewareFactory] = [],
         _ body: (FlightClient) async throws -> Answer
     ) async throws -> Answer {
-        let address = try Endpoint(endpoint, field: "--endpoint")
-        var configuration = FlightClientConfiguration(host: address.host, port: address.port)
+        var configuration: FlightClientConfiguration = try configuration()
+        let address = try await Endpoint(cluster.available(configuration), field: "--endpoint")
+        (configuration.host, configuration.port) = (address.host, address.port)
         configuration.middleware = middleware
-        try apply(to: &configuration)
         do {
             return try await FlightClient.with(configuration, body)
         } catch let error as FlightError {

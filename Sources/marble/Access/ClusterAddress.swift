@@ -57,13 +57,3 @@ struct ClusterAddress: ParsableArguments {
         return answering
     }
 }
-
-extension ClientAccess {
-    /// Runs `body` with a client of an available node.
-    func call<Answer: Sendable>(
-        _ cluster: ClusterAddress, middleware: [FlightClientMiddlewareFactory] = [],
-        _ body: (FlightClient) async throws -> Answer
-    ) async throws -> Answer {
-        try await call(cluster.available(configuration()), middleware: middleware, body)
-    }
-}

@@ -34,7 +34,8 @@
             let grants: String = try AccessListCheck.field(ofGrants: line.grants, role: line.role)
             let text = "user \(line.name) \(line.role.rawValue) \(hash.text)\(grants)"
             try AccessListCheck.check(text)
-            if try !line.add(text) { try StandardOutput.line(text) }
+            guard let file = line.file else { return try StandardOutput.line(text) }
+            try AccessListFile.add(text, to: file, after: {})
         }
 
         /// The first line of standard input, without its end. Of a terminal no more is read.

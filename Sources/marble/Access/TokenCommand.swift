@@ -30,7 +30,9 @@
             text += try AccessListCheck.field(ofGrants: line.grants, role: line.role)
             try AccessListCheck.check(text)
             // The token is printed first, so that no list has the hash of a token that nobody got.
-            guard try !line.add(text, after: { try StandardOutput.line(token) }) else { return }
+            if let file = line.file {
+                return try AccessListFile.add(text, to: file) { try StandardOutput.line(token) }
+            }
             StandardOutput.error("add this line to the access list of each node:\n\(text)")
             try StandardOutput.line(token)
         }

@@ -11,9 +11,3 @@ struct ArrowCommand: ParsableCommand {
             """,
         subcommands: [ArrowSchemaCommand.self, ArrowCatCommand.self, ArrowConvertCommand.self])
 }
-
-/// Why something can't be done with an Arrow stream or file.
-struct ArrowToolError: Error {
-    /// What happened to what, and what to do about it.
-    var message: String
-}

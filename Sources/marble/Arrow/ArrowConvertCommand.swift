@@ -44,13 +44,9 @@ struct ArrowConvertCommand: ParsableCommand {
             path: output, format: to ?? ArrowOutput.Format(output: output) ?? .stream,
             schema: source.schema, compression: compression,
             metadata: source.fileMetadata)
-        do {
-            while let batch = try source.next() { try target.write(batch) }
-            try target.finish()
-        } catch {
-            target.discard()
-            throw error
-        }
+        defer { target.discard() }
+        while let batch = try source.next() { try target.write(batch) }
+        try target.finish()
     }
 }
 

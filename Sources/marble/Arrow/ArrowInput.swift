@@ -1,5 +1,6 @@
 import Foundation
 import MarbleArrow
+import MarbleFiles
 
 /// The batches of a file, or of a stream and those of the same columns that follow it, one after the other.
 struct ArrowInput {
@@ -49,8 +50,8 @@ struct ArrowInput {
                     }
                 }
                 guard let found = reader.schema else {
-                    throw ArrowToolError(
-                        message: first.count == 0
+                    throw FileError(
+                        first.count == 0
                             ? "the input is empty" : "the input is truncated within its schema")
                 }
                 schema = found
@@ -87,16 +88,15 @@ struct ArrowInput {
                 case .recordBatch(let batch): return batch
                 case .schema(let next):
                     guard next.hasSameFields(as: schema) else {
-                        throw ArrowToolError(
-                            message:
-                                "the input contains a second stream with different columns: \(next); "
+                        throw FileError(
+                            "the input contains a second stream with different columns: \(next); "
                                 + "read each stream separately")
                     }
                 case .end: reader.beginNextStream()
                 case nil:
                     if let pieces, try Self.append(from: pieces, to: &reader) { continue }
                     guard reader.isAtMessageBoundary else {
-                        throw ArrowToolError(message: "the stream is truncated within a message")
+                        throw FileError("the stream is truncated within a message")
                     }
                     return nil
                 }
@@ -109,9 +109,9 @@ struct ArrowInput {
         if path == "-" { return (.empty, .standardInput) }
         var isDirectory: ObjCBool = false
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
-            throw ArrowToolError(message: "there is no such file")
+            throw FileError("there is no such file")
         }
-        if isDirectory.boolValue { throw ArrowToolError(message: "it is a directory") }
+        if isDirectory.boolValue { throw FileError("it is a directory") }
         let type = try FileManager.default.attributesOfItem(atPath: path)[.type]
         if type as? FileAttributeType == .typeRegular {
             return (try ArrowBuffer(mappingFileAt: path), nil)
@@ -119,7 +119,7 @@ struct ArrowInput {
         // What a link leads to may be a pipe, which can't be mapped.
         if let mapped = try? ArrowBuffer(mappingFileAt: path) { return (mapped, nil) }
         guard let handle = FileHandle(forReadingAtPath: path) else {
-            throw ArrowToolError(message: "the file can't be opened for reading")
+            throw FileError("the file can't be opened for reading")
         }
         return (.empty, handle)
     }
@@ -138,10 +138,9 @@ struct ArrowInput {
         _ handle: FileHandle, behind bytes: ArrowBuffer, atLeast count: Int
     ) throws -> ArrowBuffer {
         var all = bytes.bytes
-        while all.count < count {
-            guard let data = try handle.read(upToCount: pieceByteCount), !data.isEmpty else {
-                break
-            }
+        while all.count < count, let data = try handle.read(upToCount: pieceByteCount),
+            !data.isEmpty
+        {
             all.append(contentsOf: data)
         }
         return ArrowBuffer(all)
@@ -149,9 +148,9 @@ struct ArrowInput {
 
     private static func named(_ error: any Error, _ name: String) -> any Error {
         switch error {
-        case let error as ArrowToolError: ArrowToolError(message: "\(name): \(error.message)")
-        case let error as ArrowError: ArrowToolError(message: "\(name): \(error.message)")
-        default: ArrowToolError(message: "\(name) can't be read: \(error.localizedDescription)")
+        case let error as FileError: FileError("\(name): \(error.message)")
+        case let error as ArrowError: FileError("\(name): \(error.message)")
+        default: FileError("\(name) can't be read: \(error.localizedDescription)")
         }
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import MarbleArrow
+import MarbleFiles
 
 /// A stream or file that is being written.
 struct ArrowOutput {
@@ -28,14 +29,9 @@ struct ArrowOutput {
         }
     }
 
-    private enum Writer {
-        case file(ArrowFileWriter)
-        case stream(ArrowStreamWriter)
-    }
-
     private let path: String
     private let output: OutputFile
-    private var writer: Writer
+    private var writer: any BatchWriter
 
     init(
         path: String, format: Format, schema: ArrowSchema, compression: ArrowCompression,
@@ -44,43 +40,37 @@ struct ArrowOutput {
         self.path = path
         switch format {
         case .file:
-            writer = .file(
-                ArrowFileWriter(schema: schema, compression: compression, metadata: metadata))
+            writer = ArrowFileWriter(schema: schema, compression: compression, metadata: metadata)
         case .stream:
-            writer = .stream(ArrowStreamWriter(schema: schema, compression: compression))
+            writer = ArrowStreamWriter(schema: schema, compression: compression)
         }
         output = try OutputFile(path: path)
     }
 
     mutating func write(_ batch: ArrowRecordBatch) throws {
         do {
-            switch writer {
-            case .file(var file):
-                try file.write(batch)
-                try output.write(file.takeBytes())
-                writer = .file(file)
-            case .stream(var stream):
-                try stream.write(batch)
-                try output.write(stream.takeBytes())
-                writer = .stream(stream)
-            }
+            try writer.write(batch)
+            try output.write(writer.takeBytes())
         } catch let error as ArrowError {
-            throw ArrowToolError(message: "\(path): \(error.message)")
+            throw FileError("\(path): \(error.message)")
         }
     }
 
     mutating func finish() throws {
-        switch writer {
-        case .file(var file):
-            file.finish()
-            try output.write(file.takeBytes())
-        case .stream(var stream):
-            stream.finish()
-            try output.write(stream.takeBytes())
-        }
+        writer.finish()
+        try output.write(writer.takeBytes())
         try output.finish()
     }
 
-    /// Removes the unfinished output.
+    /// Removes the output, unless it is finished.
     func discard() { output.discard() }
 }
+
+private protocol BatchWriter {
+    mutating func write(_ batch: ArrowRecordBatch) throws
+    mutating func finish()
+    mutating func takeBytes() -> ArrowBuffer
+}
+
+extension ArrowFileWriter: BatchWriter {}
+extension ArrowStreamWriter: BatchWriter {}

@@ -1,9 +1,7 @@
 import ArgumentParser
 import Foundation
 import MarbleBackup
-import MarbleFlight
-import MarbleServer
-import Synchronization
+import NIOConcurrencyHelpers
 import UnixSignals
 
 /// Archives a cluster's log for point-in-time recovery.
@@ -40,17 +38,18 @@ struct ArchiveCommand: AsyncParsableCommand {
                 endpoints: cluster.endpoints(), configuration: access.configuration())
             let job = ArchiveJob(
                 from: source, to: place.location, writeInterval: .seconds(every))
-            let stopping = StopFlag()
+            let stopping = NIOLockedValueBox(false)
             let work = Task {
-                try await job.run(isStopping: { stopping.isSet }, notice: BackupFailure.notice) {
-                    clusterID, index in
+                try await job.run(
+                    isStopping: { stopping.withLockedValue { $0 } }, notice: BackupFailure.notice
+                ) { clusterID, index in
                     try StandardOutput.line(
                         "archiving the log of the cluster \"\(clusterID)\" from entry \(index)")
                 }
             }
             let stopper = Task {
                 for await _ in signals { break }
-                stopping.set()
+                stopping.withLockedValue { $0 = true }
                 // The final fetch may wait for an unresponsive node.
                 try await Task.sleep(for: Self.stopPatience)
                 work.cancel()
@@ -63,13 +62,6 @@ struct ArchiveCommand: AsyncParsableCommand {
             }
         }
     }
-}
-
-/// Set when a signal was received.
-private final class StopFlag: Sendable {
-    private let value = Atomic(false)
-    var isSet: Bool { value.load(ordering: .relaxed) }
-    func set() { value.store(true, ordering: .relaxed) }
 }
 
 extension LogArchive {

@@ -1,8 +1,6 @@
 import ArgumentParser
 import MarbleBackup
 import MarbleEnvironment
-import MarbleFlight
-import MarbleServer
 import NIOConcurrencyHelpers
 
 /// Creates, lists and removes backups.

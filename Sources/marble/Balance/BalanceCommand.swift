@@ -1,5 +1,4 @@
 import ArgumentParser
-import MarbleFlight
 import MarbleServer
 import NIOCore
 

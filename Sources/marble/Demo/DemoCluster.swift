@@ -48,8 +48,7 @@ struct DemoCluster: Service {
         do {
             try await cancelWhenGracefulShutdown { try await runUntilEnd() }
         } catch is CancellationError {
-            await end()
-            return
+            // That is how the demo is stopped.
         } catch {
             await end()
             throw error
@@ -79,7 +78,7 @@ struct DemoCluster: Service {
     private func waitUntilReady() async throws {
         let allReady = try await poll(within: Self.startTimeLimit) {
             for node in nodes {
-                if let ending = node.ending { throw Self.startFailure(node, "\(ending)") }
+                if let ending = node.ending { throw Self.startFailure(node, ending) }
             }
             return nodes.allSatisfy(\.isReady)
         }

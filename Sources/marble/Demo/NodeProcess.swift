@@ -4,24 +4,11 @@ import NIOConcurrencyHelpers
 
 /// One `marble serve` that this process has started. It stops when this process ends, even by
 /// `kill -9`, because its standard input ends then.
-final class NodeProcess: Sendable {
-    /// How a process ended.
-    enum Ending: Sendable, CustomStringConvertible {
-        case exit(Int32)
-        case signal(Int32)
-
-        var description: String {
-            switch self {
-            case .exit(let code): "exit code \(code)"
-            case .signal(let number): "signal \(number)"
-            }
-        }
-    }
-
+struct NodeProcess: Sendable {
     private struct State {
         var output: [UInt8] = []
         var isReady = false
-        var ending: Ending?
+        var ending: String?
         var processID: Int32 = 0
         /// Keeps the child's standard input open for as long as this process lives.
         var input: Pipe?
@@ -29,18 +16,10 @@ final class NodeProcess: Sendable {
 
     let number: Int
     let endpoint: String
+    let executable: String
+    let arguments: [String]
     let logPath: String
-    private let executable: String
-    private let arguments: [String]
     private let state = NIOLockedValueBox(State())
-
-    init(number: Int, endpoint: String, executable: String, arguments: [String], logPath: String) {
-        self.number = number
-        self.endpoint = endpoint
-        self.executable = executable
-        self.arguments = arguments
-        self.logPath = logPath
-    }
 
     /// What a person types to start this node again.
     var commandLine: String {
@@ -55,7 +34,8 @@ final class NodeProcess: Sendable {
     var isRunning: Bool {
         state.withLockedValue { $0.processID > 0 && $0.ending == nil }
     }
-    var ending: Ending? { state.withLockedValue { $0.ending } }
+    /// How it ended, for messages.
+    var ending: String? { state.withLockedValue { $0.ending } }
 
     func start() throws(ServerError) {
         guard FileManager.default.createFile(atPath: logPath, contents: nil),
@@ -72,12 +52,9 @@ final class NodeProcess: Sendable {
         process.standardInput = input
         process.standardOutput = output
         process.standardError = log
-        process.terminationHandler = { [self] process in
-            let status = process.terminationStatus
-            state.withLockedValue {
-                $0.ending =
-                    process.terminationReason == .uncaughtSignal ? .signal(status) : .exit(status)
-            }
+        process.terminationHandler = { process in
+            let kind: String = process.terminationReason == .uncaughtSignal ? "signal" : "exit code"
+            state.withLockedValue { $0.ending = "\(kind) \(process.terminationStatus)" }
         }
         do {
             try process.run()
@@ -88,7 +65,7 @@ final class NodeProcess: Sendable {
             $0.processID = process.processIdentifier
             $0.input = input
         }
-        Thread.detachNewThread { [self] in readToEnd(output.fileHandleForReading) }
+        Thread.detachNewThread { readToEnd(output.fileHandleForReading) }
     }
 
     /// Blocks, because a `readabilityHandler` isn't safe on Linux: if its dispatch source is cancelled as the pipe hangs up,

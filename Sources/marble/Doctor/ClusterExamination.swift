@@ -1,6 +1,7 @@
 import Foundation
 import MarbleFlight
 import MarbleServer
+import NIOCore
 
 /// Looks for what is wrong with a cluster in what its nodes say of themselves.
 struct ClusterExamination: Sendable {
@@ -21,13 +22,12 @@ struct ClusterExamination: Sendable {
         let metrics = await withTaskGroup(of: (Int64, NodeMetrics?).self) { tasks in
             for member in endpoints {
                 tasks.addTask {
-                    let metrics = try? await NodeMetrics.fetch(from: member.endpoint, configuration)
-                    return (member.nodeID, metrics)
+                    let metrics = try? await NodeStatus.act(
+                        "metrics", .init(), at: member.endpoint, configuration)
+                    return (member.nodeID, metrics.map(NodeMetrics.init))
                 }
             }
-            var found: [Int64: NodeMetrics] = [:]
-            for await (nodeID, metrics) in tasks { found[nodeID] = metrics }
-            return found
+            return await tasks.reduce(into: [Int64: NodeMetrics]()) { $0[$1.0] = $1.1 }
         }
         return ClusterExamination(overview: overview, metrics: metrics)
     }
@@ -49,6 +49,9 @@ struct ClusterExamination: Sendable {
 
     private var members: [Finding] {
         var findings = overview.rootProblems.map { Finding.problem("cluster", $0, nil) }
+        func warn(_ text: String, _ remedy: String) {
+            findings.append(.warning("cluster", text, remedy))
+        }
         let voterCount = overview.nodes.count(where: \.member.isVoter)
         if let leader = overview.leader {
             findings.insert(
@@ -59,31 +62,23 @@ struct ClusterExamination: Sendable {
         }
         let voters = overview.nodes.filter(\.member.isVoter)
         if voterCount > 1, voters.count(where: { !$0.member.isWitness }) == 1 {
-            findings.append(
-                .warning(
-                    "cluster",
-                    "only one voting node stores tables; if it is lost, all data is lost",
-                    "add another data node, and promote it"))
+            warn(
+                "only one voting node stores tables; if it is lost, all data is lost",
+                "add another data node, and promote it")
         }
         if voterCount > Self.voterCountMax {
-            findings.append(
-                .warning(
-                    "cluster",
-                    "the cluster has \(voterCount) voters; every write waits for a majority of them, so more than \(Self.voterCountMax) add latency for little gain",
-                    "keep at most \(Self.voterCountMax) voters, and leave further nodes as learners, which store and lead shards too"
-                ))
+            warn(
+                "the cluster has \(voterCount) voters; every write waits for a majority of them, so more than \(Self.voterCountMax) add latency for little gain",
+                "keep at most \(Self.voterCountMax) voters, and leave further nodes as learners, which store and lead shards too"
+            )
         } else if voterCount == 1 {
-            findings.append(
-                .warning(
-                    "cluster",
-                    "with one voting node, the cluster is unavailable while that node is down",
-                    "for fault tolerance, add two nodes and promote them"))
+            warn(
+                "with one voting node, the cluster is unavailable while that node is down",
+                "for fault tolerance, add two nodes and promote them")
         } else if voterCount % 2 == 0 {
-            findings.append(
-                .warning(
-                    "cluster",
-                    "\(voterCount) voting nodes survive the loss of \(voterCount / 2 - 1), the same as \(voterCount - 1) voting nodes",
-                    "add or remove one voter"))
+            warn(
+                "\(voterCount) voting nodes survive the loss of \(voterCount / 2 - 1), the same as \(voterCount - 1) voting nodes",
+                "add or remove one voter")
         }
         return findings
     }

@@ -4,7 +4,6 @@ import MarbleCluster
 import MarbleFlight
 import MarbleJSON
 import MarbleServer
-import NIOCore
 
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -33,7 +32,7 @@ struct DoctorCommand: AsyncParsableCommand {
     func run() async throws {
         let findings = try await findings()
         try StandardOutput.line(json ? Self.json(findings) : Self.text(findings))
-        guard findings.allSatisfy({ $0.severity < .problem }) else { throw Self.unhealthy }
+        guard findings.allSatisfy({ $0.severity != .problem }) else { throw Self.unhealthy }
     }
 
     private func findings() async throws -> [Finding] {
@@ -93,12 +92,15 @@ struct DoctorCommand: AsyncParsableCommand {
     }
 
     private static func json(_ findings: [Finding]) -> String {
-        String(
-            buffer: JSONWriter.object { writer in
-                writer.member("healthy", findings.allSatisfy { $0.severity < .problem })
-                writer.key("findings")
-                writer.array(findings) { $1.write(to: &$0) }
-            })
+        JSONWriter.line { writer in
+            writer.member("healthy", findings.allSatisfy { $0.severity != .problem })
+            writer.member("findings", objects: findings) { writer, finding in
+                writer.member("severity", finding.severity.rawValue)
+                writer.member("subject", finding.subject)
+                writer.member("text", finding.text)
+                if let remedy = finding.remedy { writer.member("remedy", remedy) }
+            }
+        }
     }
 }
 

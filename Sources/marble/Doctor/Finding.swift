@@ -1,23 +1,11 @@
-import MarbleJSON
-
 /// What an examination of a node or a cluster has found.
 struct Finding: Sendable {
-    enum Severity: String, Sendable, Comparable {
+    enum Severity: String, Sendable {
         case good
         /// Works, but needs attention.
         case warning
         /// Doesn't work, or soon won't.
         case problem
-
-        static func < (one: Severity, other: Severity) -> Bool { one.rank < other.rank }
-
-        private var rank: Int {
-            switch self {
-            case .good: 0
-            case .warning: 1
-            case .problem: 2
-            }
-        }
     }
 
     var severity: Severity
@@ -37,14 +25,5 @@ struct Finding: Sendable {
 
     static func problem(_ subject: String, _ text: String, _ remedy: String?) -> Finding {
         Finding(severity: .problem, subject: subject, text: text, remedy: remedy)
-    }
-
-    func write(to writer: inout JSONWriter) {
-        writer.object { writer in
-            writer.member("severity", severity.rawValue)
-            writer.member("subject", subject)
-            writer.member("text", text)
-            if let remedy { writer.member("remedy", remedy) }
-        }
     }
 }

@@ -47,11 +47,11 @@ struct MachineExamination {
         }
         let members = Set(
             result.overview?.nodes.map(\.member.endpoint) ?? peers.map(\.description))
-        findings += await withTaskGroup(of: [Finding].self) { tasks in
+        findings += await withTaskGroup(of: Finding.self) { tasks in
             for endpoint in peers where members.contains(endpoint.description) {
                 tasks.addTask { await Self.reach(endpoint) }
             }
-            return await tasks.reduce(into: []) { $0 += $1 }
+            return await tasks.reduce(into: [Finding]()) { $0.append($1) }
         }.sorted { $0.text < $1.text }
         result.findings = findings
         return result
@@ -170,27 +170,23 @@ struct MachineExamination {
     }
 
     /// Whether another node's machine lets this one in.
-    private static func reach(_ endpoint: Endpoint) async -> [Finding] {
-        guard let address = address(endpoint) else {
-            return [unknown(endpoint)]
-        }
+    private static func reach(_ endpoint: Endpoint) async -> Finding {
+        guard let address = address(endpoint) else { return unknown(endpoint) }
         do {
             let channel = try await ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup)
                 .connectTimeout(.seconds(3)).connect(to: address).get()
             try await channel.close()
-            return [.good("network", "\(endpoint) can be reached")]
+            return .good("network", "\(endpoint) can be reached")
         } catch {
             let isRefused = (error as? IOError)?.errnoCode == ECONNREFUSED
-            return [
-                isRefused
-                    ? .warning(
-                        "network", "nothing listens at \(endpoint), although the host is reachable",
-                        "start the node there, or check whether it listens on another address")
-                    : .problem(
-                        "network", "\(endpoint) doesn't answer within 3 s",
-                        "check that the host is running and that no firewall blocks port \(endpoint.port)"
-                    )
-            ]
+            return isRefused
+                ? .warning(
+                    "network", "nothing listens at \(endpoint), although the host is reachable",
+                    "start the node there, or check whether it listens on another address")
+                : .problem(
+                    "network", "\(endpoint) doesn't answer within 3 s",
+                    "check that the host is running and that no firewall blocks port \(endpoint.port)"
+                )
         }
     }
 

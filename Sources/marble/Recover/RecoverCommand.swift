@@ -2,7 +2,6 @@ import ArgumentParser
 import MarbleFlight
 import MarbleJSON
 import MarbleServer
-import NIOCore
 
 struct RecoverCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -98,15 +97,11 @@ struct RecoverCommand: AsyncParsableCommand {
                 "recover_shards", body, at: endpoint, client, timeLimit: .seconds(120),
                 as: ShardRecovery.self)
         } catch {
-            throw Self.explained(error)
+            guard (error.cause as? FlightError)?.reason == .noLeader else { throw error }
+            throw ServerError(
+                error.code,
+                "\(error.message). If a majority of the voters is permanently lost, recover a data directory instead; see marble recover --help",
+                cause: error)
         }
-    }
-
-    private static func explained(_ error: ServerError) -> ServerError {
-        guard (error.cause as? FlightError)?.reason == .noLeader else { return error }
-        return ServerError(
-            error.code,
-            "\(error.message). If a majority of the voters is permanently lost, recover a data directory instead; see marble recover --help",
-            cause: error)
     }
 }

@@ -79,13 +79,9 @@ struct ExportCommand: AsyncParsableCommand {
     ) async throws {
         var output = try ArrowOutput(
             path: file, format: format, schema: schema, compression: .none, metadata: [:])
-        do {
-            for try await batch in rows.batches { try output.write(batch) }
-            try output.finish()
-        } catch {
-            output.discard()
-            throw error
-        }
+        defer { output.discard() }
+        for try await batch in rows.batches { try output.write(batch) }
+        try output.finish()
     }
 
     private func writeText(
@@ -93,10 +89,11 @@ struct ExportCommand: AsyncParsableCommand {
     ) async throws {
         var text = try TextExport(
             schema: schema, format: format, path: file, guardsFormulas: guardFormulas)
-        try await writing { output in
-            for try await batch in rows.batches { try output.write(text.encode(batch)) }
-            try output.write(text.encode(nil))
-        }
+        let output = try OutputFile(path: file)
+        defer { output.discard() }
+        for try await batch in rows.batches { try output.write(text.encode(batch)) }
+        try output.write(text.encode(nil))
+        try output.finish()
         for note in text.notes { StandardOutput.error("\(file): \(note)") }
     }
 
@@ -105,40 +102,28 @@ struct ExportCommand: AsyncParsableCommand {
     ) async throws {
         let readers = FileReaders()
         let engine = try readers.engine()
-        try await writing { output in
-            guard let path = output.temporaryPath.map({ URL(filePath: $0).path }) else {
-                throw FileError("\(file): Parquet can be exported only to a regular file")
-            }
-            let shared = NIOLockedValueBox(RoundTripCheck(schema: schema))
-            let rows = SQLRemoteRows(ticket, schema: schema, name: source, client: client) {
-                batch in
-                shared.withLockedValue { $0.add(batch) }
-            }
-            var failure: FlightError?
-            do throws(FlightError) { try engine.writeParquet(rows, to: path) } catch {
-                failure = error
-            }
-            let check = shared.withLockedValue { $0 }
-            try check.verifyIntervals(name: file)
-            if let failure {
-                if let refusal = rows.failure { throw refusal }
-                throw FileError(
-                    "\(file) can't be written: \(FileReaders.cause(failure)); if a value is the cause, "
-                        + "export to an Arrow, CSV or JSON file")
-            }
-            try await check.verify(path: path, name: file, readers: readers)
-        }
-    }
-
-    /// Publishes the file if `body` succeeds.
-    private func writing(_ body: (OutputFile) async throws -> Void) async throws {
         let output = try OutputFile(path: file)
-        do {
-            try await body(output)
-            try output.finish()
-        } catch {
-            output.discard()
-            throw error
+        defer { output.discard() }
+        guard let path = output.temporaryPath.map({ URL(filePath: $0).path }) else {
+            throw FileError("\(file): Parquet can be exported only to a regular file")
         }
+        let shared = NIOLockedValueBox(RoundTripCheck(schema: schema))
+        let rows = SQLRemoteRows(ticket, schema: schema, name: source, client: client) { batch in
+            shared.withLockedValue { $0.add(batch) }
+        }
+        var failure: FlightError?
+        do throws(FlightError) { try engine.writeParquet(rows, to: path) } catch {
+            failure = error
+        }
+        let check = shared.withLockedValue { $0 }
+        try check.verifyIntervals(name: file)
+        if let failure {
+            if let refusal = rows.failure { throw refusal }
+            throw FileError(
+                "\(file) can't be written: \(FileReaders.cause(failure)); if a value is the cause, "
+                    + "export to an Arrow, CSV or JSON file")
+        }
+        try await check.verify(path: path, name: file, readers: readers)
+        try output.finish()
     }
 }

@@ -39,7 +39,7 @@ final class FileReaders: TypedReaders {
         let descriptorPath = /\/dev\/fd\/[0-9]+/
         do {
             return try body()
-        } catch let error as ArrowToolError {
+        } catch let error as FileError {
             throw FileError(error.message.replacing(descriptorPath, with: name))
         } catch let error as FlightError {
             let cause = cause(error).replacing(descriptorPath, with: name)

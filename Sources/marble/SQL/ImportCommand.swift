@@ -2,7 +2,6 @@ import ArgumentParser
 import Foundation
 import MarbleArrow
 import MarbleFiles
-import MarbleFlight
 
 /// Writes the rows of files to a table.
 struct ImportCommand: AsyncParsableCommand {

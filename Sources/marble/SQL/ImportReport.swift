@@ -1,7 +1,6 @@
 import MarbleArrow
 import MarbleFiles
 import MarbleJSON
-import NIOCore
 
 /// The result of an import or of its preview, for programs.
 struct ImportReport {
@@ -19,34 +18,27 @@ struct ImportReport {
     }
 
     var json: String {
-        let buffer: ByteBuffer = JSONWriter.object { writer in
+        JSONWriter.line { writer in
             writer.member("table", table)
-            writer.key("columns")
-            writer.array(plan.schema.fields) { writer, field in
-                writer.object { write(field, to: &$0) }
-            }
-            writer.key("files")
-            writer.array(Array(plan.files.indices)) { writer, position in
-                writer.object { writer in
-                    writer.member("name", plan.files[position].name)
-                    writer.member("rows", plan.files[position].rowCount)
-                    writer.member("rows_written", writtenCounts[position])
-                    writer.key("notes")
-                    writer.array(plan.files[position].notes) { $0.value($1) }
+            writer.member("columns", objects: plan.schema.fields) { writer, field in
+                writer.member("name", field.name)
+                writer.member("type", "\(field.type)")
+                writer.key("null_markers")
+                writer.object {
+                    for (text, count) in plan.nullMarkers[field.name] ?? [] {
+                        $0.member(text, count)
+                    }
                 }
+            }
+            writer.member("files", objects: plan.files.indices) { writer, position in
+                writer.member("name", plan.files[position].name)
+                writer.member("rows", plan.files[position].rowCount)
+                writer.member("rows_written", writtenCounts[position])
+                writer.key("notes")
+                writer.array(plan.files[position].notes) { $0.value($1) }
             }
             writer.key("notes")
             writer.array(plan.notes + notes) { $0.value($1) }
-        }
-        return String(buffer: buffer)
-    }
-
-    private func write(_ field: ArrowField, to writer: inout JSONWriter) {
-        writer.member("name", field.name)
-        writer.member("type", "\(field.type)")
-        writer.key("null_markers")
-        writer.object { writer in
-            for (text, count) in plan.nullMarkers[field.name] ?? [] { writer.member(text, count) }
         }
     }
 }

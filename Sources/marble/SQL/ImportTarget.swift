@@ -1,9 +1,7 @@
-import Foundation
 import MarbleArrow
 import MarbleFiles
 import MarbleFlight
 import MarbleJSON
-import NIOCore
 
 /// Writes the files of an import plan to a table, exactly once.
 struct ImportTarget {

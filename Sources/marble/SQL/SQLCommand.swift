@@ -1,8 +1,6 @@
 import ArgumentParser
 import Foundation
-import MarbleArrow
 import MarbleFlight
-import MarbleJSON
 import MarbleSQL
 import MarbleServer
 

@@ -1,6 +1,5 @@
 import MarbleJSON
 import MarbleServer
-import NIOCore
 
 extension ClusterOverview {
     /// The overview for people: a line for each node, then what is wrong with the cluster.
@@ -71,25 +70,21 @@ extension ClusterOverview {
     }
 
     /// The overview for programs.
-    var json: ByteBuffer {
-        JSONWriter.object { writer in
+    var json: String {
+        JSONWriter.line { writer in
             writer.member("cluster_id", clusterID)
             writer.member("healthy", isHealthy)
-            writer.key("leader")
-            Self.write(leader, to: &writer)
+            Self.write(leader: leader, to: &writer)
             writer.member("may_fail", Int64(spareCount))
             writer.key("problems")
             writer.array(problems) { $0.value($1) }
-            writer.key("nodes")
-            writer.array(nodes) { write($1, to: &$0) }
-            if let shards {
-                writer.key("shards")
-                shards.write(to: &writer)
-            }
+            writer.member("nodes", objects: nodes) { write($1, to: &$0) }
+            shards?.write(to: &writer)
         }
     }
 
-    static func write(_ leader: NodeStatus.Leader?, to writer: inout JSONWriter) {
+    static func write(leader: NodeStatus.Leader?, to writer: inout JSONWriter) {
+        writer.key("leader")
         guard let leader else { return writer.null() }
         writer.object { writer in
             writer.member("node_id", leader.nodeID)
@@ -98,36 +93,33 @@ extension ClusterOverview {
     }
 
     private func write(_ node: Node, to writer: inout JSONWriter) {
-        writer.object { writer in
-            writer.member("node_id", node.member.nodeID)
-            writer.member("endpoint", node.member.endpoint)
-            writer.member("kind", node.kind)
-            if node.member.isWitness { writer.member("witness", true) }
-            writer.member("reachable", node.status != nil)
-            if let status = node.status {
-                writer.member("cluster_id", status.clusterID)
-                writer.member("role", status.role)
-                writer.member("term", status.term)
-                writer.key("leader")
-                Self.write(status.leader, to: &writer)
-                writer.member("commit_index", status.commitIndex)
-                writer.member("applied_index", status.appliedIndex)
-                writer.member("last_index", status.lastIndex)
-                writer.member("lag", lag(status))
-                if isOwn(status, node.member) { shards?.writeMembers(of: status, to: &writer) }
-                if let network = status.network {
-                    writer.key("network")
-                    network.write(to: &writer)
-                }
-                writer.member("ready", status.isReady)
-                writer.key("reasons")
-                writer.object { writer in
-                    for problem in status.problems {
-                        writer.member(problem.component, problem.reason)
-                    }
+        writer.member("node_id", node.member.nodeID)
+        writer.member("endpoint", node.member.endpoint)
+        writer.member("kind", node.kind)
+        if node.member.isWitness { writer.member("witness", true) }
+        writer.member("reachable", node.status != nil)
+        if let status = node.status {
+            writer.member("cluster_id", status.clusterID)
+            writer.member("role", status.role)
+            writer.member("term", status.term)
+            Self.write(leader: status.leader, to: &writer)
+            writer.member("commit_index", status.commitIndex)
+            writer.member("applied_index", status.appliedIndex)
+            writer.member("last_index", status.lastIndex)
+            writer.member("lag", lag(status))
+            if isOwn(status, node.member) { shards?.writeMembers(of: status, to: &writer) }
+            if let network = status.network {
+                writer.key("network")
+                network.write(to: &writer)
+            }
+            writer.member("ready", status.isReady)
+            writer.key("reasons")
+            writer.object { writer in
+                for problem in status.problems {
+                    writer.member(problem.component, problem.reason)
                 }
             }
-            if let failure = node.failure { writer.member("error", failure.message) }
         }
+        if let failure = node.failure { writer.member("error", failure.message) }
     }
 }

@@ -79,9 +79,8 @@ struct ClusterOverview: Sendable {
                     }
                 }
             }
-            var nodes: [Node] = []
-            for await node in tasks { nodes.append(node) }
-            return nodes.sorted { $0.member.nodeID < $1.member.nodeID }
+            return await tasks.reduce(into: [Node]()) { $0.append($1) }
+                .sorted { $0.member.nodeID < $1.member.nodeID }
         }
         return await ClusterOverview(
             clusterID: first.clusterID, nodes: nodes, endpoint: endpoint, configuration)
@@ -111,10 +110,8 @@ struct ClusterOverview: Sendable {
     /// The node that leads by its own word, in the latest term that there is.
     var leader: NodeStatus.Leader? {
         let latest = ownStatuses.max { $0.term < $1.term }?.term
-        return nodes.first { node in
-            guard let status = node.status, isOwn(status, node.member) else { return false }
-            return status.role == "leader" && status.term == latest
-        }.map { NodeStatus.Leader(nodeID: $0.member.nodeID, endpoint: $0.member.endpoint) }
+        return nodes.first { ownStatus($0)?.role == "leader" && $0.status?.term == latest }
+            .map { NodeStatus.Leader(nodeID: $0.member.nodeID, endpoint: $0.member.endpoint) }
     }
 
     /// What a node says that has met another cluster of this name among the members. Then nothing can be counted.
@@ -147,9 +144,8 @@ struct ClusterOverview: Sendable {
     /// The voters that answer, vote, can write their logs, and aren't catching up.
     private var workingCount: Int {
         voters.count { node in
-            guard node.kind == "voter", let status = node.status else { return false }
-            return isOwn(status, node.member)
-                && !status.problems.contains { ["log", "state", "vote"].contains($0.component) }
+            guard node.kind == "voter", let status = ownStatus(node) else { return false }
+            return !status.problems.contains { ["log", "state", "vote"].contains($0.component) }
         }
     }
 

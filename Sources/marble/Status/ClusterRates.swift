@@ -1,5 +1,3 @@
-import MarbleJSON
-
 /// What a cluster does, from two looks at its nodes' metrics.
 struct ClusterRates: Sendable {
     struct Node: Sendable {

@@ -1,8 +1,6 @@
 import ArgumentParser
-import MarbleFlight
 import MarbleJSON
 import MarbleServer
-import NIOCore
 
 /// Shows and changes who belongs to a cluster.
 struct MembersCommand: AsyncParsableCommand {

@@ -1,7 +1,4 @@
-import MarbleFlight
 import MarbleJSON
-import MarbleServer
-import NIOCore
 
 /// A node's metrics at one moment, as the action `metrics` gives them.
 struct NodeMetrics: Sendable {
@@ -14,12 +11,6 @@ struct NodeMetrics: Sendable {
     }
 
     private var samples: [String: [Sample]] = [:]
-
-    static func fetch(
-        from endpoint: String, _ base: FlightClientConfiguration
-    ) async throws(ServerError) -> NodeMetrics {
-        NodeMetrics(try await NodeStatus.act("metrics", .init(), at: endpoint, base))
-    }
 
     init(_ json: JSONValue) {
         for metric in json["metrics"]?.arrayValue ?? [] {

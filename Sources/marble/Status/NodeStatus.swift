@@ -1,6 +1,5 @@
 import Foundation
 import MarbleCluster
-import MarbleDB
 import MarbleFlight
 import MarbleJSON
 import MarbleServer
@@ -88,8 +87,14 @@ struct NodeStatus: Sendable {
             let status = try await ask("status", client)
             return try await (status: status, began: began, ended: Date(), health: health)
         }
-        var status = try NodeStatus(json: answers.status, endpoint: endpoint)
-        status.readClock(answers.status, from: answers.began, to: answers.ended)
+        let json = try? JSONValue(parsing: answers.status, subject: "the status")
+        var status = try NodeStatus(json, endpoint: endpoint)
+        if let time = json?["unix_time_ms"]?.numberValue {
+            let half: Double = answers.ended.timeIntervalSince(answers.began) / 2
+            status.clock = ClockOffset(
+                seconds: time / 1000 - answers.began.timeIntervalSince1970 - half, uncertainty: half
+            )
+        }
         try status.readHealth(answers.health, endpoint: endpoint)
         return status
     }
@@ -101,7 +106,7 @@ struct NodeStatus: Sendable {
         _ action: String, _ body: ByteBuffer, at endpoint: String,
         _ base: FlightClientConfiguration, timeLimit: Duration? = actionTimeLimit
     ) async throws(ServerError) -> JSONValue {
-        let answer = try await perform(action, body, at: endpoint, base, timeLimit: timeLimit)
+        let answer = try await call(endpoint, base) { try await ask(action, $0, body, timeLimit) }
         do {
             return try JSONValue(parsing: answer, subject: "the answer to \(action)")
         } catch {
@@ -114,24 +119,12 @@ struct NodeStatus: Sendable {
         _ action: String, _ body: ByteBuffer, at endpoint: String,
         _ base: FlightClientConfiguration, timeLimit: Duration, as type: Answer.Type
     ) async throws(ServerError) -> Answer {
-        let answer = try await perform(action, body, at: endpoint, base, timeLimit: timeLimit)
+        let answer = try await call(endpoint, base) { try await ask(action, $0, body, timeLimit) }
         do {
             return try JSONDecoder().decode(type, from: Data(answer.readableBytesView))
         } catch {
             throw unknownAnswer(endpoint)
         }
-    }
-
-    private static func perform(
-        _ action: String, _ body: ByteBuffer, at endpoint: String,
-        _ base: FlightClientConfiguration, timeLimit: Duration?
-    ) async throws(ServerError) -> ByteBuffer {
-        let results = try await call(endpoint, base) { client in
-            try await client.doAction(
-                FlightAction(type: action, body: body),
-                options: FlightCallOptions(timeout: timeLimit))
-        }
-        return results.first?.body ?? ByteBuffer()
     }
 
     /// An action may wait for a leader, and then for a majority.
@@ -164,14 +157,16 @@ struct NodeStatus: Sendable {
         }
     }
 
-    private static func ask(_ action: String, _ client: FlightClient) async throws -> ByteBuffer {
+    private static func ask(
+        _ action: String, _ client: FlightClient, _ body: ByteBuffer = ByteBuffer(),
+        _ timeLimit: Duration? = timeLimit
+    ) async throws -> ByteBuffer {
         let results = try await client.doAction(
-            FlightAction(type: action), options: FlightCallOptions(timeout: timeLimit))
+            FlightAction(type: action, body: body), options: FlightCallOptions(timeout: timeLimit))
         return results.first?.body ?? ByteBuffer()
     }
 
-    init(json: ByteBuffer, endpoint: String) throws(ServerError) {
-        let text = try? JSONValue(parsing: json, subject: "the status")
+    private init(_ text: JSONValue?, endpoint: String) throws(ServerError) {
         guard let text, let clusterID = text["cluster_id"]?.stringValue,
             let nodeID = text["node_id"]?.integerValue,
             let groups = text["groups"]?.arrayValue, let group = groups.first,
@@ -228,17 +223,6 @@ struct NodeStatus: Sendable {
             shards[number] = ShardReplica(
                 group: group, isLeader: role == "leader", term: term, commitIndex: commitIndex)
         }
-    }
-
-    /// - Parameters:
-    ///   - began: when the node was asked.
-    ///   - ended: when its answer was there.
-    private mutating func readClock(_ json: ByteBuffer, from began: Date, to ended: Date) {
-        let text = try? JSONValue(parsing: json, subject: "the status")
-        guard let time = text?["unix_time_ms"]?.numberValue else { return }
-        let half = ended.timeIntervalSince(began) / 2
-        clock = ClockOffset(
-            seconds: time / 1000 - began.timeIntervalSince1970 - half, uncertainty: half)
     }
 
     private mutating func readHealth(_ json: ByteBuffer, endpoint: String) throws(ServerError) {

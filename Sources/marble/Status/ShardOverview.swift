@@ -126,22 +126,19 @@ struct ShardOverview: Sendable {
         (balance?.problems ?? []).filter { $0.condition != .noLeader }
     }
 
-    /// Writes the shards as an array.
+    /// Writes the member `shards`.
     func write(to writer: inout JSONWriter) {
-        writer.array(shards) { writer, shard in
-            writer.object { writer in
-                writer.member("shard", shard.number)
-                writer.member("group", shard.group)
-                writer.key("leader")
-                ClusterOverview.write(shard.leader, to: &writer)
-                writer.member("term", shard.term)
-                writer.member("commit_index", shard.commitIndex)
-                guard let placed = balance?.shards.first(where: { $0.shard == shard.number }) else {
-                    return
-                }
-                writer.key("replicas")
-                writer.array(placed.replicas) { $0.value($1) }
+        writer.member("shards", objects: shards) { writer, shard in
+            writer.member("shard", shard.number)
+            writer.member("group", shard.group)
+            ClusterOverview.write(leader: shard.leader, to: &writer)
+            writer.member("term", shard.term)
+            writer.member("commit_index", shard.commitIndex)
+            guard let placed = balance?.shards.first(where: { $0.shard == shard.number }) else {
+                return
             }
+            writer.key("replicas")
+            writer.array(placed.replicas) { $0.value($1) }
         }
     }
 

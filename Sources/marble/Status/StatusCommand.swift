@@ -1,6 +1,4 @@
 import ArgumentParser
-import MarbleServer
-import NIOCore
 
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -25,7 +23,7 @@ struct StatusCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try access.configuration()
         let overview = try await ClusterOverview.fetch(from: cluster.available(client), client)
-        try StandardOutput.line(json ? String(buffer: overview.json) : overview.table)
+        try StandardOutput.line(json ? overview.json : overview.table)
         guard overview.isHealthy else { throw Self.unhealthy }
     }
 }

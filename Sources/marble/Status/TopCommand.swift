@@ -3,7 +3,6 @@ import Foundation
 import MarbleFlight
 import MarbleJSON
 import MarbleServer
-import NIOCore
 
 struct TopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -122,43 +121,33 @@ struct TopCommand: AsyncParsableCommand {
     }
 
     private static func json(_ overview: ClusterOverview, _ rates: ClusterRates) -> String {
-        String(
-            buffer: JSONWriter.object { writer in
-                writer.member("cluster_id", overview.clusterID)
-                writer.member("unix_time_ms", Int64(Date().timeIntervalSince1970 * 1000))
-                writer.key("nodes")
-                writer.array(overview.nodes) { writer, node in
-                    writer.object { writer in
-                        writer.member("node_id", node.member.nodeID)
-                        writer.member("endpoint", node.member.endpoint)
-                        writer.member("reachable", node.status != nil)
-                        if let status = node.status {
-                            writer.member("role", status.role)
-                            if node.member.isWitness { writer.member("witness", true) }
-                            writer.member("lag", overview.lag(status))
-                        }
-                        if let status = overview.ownStatus(node) {
-                            overview.shards?.writeMembers(of: status, to: &writer)
-                        }
-                        for (key, value) in rates.nodes[node.member.nodeID]?.values ?? [] {
-                            writer.key(key)
-                            if let value { writer.value(value) } else { writer.null() }
-                        }
-                    }
+        JSONWriter.line { writer in
+            writer.member("cluster_id", overview.clusterID)
+            writer.member("unix_time_ms", Int64(Date().timeIntervalSince1970 * 1000))
+            writer.member("nodes", objects: overview.nodes) { writer, node in
+                writer.member("node_id", node.member.nodeID)
+                writer.member("endpoint", node.member.endpoint)
+                writer.member("reachable", node.status != nil)
+                if let status = node.status {
+                    writer.member("role", status.role)
+                    if node.member.isWitness { writer.member("witness", true) }
+                    writer.member("lag", overview.lag(status))
                 }
-                if let shards = overview.shards {
-                    writer.key("shards")
-                    shards.write(to: &writer)
+                if let status = overview.ownStatus(node) {
+                    overview.shards?.writeMembers(of: status, to: &writer)
                 }
-                writer.key("methods")
-                writer.array(rates.methods) { writer, method in
-                    writer.object { writer in
-                        writer.member("method", method.name)
-                        writer.member("calls_per_second", method.callsPerSecond)
-                        writer.member("mean_seconds", method.meanSeconds)
-                        writer.member("slow_calls", method.slowCallCount)
-                    }
+                for (key, value) in rates.nodes[node.member.nodeID]?.values ?? [] {
+                    writer.key(key)
+                    if let value { writer.value(value) } else { writer.null() }
                 }
-            })
+            }
+            overview.shards?.write(to: &writer)
+            writer.member("methods", objects: rates.methods) { writer, method in
+                writer.member("method", method.name)
+                writer.member("calls_per_second", method.callsPerSecond)
+                writer.member("mean_seconds", method.meanSeconds)
+                writer.member("slow_calls", method.slowCallCount)
+            }
+        }
     }
 }

@@ -1,7 +1,6 @@
 import ArgumentParser
 import MarbleFlight
 import MarbleJSON
-import NIOCore
 
 struct StoreCompactCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -3,7 +3,6 @@ import MarbleDB
 import MarbleJSON
 import MarbleServer
 import MarbleStore
-import NIOCore
 
 struct StoreInspectCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -21,8 +20,7 @@ struct StoreInspectCommand: ParsableCommand {
         let stored = try StoredDatabase.reading(directory) {
             try StoredDatabase(dataDirectory: directory)
         }
-        try StandardOutput.line(
-            json ? String(buffer: Self.json(of: stored)) : Self.text(of: stored))
+        try StandardOutput.line(json ? Self.json(of: stored) : Self.text(of: stored))
     }
 
     private static func text(of stored: StoredDatabase) -> String {
@@ -44,25 +42,19 @@ struct StoreInspectCommand: ParsableCommand {
         return lines.joined(separator: "\n")
     }
 
-    private static func json(of stored: StoredDatabase) -> ByteBuffer {
-        JSONWriter.object { writer in
+    private static func json(of stored: StoredDatabase) -> String {
+        JSONWriter.line { writer in
             writer.member("index", stored.index)
-            writer.key("tables")
-            writer.array(stored.tables) { writer, table in
-                writer.object { writer in
-                    writer.member("table", table.name)
-                    writer.member("rows", table.rowCount)
-                    writer.key("files")
-                    writer.array(table.files) { writer, file in
-                        writer.object { writer in
-                            writer.member("file", file.name)
-                            writer.member("run", file.runID)
-                            writer.member("level", file.level)
-                            writer.member("rows", file.rowCount)
-                            writer.member("live_rows", file.liveCount)
-                            writer.member("bytes", file.byteCount)
-                        }
-                    }
+            writer.member("tables", objects: stored.tables) { writer, table in
+                writer.member("table", table.name)
+                writer.member("rows", table.rowCount)
+                writer.member("files", objects: table.files) { writer, file in
+                    writer.member("file", file.name)
+                    writer.member("run", file.runID)
+                    writer.member("level", file.level)
+                    writer.member("rows", file.rowCount)
+                    writer.member("live_rows", file.liveCount)
+                    writer.member("bytes", file.byteCount)
                 }
             }
         }

@@ -1,7 +1,6 @@
 import ArgumentParser
 import MarbleDB
 import MarbleServer
-import MarbleStore
 
 struct StoreVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,5 @@
 #if Security
     import Crypto
-    import Foundation
 
     /// The layout of an encrypted file (`docs/formats/backup.md`): a salt, then chunks with a tag each. The key is derived from
     /// the salt and the file's path, so files cannot be swapped. A chunk's nonce contains its number and whether it is the last.

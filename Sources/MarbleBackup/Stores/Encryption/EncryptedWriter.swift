@@ -1,6 +1,5 @@
 #if Security
     import Crypto
-    import Foundation
     import MarbleEnvironment
 
     /// Encrypts a file as it is written, a chunk at a time.

@@ -1,6 +1,5 @@
 #if Security
     import MarbleEnvironment
-    import NIOCore
     import NIOHTTP1
 
     /// All keys below a prefix, without that prefix (`ListObjectsV2`).

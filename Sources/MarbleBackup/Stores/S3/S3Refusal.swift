@@ -1,5 +1,4 @@
 #if Security
-    import NIOCore
     import NIOHTTP1
 
     /// An error response of an object store.

@@ -1,6 +1,5 @@
 #if Security
     package import MarbleEnvironment
-    import NIOCore
     import NIOHTTP1
     import Synchronization
 

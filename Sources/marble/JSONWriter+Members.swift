@@ -1,0 +1,15 @@
+import MarbleJSON
+import NIOCore
+
+extension JSONWriter {
+    /// The text of an object with the members that `body` writes.
+    static func line(_ body: (inout JSONWriter) -> Void) -> String { String(buffer: object(body)) }
+
+    /// Writes an array with an object for each element, whose members `body` writes.
+    mutating func member<Element>(
+        _ name: String, objects: some Sequence<Element>, _ body: (inout JSONWriter, Element) -> Void
+    ) {
+        key(name)
+        array(objects) { writer, element in writer.object { body(&$0, element) } }
+    }
+}
