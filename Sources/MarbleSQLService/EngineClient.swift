@@ -1,4 +1,3 @@
-internal import Foundation
 internal import MarbleArrow
 internal import MarbleArrowNIO
 internal import MarbleFlight

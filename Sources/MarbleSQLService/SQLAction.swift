@@ -51,7 +51,7 @@ package struct SQLAction: Sendable {
                 )
             }
         }
-        let statement = try await sql.parser(in: ticket.transaction).statement(ticket.sql, context)
+        let statement = try await sql.statement(ticket, context)
         if statement.change == .query {
             var decoder = FlightBatchDecoder(validation: .structure)
             do {

@@ -1,4 +1,3 @@
-internal import Foundation
 package import MarbleArrow
 package import MarbleDB
 package import MarbleFlight
@@ -112,10 +111,8 @@ package struct SQLExpressionEngine: ExpressionEngine {
                 }
             }
         } catch var error as FlightError {
-            // The rest shows the generated statement.
-            let message: Substring = error.message[
-                ..<(error.message.range(of: "\n\nLINE ")?.lowerBound ?? error.message.endIndex)]
-            error.message = "\(subject) can't be evaluated: \(message)"
+            // The excerpt shows the generated statement.
+            error.message = "\(subject) can't be evaluated: \(error.withoutExcerpt.message)"
             throw error
         }
     }

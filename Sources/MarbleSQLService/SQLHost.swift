@@ -1,7 +1,6 @@
 package import MarbleArrow
 package import MarbleDB
 package import MarbleFlight
-internal import NIOCore
 
 /// What the SQL service needs from its node. The node finds the leader; the service never sees where a write is applied.
 package protocol SQLHost: Sendable {
@@ -76,11 +75,13 @@ package typealias ShardEndpoint = (
 
 extension CatalogChange {
     /// Throws if the leader would refuse to propose the change. Changes nothing.
-    func check(in database: Database) throws(DatabaseError) {
-        if case .object(let change) = self { return try database.check(change) }
-        // A change of outdated columns is derived again.
-        do { _ = try commands(database.commands) } catch {
-            if error.reason != .tableAltered { throw error }
+    func check(in database: Database) throws(FlightError) {
+        do throws(DatabaseError) {
+            if case .object(let change) = self { return try database.check(change) }
+            _ = try commands(database.commands)
+        } catch {
+            // A change of outdated columns is derived again.
+            if error.reason != .tableAltered { throw error.status }
         }
     }
 }

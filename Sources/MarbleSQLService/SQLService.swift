@@ -100,6 +100,12 @@ package struct SQLService: Sendable {
     var describer: StatementDescriber { StatementDescriber(sql: self) }
     var engine: EngineClient { EngineClient(sql: self) }
 
+    func statement(_ ticket: SQLTicket, _ context: FlightCallContext?) async throws
+        -> ParsedStatement
+    {
+        try await parser(in: ticket.transaction).statement(ticket.sql, context)
+    }
+
     /// The table that a statement means by a name. Throws `permissionDenied` if the caller may not read it.
     func table(_ name: String) throws(FlightError) -> DatabaseState.TableOutline {
         try StatementAccess(host).table(name) { () throws(DatabaseError) in
@@ -132,24 +138,20 @@ package struct SQLService: Sendable {
         _ ticket: SQLTicket, to writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
         try await resources.running.track(ticket.sql, context) {
-            try await send(ticket, to: writer, context: context)
-        }
-    }
-
-    private func send(
-        _ ticket: SQLTicket, to writer: FlightWriter<FlightData>, context: FlightCallContext
-    ) async throws {
-        if let endpoint = ticket.endpoint {
-            let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
-            try await engine.read(request, from: .endpoint(endpoint)) { try await writer.write($0) }
-            return host.reportRead(ofEndpoint: endpoint, context)
-        }
-        let statement = try await parser(in: ticket.transaction).statement(ticket.sql, context)
-        guard statement.change == .query else {
-            return try await writer.write(result: perform(statement, ticket, context))
-        }
-        try await QueryRun(sql: self, ticket: ticket).read(statement, context) {
-            try await writer.write($0, isFollowed: $1)
+            if let endpoint = ticket.endpoint {
+                let request = try SQLRequest(sql: ticket.sql, parameters: ticket.parameters)
+                try await engine.read(request, from: .endpoint(endpoint)) {
+                    try await writer.write($0)
+                }
+                return host.reportRead(ofEndpoint: endpoint, context)
+            }
+            let statement = try await statement(ticket, context)
+            guard statement.change == .query else {
+                return try await writer.write(result: perform(statement, ticket, context))
+            }
+            try await QueryRun(sql: self, ticket: ticket).read(statement, context) {
+                try await writer.write($0, isFollowed: $1)
+            }
         }
     }
 

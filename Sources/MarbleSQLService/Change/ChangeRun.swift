@@ -1,5 +1,3 @@
-internal import MarbleArrow
-internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
 

@@ -93,17 +93,22 @@ struct ConstraintAlteration {
         return TableRebuild.Definition(schema: schema, primaryKey: primaryKey)
     }
 
+    /// Queries a copy of the table with one row of nulls, after some statements have altered it.
+    func queryCopy(_ query: String, after steps: [String], _ parameters: ArrowRecordBatch?)
+        async throws -> ArrowRecordBatch
+    {
+        let change = SQLRowChange(
+            preparations: [SQLRowSearch.target(like: table, columns: nil)], steps: steps,
+            result: query, reads: nil, tables: [table.name])
+        return try await sql.engine.findRows(
+            "INSERT INTO \(SQLChange.target) DEFAULT VALUES", change, parameters, in: nil)
+    }
+
     /// The only default that some statements give a copy of the table, as DuckDB prints it.
     func storedDefault(after steps: [String]) async throws -> String? {
-        let target: String = SQLChange.target
-        let rows: ArrowRecordBatch = try await sql.engine.findRows(
-            "INSERT INTO \(target) DEFAULT VALUES",
-            SQLRowChange(
-                preparations: [SQLRowSearch.target(like: table, columns: nil)], steps: steps,
-                result:
-                    "SELECT column_default FROM system.main.duckdb_columns() WHERE table_name = '\(target)' AND column_default IS NOT NULL",
-                reads: nil, tables: [table.name]),
-            nil, in: nil)
+        let rows: ArrowRecordBatch = try await queryCopy(
+            "SELECT column_default FROM system.main.duckdb_columns() WHERE table_name = '\(SQLChange.target)' AND column_default IS NOT NULL",
+            after: steps, nil)
         guard rows.rowCount > 0, case .text(let text) = rows.columns[0].value(at: 0) else {
             return nil
         }

@@ -1,4 +1,3 @@
-internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
@@ -8,10 +7,12 @@ struct SQLRowSearch {
     var text: String
     var change: SQLRowChange
     /// Whether the rows depend on those that are there.
-    var isDependent: Bool
+    var isDependent: Bool = true
     /// Nil unless an `INSERT` has to look for conflicting rows.
     var conflicts: SQLConflictPlan?
+}
 
+extension SQLRowSearch {
     init(_ insert: SQLInsert, of table: DatabaseState.TableOutline) throws(FlightError) {
         let target: String = SQLChange.target
         let name = insert.alias ?? table.name.sqlName
@@ -42,14 +43,6 @@ struct SQLRowSearch {
             result:
                 "SELECT \(name).*\(Self.list(rows.returning)) FROM \(SQLChange.target) AS \(name)",
             reads: rows.query, tables: [table.name])
-        isDependent = true
-    }
-
-    /// A search that depends on the table's rows.
-    init(text: String, change: SQLRowChange) {
-        self.text = text
-        self.change = change
-        isDependent = true
     }
 
     /// What follows the table's own columns.

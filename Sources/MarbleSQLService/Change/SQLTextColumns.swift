@@ -21,19 +21,17 @@ extension ArrowField {
             {
                 builder.append(old)
             } else {
-                builder.append(try Self.value(of: text, for: self))
+                builder.append(try value(of: text))
             }
         }
         return builder.finish()
     }
 
-    private static func value(of text: String, for field: ArrowField) throws(FlightError)
-        -> ArrowValue
-    {
-        guard case .decimal256(let precision, let scale) = field.type else {
+    private func value(of text: String) throws(FlightError) -> ArrowValue {
+        guard case .decimal256(let precision, let scale) = type else {
             throw FlightError(
                 .unimplemented,
-                "column \"\(field.name)\" is \(field.type), which SQL can read but can't set to a new value; write it with do_put"
+                "column \"\(name)\" is \(type), which SQL can read but can't set to a new value; write it with do_put"
             )
         }
         guard let number = ExactNumber(text), case .at(let value) = number.place(scale: Int(scale)),
@@ -42,7 +40,7 @@ extension ArrowField {
         else {
             throw FlightError(
                 .invalidArgument,
-                "column \"\(field.name)\" is \(field.type), which can't hold '\(text.prefix(100))' without a loss"
+                "column \"\(name)\" is \(type), which can't hold '\(text.prefix(100))' without a loss"
             )
         }
         return .decimal(value)

@@ -42,8 +42,7 @@ struct TableRebuild: Sendable {
             try await host.apply(definition.creation(of: stagingTable), context)
             let columns: ArrowSchema =
                 definition.conversion == nil ? table.schema : definition.schema
-            let rowCount: Int64 = try await host.load(into: stagingTable, operation: .insert) {
-                send in
+            return try await host.load(into: stagingTable, operation: .insert) { send in
                 try await send(FlightData(schema: ArrowSchema(columns.fields)))
                 try await SnapshotRows(state, of: host.database)
                     .scan(ScanRequest(table: table.name)) { rows in
@@ -51,7 +50,6 @@ struct TableRebuild: Sendable {
                         try await send(FlightData(batch: batch))
                     }
             }
-            return rowCount
         }
     }
 }

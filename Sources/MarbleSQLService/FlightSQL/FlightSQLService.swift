@@ -1,5 +1,4 @@
 internal import MarbleArrow
-internal import MarbleArrowNIO
 internal import MarbleDB
 package import MarbleFlight
 package import MarbleSQL
@@ -38,9 +37,7 @@ package struct FlightSQLService: Sendable {
     ) async throws -> FlightInfo {
         try await inSession(context) { caller in
             if case .metadata(let metadata) = command, case .command(let message) = descriptor {
-                return Self.info(
-                    schema: ByteBuffer(encapsulating: metadata.schema), descriptor,
-                    FlightTicket(message))
+                return Self.info(metadata.schema, descriptor, FlightTicket(message))
             }
             guard let ticket = try query(command, caller) else {
                 throw FlightError(
@@ -48,8 +45,7 @@ package struct FlightSQLService: Sendable {
             }
             // A query is run when it is read. A statement that changes rows is run now, as some drivers send each one as a
             // query, and don't read its result.
-            let statement = try await sql.parser(in: ticket.transaction).statement(
-                ticket.sql, context)
+            let statement = try await sql.statement(ticket, context)
             guard statement.change == .query || statement.change.returning != nil else {
                 let result = runsChanges ? try await update(ticket, caller, context) : -1
                 return FlightInfo(
@@ -66,8 +62,7 @@ package struct FlightSQLService: Sendable {
                     }
                 let handle = try sql.resources.returnedRows.add(rows)
                 var info = Self.info(
-                    schema: ByteBuffer(encapsulating: rows.schema), descriptor,
-                    FlightSQLCommand.ticket(handle: handle))
+                    rows.schema, descriptor, FlightSQLCommand.ticket(handle: handle))
                 info.totalRecords = Int64(rows.rowCount)
                 return info
             }
@@ -82,8 +77,7 @@ package struct FlightSQLService: Sendable {
                 sql: ticket.sql, parameters: ticket.parameters, transaction: ticket.transaction)
             request.session = sql.session?.token
             return Self.info(
-                schema: ByteBuffer(
-                    encapsulating: try await sql.describer.describe(statement, ticket).schema),
+                try await sql.describer.describe(statement, ticket).schema,
                 descriptor, FlightSQLCommand.ticket(handle: try ByteBuffer(json: request)))
         }
     }
@@ -97,7 +91,7 @@ package struct FlightSQLService: Sendable {
         guard case .command(let json) = descriptor else {
             throw FlightError(.internal, "a statement comes as a command")
         }
-        let statement = try await sql.parser(in: ticket.transaction).statement(ticket.sql, context)
+        let statement = try await sql.statement(ticket, context)
         if let context,
             let divided = try await QueryEndpoints(sql: sql)
                 .info(statement, ticket, descriptor, context)
@@ -109,16 +103,15 @@ package struct FlightSQLService: Sendable {
             change == .query || change.returning != nil
             ? try await sql.describer.describe(statement, ticket).schema
             : SQLService.schema(of: change)
-        return Self.info(
-            schema: ByteBuffer(encapsulating: schema), descriptor, FlightTicket(json))
+        return Self.info(schema, descriptor, FlightTicket(json))
     }
 
     private static func info(
-        schema: ByteBuffer, _ descriptor: FlightDescriptor, _ ticket: FlightTicket
+        _ schema: ArrowSchema, _ descriptor: FlightDescriptor, _ ticket: FlightTicket
     ) -> FlightInfo {
         FlightInfo(
-            schema: schema, descriptor: descriptor, endpoints: [FlightEndpoint(ticket: ticket)],
-            isOrdered: true)
+            schema: ByteBuffer(encapsulating: schema), descriptor: descriptor,
+            endpoints: [FlightEndpoint(ticket: ticket)], isOrdered: true)
     }
 
     package func read(
@@ -157,10 +150,7 @@ package struct FlightSQLService: Sendable {
             guard let ticket = try query(command, caller) else {
                 throw FlightError(.invalidArgument, "this Flight SQL message isn't a ticket")
             }
-            guard
-                try await sql.parser(in: ticket.transaction).statement(ticket.sql, context).change
-                    .controlsTransaction
-            else {
+            guard try await sql.statement(ticket, context).change.controlsTransaction else {
                 return try await sql.run(ticket, to: writer, context: context)
             }
             _ = try await inSession(context) { try await update(ticket, $0, context) }
@@ -270,8 +260,7 @@ package struct FlightSQLService: Sendable {
     private func performUpdate(
         _ ticket: SQLTicket, _ caller: Caller, _ context: FlightCallContext
     ) async throws -> Int64 {
-        let statement: ParsedStatement = try await sql.parser(in: ticket.transaction).statement(
-            ticket.sql, context)
+        let statement: ParsedStatement = try await sql.statement(ticket, context)
         let change: SQLChange = statement.change
         guard change != .query else {
             try UnsupportedStatement.check(ticket.sql)

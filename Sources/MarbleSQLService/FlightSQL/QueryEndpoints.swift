@@ -1,5 +1,4 @@
 internal import MarbleArrow
-internal import MarbleArrowNIO
 package import MarbleDB
 internal import MarbleFlight
 package import MarbleSQL

@@ -2,7 +2,6 @@ internal import Foundation
 internal import MarbleFlight
 internal import MarbleSQL
 internal import NIOConcurrencyHelpers
-internal import NIOCore
 
 /// Associates the calls of a Flight SQL client with the transaction that it has begun.
 ///
@@ -62,8 +61,7 @@ final class SQLSessions: Sendable {
         /// transaction that has expired stays here, so that its statements are refused.
         var connections: [FlightServerConnection: String?] = [:]
         /// Transactions that their clients have ended recently. A client may have missed the response that updates its cookie.
-        var ended: Set<String> = []
-        var endedInOrder = CircularBuffer<String>()
+        var ended = RecentNames()
         /// The clients whose last `COMMIT` has failed, the oldest first.
         var failedCommits: [SQLClient] = []
     }
@@ -73,7 +71,6 @@ final class SQLSessions: Sendable {
     private static let proxyHeaders = ["forwarded", "x-forwarded-for", "x-forwarded-proto", "via"]
     /// A connection has one transaction at a time.
     private static let holder: String = "transaction"
-    private static let endedCountMax = 10_000
     private static let failedCommitCountMax = 256
     static let cookieRemedy =
         "enable cookies in the driver (ADBC: adbc.flight.sql.rpc.with_cookie_middleware=true)"
@@ -150,13 +147,7 @@ final class SQLSessions: Sendable {
     /// Notes that the caller has ended its transaction: its next statements are outside of one.
     func forget(_ name: String, of caller: Caller) {
         unbind(name, from: caller.connection)
-        state.withLockedValue { state in
-            guard state.ended.insert(name).inserted else { return }
-            state.endedInOrder.append(name)
-            if state.endedInOrder.count > Self.endedCountMax {
-                state.ended.remove(state.endedInOrder.removeFirst())
-            }
-        }
+        state.withLockedValue { $0.ended.insert(name) }
     }
 
     func noteFailedCommit(of caller: Caller) {

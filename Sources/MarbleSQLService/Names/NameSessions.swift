@@ -1,7 +1,6 @@
 internal import Foundation
 internal import MarbleFlight
 internal import NIOConcurrencyHelpers
-internal import NIOCore
 
 /// A client's own state: its temporary tables and views, its default schema and its time zone.
 struct NameSession: Sendable, Hashable {
@@ -56,8 +55,7 @@ package final class NameSessions: Sendable {
         /// The connections whose end is awaited.
         var watched: Set<FlightServerConnection> = []
         /// The tokens of sessions whose clients know that they have ended. A client may miss the response that removes its cookie.
-        var reported: Set<String> = []
-        var reportedInOrder = CircularBuffer<String>()
+        var reported = RecentNames()
         var endCount: Int = 0
     }
 
@@ -194,13 +192,7 @@ package final class NameSessions: Sendable {
     /// Removes a client's cookie, and ignores it from now on.
     private func forget(_ token: String, _ context: FlightCallContext) {
         context.addResponseHeader("set-cookie", "\(Self.cookieName)=; Max-Age=0")
-        state.withLockedValue { state in
-            guard state.reported.insert(token).inserted else { return }
-            state.reportedInOrder.append(token)
-            if state.reportedInOrder.count > Self.countMax {
-                state.reported.remove(state.reportedInOrder.removeFirst())
-            }
-        }
+        state.withLockedValue { $0.reported.insert(token) }
     }
 
     /// Changes the client that a session belongs to.

@@ -45,7 +45,7 @@ struct ObjectChangeRun: Sendable {
     /// - Parameter ignored: the reason of a refusal which means that there is nothing to do.
     func apply(_ change: ObjectChange, ignoring ignored: ErrorReason?) async throws {
         do {
-            try withStatus { () throws(DatabaseError) in try database.check(change) }
+            try CatalogChange.object(change).check(in: database)
             try await sql.commitImplicitly(transaction, context)
             try await sql.host.apply(.object(change), context)
         } catch let error as FlightError where error.reason == ignored {}

@@ -1,6 +1,4 @@
 internal import Foundation
-internal import MarbleArrow
-internal import MarbleArrowNIO
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
@@ -37,10 +35,6 @@ struct ViewDefinition: Codable, Sendable {
         let keepsNames: Bool =
             hasExpressions && (SQLColumnUse.listsAllColumns(query) || hasSameSources())
         return SQLView(name: name, aliases: keepsNames ? names : aliases, query: query)
-    }
-
-    func arrowSchema() throws -> ArrowSchema {
-        try ArrowIPC.decodeEncapsulatedSchema(ArrowBuffer(ByteBuffer(bytes: schema)))
     }
 
     /// The view with this definition and a stored name.

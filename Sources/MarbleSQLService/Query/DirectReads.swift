@@ -20,7 +20,8 @@ struct DirectReads: Sendable {
         -> Rows?
     {
         if let (schema, batches) = try await pointRead(statement, parameters) {
-            return (schema.withoutGuarantees, batches)
+            // As in DuckDB's results, all columns may hold nulls.
+            return (ArrowSchema(schema.fields.map { ArrowField($0.name, $0.type) }), batches)
         }
         return try await count(statement, parameters).map { ($0.schema, [$0]) }
     }
@@ -100,12 +101,5 @@ struct DirectReads: Sendable {
         let rowCount = try await SnapshotRows(state, of: database).rowCount(of: table.name)
         return try ArrowRecordBatch(
             .int(Int64(rowCount)), in: ArrowSchema([ArrowField(count.column, .int64)]))
-    }
-}
-
-extension ArrowSchema {
-    /// The schema as DuckDB gives it: all columns may hold nulls.
-    fileprivate var withoutGuarantees: ArrowSchema {
-        ArrowSchema(fields.map { ArrowField($0.name, $0.type) })
     }
 }

@@ -1,7 +1,5 @@
-internal import Foundation
 internal import MarbleArrow
 internal import MarbleDB
-internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
 

@@ -2,7 +2,6 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 package import MarbleJSON
-internal import NIOCore
 
 /// A statement in a ticket or a command: `{"sql": "…", "params": […], "transaction": "…", "endpoints": n}`.
 package struct SQLTicket: Sendable {
@@ -15,13 +14,9 @@ package struct SQLTicket: Sendable {
     var endpointCountMax: Int?
     /// The shards that it reads, if it is one endpoint of a divided query.
     var endpoint: ScanRequest?
+}
 
-    init(sql: String, parameters: ArrowRecordBatch? = nil, transaction: String? = nil) {
-        self.sql = sql
-        self.parameters = parameters
-        self.transaction = transaction
-    }
-
+extension SQLTicket {
     package init(_ reader: JSONObjectReader) throws {
         var reader = reader
         let sql = try reader.string("sql")

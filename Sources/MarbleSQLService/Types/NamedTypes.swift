@@ -1,7 +1,6 @@
 internal import Foundation
 internal import MarbleArrow
 internal import MarbleDB
-internal import MarbleFlight
 internal import MarbleJSON
 internal import MarbleSQL
 internal import NIOCore
