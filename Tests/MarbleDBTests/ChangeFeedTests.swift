@@ -236,6 +236,23 @@ import Testing
         #expect(try feed.changes(for: id, after: 21, byteCountMax: .max).changes.count == 19)
     }
 
+    @Test func `only a transaction misses the discarded deletes that found no rows`() throws {
+        let feed = ChangeFeed(byteCountMax: 1000)
+        let (signals, signal) = AsyncStream<Void>.makeStream()
+        defer { withExtendedLifetime(signals) {} }
+        feed.begin(1, at: 0, isNew: true)
+        feed.add(TableChange(index: 1, operation: .expire, batches: [], byteCount: 100), to: 1)
+        let id = feed.subscribe(to: 1, after: 1, signal: signal).id
+        for index: RaftIndex in 2...100 {
+            let delete = TableChange(index: index, operation: .delete, batches: [], byteCount: 100)
+            feed.add(delete, to: 1, isVoid: true)
+        }
+        feed.publish(through: 100)
+        #expect(try feed.changes(for: id, after: 1, byteCountMax: .max).changes.isEmpty)
+        #expect(feed.changes(of: 1, after: 1, readAt: 1)?.isEmpty == true)
+        #expect(feed.changes(of: 1, after: 1, readAt: 0) == nil)
+    }
+
     @Test func `an index from another log is refused`() throws {
         let log = LoggedDatabase()
         try log.create(primaryKey: ["id"])

@@ -76,6 +76,8 @@ struct ChangeHistory {
     private var changes = CircularBuffer<Record>()
     /// All changes after this entry are here.
     private(set) var begin: RaftIndex
+    /// The last discarded delete that found no rows. Subscribers don't miss it.
+    private(set) var voidBegin: RaftIndex = 0
     /// Whether all changes are here that the table ever had.
     private(set) var isWhole: Bool
     /// About what they take in memory.
@@ -98,8 +100,10 @@ struct ChangeHistory {
         while byteCount > limit, let oldest = changes.first, oldest.index <= index {
             changes.removeFirst()
             byteCount -= oldest.byteCount
-            begin = oldest.index
-            isWhole = false
+            switch oldest.content {
+            case .void: voidBegin = oldest.index
+            case .single, .joined: (begin, isWhole) = (oldest.index, false)
+            }
         }
     }
 
