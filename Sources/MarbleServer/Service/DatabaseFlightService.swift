@@ -72,8 +72,8 @@ struct DatabaseFlightService: FlightService {
             if let request = PeerRequest(rawValue: action.type) {
                 try context.require(.peer, for: "the action \(action.type)")
                 let answer: ByteBuffer = try await answer(request, action.body, context)
-                if request != .upkeep { try await writer.gather(FlightResult(body: answer)) }
-                return
+                if request == .upkeep || request == .holdChanges { return }
+                return try await writer.gather(FlightResult(body: answer))
             }
             let results = try await services.callLog.timing(
                 action.body, action: action.type, context
