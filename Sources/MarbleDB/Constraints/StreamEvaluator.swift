@@ -1,22 +1,9 @@
 import MarbleArrow
 import MarbleArrowNIO
-package import NIOCore
+import NIOCore
 
 /// Validates consecutive batches of a stream, with DuckDB if the table's defaults or checks need that.
 package struct StreamEvaluator: Sendable {
-    /// A message of a stream.
-    package struct Message: Sendable {
-        package var header: ByteBuffer
-        package var body: ByteBuffer
-        package var appMetadata: ByteBuffer
-
-        package init(header: ByteBuffer, body: ByteBuffer, appMetadata: ByteBuffer) {
-            self.header = header
-            self.body = body
-            self.appMetadata = appMetadata
-        }
-    }
-
     package struct Output: Sendable {
         package var batches: [TableWriter.Checked] = []
         /// How many messages have been evaluated.
@@ -50,7 +37,7 @@ package struct StreamEvaluator: Sendable {
     }
 
     /// Validates the first of some consecutive messages, up to the first that is refused.
-    package func validate(_ messages: [Message]) -> Output {
+    package func validate(_ messages: [StreamMessage]) -> Output {
         var output = Output()
         output.batches.reserveCapacity(messages.count)
         for message in messages where !output.isComplete {
@@ -67,7 +54,7 @@ package struct StreamEvaluator: Sendable {
     }
 
     /// Like `validate`, with DuckDB.
-    package func evaluate(_ messages: [Message]) async -> Output {
+    package func evaluate(_ messages: [StreamMessage]) async -> Output {
         var output = Output()
         // Batches share their round trips. A dictionary can be read only once, so its stream has no second attempt.
         if messages.count > 1, !writer.hasDictionaries, let all = try? await checked(messages) {
@@ -93,7 +80,7 @@ package struct StreamEvaluator: Sendable {
     }
 
     /// One element for each message; nil for one that isn't a batch. It throws if any of them is refused.
-    func checked(_ messages: [Message]) async throws -> [TableWriter.Checked?] {
+    func checked(_ messages: [StreamMessage]) async throws -> [TableWriter.Checked?] {
         let rowCounts: [Int?] = try messages.map { try writer.rowCountForDefaults(in: $0) }
         let counts: [Int] = rowCounts.compactMap { $0 }
         guard messages.count == 1 || counts.reduce(0, +) <= Self.rowCountMax else {
@@ -170,7 +157,7 @@ extension TableWrite {
             return write
         }
         let (header, body) = ArrowIPC.encodeRecordBatch(write.rows).buffers
-        let message = StreamEvaluator.Message(header: header, body: body, appMetadata: ByteBuffer())
+        let message = StreamMessage(header: header, body: body)
         if let checked = try await StreamEvaluator(writer, engine: engine).checked([message])[0] {
             write.rows = try checked.batch.with(schema: ArrowSchema(checked.batch.schema.fields))
         }

@@ -424,7 +424,7 @@ extension TableWriter {
 
     /// For how many rows a message needs `evaluatedColumns`; nil if it doesn't need them. The batch is validated first, so that
     /// a count that it merely declares costs nothing.
-    func rowCountForDefaults(in message: StreamEvaluator.Message) throws(DatabaseError) -> Int? {
+    func rowCountForDefaults(in message: StreamMessage) throws(DatabaseError) -> Int? {
         guard columns.defaults.contains(where: \.needsEngine),
             case .recordBatch(let header)? = try? ArrowIPC.decodeMessage(
                 header: ArrowBuffer(message.header))
@@ -442,7 +442,7 @@ extension TableWriter {
         }
     }
 
-    func checked(_ message: StreamEvaluator.Message, evaluatedDefaults: ArrowRecordBatch?)
+    func checked(_ message: StreamMessage, evaluatedDefaults: ArrowRecordBatch?)
         throws(DatabaseError) -> Checked?
     {
         try check(
@@ -451,7 +451,7 @@ extension TableWriter {
     }
 
     /// A batch without rows that gets the first outcome of a session's write; nil unless that write has taken effect.
-    func emptyRetry(of message: StreamEvaluator.Message) -> Checked? {
+    func emptyRetry(of message: StreamMessage) -> Checked? {
         guard let options = try? options(of: message), let session = options.session,
             isApplied(session, options.sequence), let way = try? way(for: options.operation)
         else { return nil }
@@ -461,8 +461,7 @@ extension TableWriter {
             options: options)
     }
 
-    private func options(of message: StreamEvaluator.Message) throws(DatabaseError) -> WriteOptions
-    {
+    private func options(of message: StreamMessage) throws(DatabaseError) -> WriteOptions {
         message.appMetadata.readableBytes == 0
             ? WriteOptions() : try WriteOptions(appMetadata: message.appMetadata)
     }

@@ -1,3 +1,4 @@
+internal import MarbleDB
 package import MarbleRaft
 package import MarbleReplication
 internal import NIOCore

@@ -1,3 +1,4 @@
+internal import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication

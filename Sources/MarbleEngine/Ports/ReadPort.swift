@@ -1,3 +1,5 @@
+package import MarbleDB
+
 /// The streamed reads between engines. `docs/formats` specifies their requests and messages.
 package enum PeerRead: String, Sendable, CaseIterable {
     /// A `PeerTicket`. The raw value is the header that marks the call; the others begin a ticket, before a slash and the request.

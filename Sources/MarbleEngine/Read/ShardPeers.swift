@@ -1,3 +1,4 @@
+internal import MarbleDB
 package import MarbleRaft
 internal import MarbleReplication
 internal import NIOCore

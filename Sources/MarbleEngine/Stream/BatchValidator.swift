@@ -64,12 +64,11 @@ final class BatchValidator: @unchecked Sendable {
         accept: @escaping @Sendable (Encoded) -> Void
     ) {
         let buffer: StreamBuffer = stream.buffer
-        var (messages, byteCount): ([StreamEvaluator.Message], Int) = ([], 0)
+        var (messages, byteCount): ([StreamMessage], Int) = ([], 0)
         let countMax: Int = isLarge ? 1 : min(stepCountMax, buffer.waitingCount)
         repeat {
             let next: StreamMessage = buffer[waiting: messages.count]
-            messages.append(
-                .init(header: next.header, body: next.body, appMetadata: next.appMetadata))
+            messages.append(next)
             byteCount += next.byteCount
         } while byteCount < stepByteCountMax && messages.count < countMax
         guard needsEngine || isLarge || byteCount > Self.promptByteCountMax else {

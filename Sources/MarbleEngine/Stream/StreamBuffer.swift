@@ -1,5 +1,6 @@
 internal import MarbleArrow
 internal import MarbleArrowNIO
+internal import MarbleDB
 internal import NIOCore
 
 /// What is needed to continue a write stream after its last answered batch: the dictionaries at that point, and all later messages.

@@ -1,4 +1,4 @@
-internal import MarbleDB
+package import MarbleDB
 internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication

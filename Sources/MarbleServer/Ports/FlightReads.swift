@@ -1,4 +1,5 @@
 internal import MarbleCluster
+internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleFlight
 internal import NIOCore

@@ -1,4 +1,5 @@
 import MarbleArrow
+import MarbleDB
 import NIOCore
 import Testing
 

@@ -1,4 +1,5 @@
 internal import MarbleArrow
+internal import MarbleDB
 internal import MarbleEngine
 internal import NIOCore
 

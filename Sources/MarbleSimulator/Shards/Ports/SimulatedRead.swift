@@ -1,3 +1,4 @@
+internal import MarbleDB
 internal import MarbleEngine
 internal import MarbleRaft
 internal import NIOCore

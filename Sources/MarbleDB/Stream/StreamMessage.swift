@@ -1,5 +1,5 @@
 package import MarbleArrow
-internal import MarbleArrowNIO
+import MarbleArrowNIO
 package import NIOCore
 
 /// One message of a stream: an Arrow IPC message, metadata, or both.
