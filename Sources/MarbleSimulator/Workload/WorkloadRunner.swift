@@ -81,6 +81,14 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
                 await reads.resumeFeeds(on: node, follows: false)
                 return await ScanClient(context: context, node: node).scan(table) != nil
             }
+            await repeatUntil("table \(name) has no expired rows", context) { node in
+                let client = ScanClient(context: context, node: node)
+                guard await client.survey() else { return false }
+                guard let table = context.tables[name], table.definition.hasRetention else {
+                    return true
+                }
+                return await client.scan(table, where: .expiring)?.rows.isEmpty == true
+            }
         }
         isComplete = !Task.isCancelled
     }

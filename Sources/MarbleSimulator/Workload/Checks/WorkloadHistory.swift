@@ -39,7 +39,7 @@ struct WorkloadHistory {
     private(set) var claims: [(ticket: ClaimTicket, claim: ModelClaim)] = []
     private(set) var lines: [(step: Int, text: String)] = []
     private(set) var counts: [String: Int] = [:]
-    /// The highest index that a client has received.
+    /// The highest index that a client has received, or that an acknowledged commit has at least.
     private(set) var seenIndex: RaftIndex = 0
 
     mutating func note(_ text: String) { lines.append((step, text)) }

@@ -89,7 +89,7 @@ final class WorkloadContext: @unchecked Sendable {
         case .success(let index):
             write.indexes = index.map { $0...$0 } ?? first...max(first, cluster.committedIndex)
             write.isAcknowledged = true
-            history.see(index ?? 0)
+            history.see(write.indexes.lowerBound)
             history.note("\(text) -> index \(index.map(String.init) ?? "\(write.indexes)")")
             history.count("requests acknowledged")
         case .failure(let error) where !error.leavesOutcomeUnknown:

@@ -136,16 +136,18 @@ final class WorkloadStream: @unchecked Sendable {
                 if node.isRunning { receipts.append(receipt) }
             }
         }
+        let error: EngineError? = if case .failure(let error) = answer { error } else { nil }
         if requests[0].number == 0 {
+            // A refusal also ends the preparation. Each one that stays open multiplies the checker's explanations.
             let last: RaftIndex =
-                receipts.isEmpty ? .max : max(first, context.cluster.committedIndex)
+                receipts.isEmpty && error?.isCausedByFault != false
+                ? .max : max(first, context.cluster.committedIndex)
             context.history.writes += PreparationRequest.allKinds.map {
                 .init(
                     request: PreparationRequest(kind: $0, table: table, columns: columns),
                     step: context.history.step, indexes: first...last)
             }
         }
-        guard case .failure(let error) = answer else { return (receipts, nil) }
         return (receipts, error)
     }
 }

@@ -114,7 +114,8 @@ struct WorkloadTransaction {
             // Only a serializable transaction depends on a table that it doesn't write.
             if isSerializable, table.name != self.table, draws.oneIn(2) { change = .none }
             if !isSerializable { claimed = [] }
-        } else if let role = draws.pick([nil, nil, "a", "a", "c", "u", "id"]),
+        } else if !draws.uses(.competingWorkers),
+            let role = draws.pick([nil, nil, "a", "a", "c", "u", "id"]),
             definition[role] != nil
         {
             change = .replace(

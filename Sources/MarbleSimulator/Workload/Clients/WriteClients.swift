@@ -18,6 +18,7 @@ final class WriteClients: @unchecked Sendable {
         _ kind: WorkloadPlan.WriteKind, on table: KnownTable, node: SimulatedCluster.Node,
         _ draws: inout WorkloadDraws
     ) async {
+        let workerCount: Int = draws.features.contains(.competingWorkers) ? 2 : 1
         switch kind {
         case .put, .conditionalPut:
             let stream = WorkloadStream(to: table, on: node, context, &draws)
@@ -49,8 +50,10 @@ final class WriteClients: @unchecked Sendable {
             guard let transaction = await WorkloadTransaction(on: table, node: node, context) else {
                 return
             }
-            transactions = transactions.suffix(Self.openCountMax - 1) + [transaction]
-        case .commit: await transactions.popLast()?.finish(&draws)
+            transactions =
+                transactions.suffix(Self.openCountMax - workerCount)
+                + Array(repeating: transaction, count: workerCount)
+        case .commit: for _ in 0..<workerCount { await transactions.popLast()?.finish(&draws) }
         }
     }
 

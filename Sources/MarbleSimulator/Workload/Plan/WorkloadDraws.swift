@@ -64,7 +64,8 @@ struct WorkloadDraws {
     }
 
     mutating func operation(on table: ModelDefinition) -> ModelBatch.Operation {
-        pick(
+        if table.isKeyed, uses(.narrowMerges) { return .merge }
+        return pick(
             table.isKeyed
                 ? [.upsert, .upsert, .upsert, .merge, .merge, .insert, .delete]
                 : [.upsert, .insert])
@@ -77,10 +78,11 @@ struct WorkloadDraws {
         let typed: [ModelColumn] = table.columns.filter { $0.kind != .null }
         let kept: ModelColumn? = pickIfAny(typed.filter { !$0.isKey })
         let isComplete: Bool = operation != .merge && oneIn(3)
+        let isNarrow: Bool = operation == .merge && uses(.narrowMerges)
         return typed.filter { column in
             guard !column.isKey, operation != .delete else { return column.isKey }
             return isComplete || column == kept || column.isRequired && operation != .merge
-                || !oneIn(3)
+                || !isNarrow && !oneIn(3)
         }.map { ModelColumn($0.name, $0.kind, isNullable: !$0.isKey) }
     }
 
@@ -92,7 +94,8 @@ struct WorkloadDraws {
         let isLarge: Bool =
             mayBeLarge && features.contains(.smallEntries) && oneIn(table.isKeyed ? 8 : 24)
         let isCareless: Bool = !isLarge && oneIn(8)
-        var keys: [Int64] = Array(0..<(isLarge ? 72 : operation == .insert ? 40 : 20))
+        var keys: [Int64] = Array(
+            0..<(isLarge ? 72 : operation == .insert ? 40 : uses(.narrowMerges) ? 4 : 20))
         let rows: [ModelRow] = (0..<(isLarge ? 64 : pick([1, 2, 3, 4]))).map { _ in
             let key: Int64 = keys.remove(at: Int(number(below: UInt64(keys.count))))
             // Partition keys that are closer may share a shard.
@@ -115,7 +118,7 @@ struct WorkloadDraws {
 
     /// A lookup by the key, a unique value or an indexed value, or a range.
     mutating func filter(on table: ModelDefinition) -> ModelFilter {
-        if table.hasRetention, oneIn(3) { return .expiring }
+        if table.hasRetention, uses(.competingWorkers) || oneIn(3) { return .expiring }
         let (k, value): (Int64, Int64) = (number(below: 4) * 8, number(below: 5))
         let choices: [[String: ClosedRange<Int64>]] = [
             ["k": k...k, "id": value...value], ["k": k...k, "u": value...value],

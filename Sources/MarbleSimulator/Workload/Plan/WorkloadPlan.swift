@@ -7,6 +7,13 @@ struct WorkloadPlan {
     enum Feature: CaseIterable {
         case keys, noKeys, partitions, defaults, times, notNull, untypedColumns, checks, unique,
             indexes, retention, keptChanges, addedColumns, groupCommit, sessions, smallEntries
+        /// Transactions come in pairs, and most delete the rows that are about to expire.
+        case competingWorkers
+        /// Most streams merge one column of a few rows.
+        case narrowMerges
+
+        /// These make a run less varied.
+        var needsFocus: Bool { self == .competingWorkers || self == .narrowMerges }
     }
 
     enum WriteKind: CaseIterable {
@@ -53,10 +60,16 @@ struct WorkloadPlan {
         var random = SplitMix64(seed: ~seed)
         self.seed = seed
         hasFaults = !seed.isMultiple(of: 4)
-        features = Feature.allCases.filter {
-            random.chance($0 == .partitions ? 3 : $0 == .addedColumns ? 1 : 2, in: 4)
+        let focus: WorkloadFocus? = .of(seed: seed)
+        features = Feature.allCases.filter { feature in
+            let weight: UInt64 = feature == .partitions ? 3 : feature == .addedColumns ? 1 : 2
+            return focus?.features.contains(feature) == true
+                || !feature.needsFocus && random.chance(weight, in: focus == nil ? 4 : 8)
         }
-        let kinds: [Kind] = drawKinds(&random)
+        var kinds: [Kind] = drawKinds(&random)
+        if let favored = focus?.kinds.filter(allows) {
+            kinds += repeatElement(favored, count: 3 * kinds.count / favored.count).joined()
+        }
         for step in 1...stepCount {
             for _ in 0..<random.pick([1, 1, 2, 3, 4, 5]) {
                 actions.append(
@@ -87,18 +100,19 @@ struct WorkloadPlan {
             [.read(.subscribe), .read(.resumeFeeds)],
         ].flatMap { repeatElement($0, count: random.pick([0, 1, 1, 2])) }
         groups.append(
-            AlterKind.allCases.filter { random.chance(1, in: 2) && allows($0) }.map(Kind.alter))
+            AlterKind.allCases.filter { random.chance(1, in: 2) && allows(.alter($0)) }.map(
+                Kind.alter))
         groups.append(
             CatalogKind.allCases.filter { _ in random.chance(1, in: 3) }.map(Kind.catalog))
         return [.write(.put), .write(.put), .write(.put), .read(.lookup)] + groups.joined()
     }
 
-    private func allows(_ kind: AlterKind) -> Bool {
+    private func allows(_ kind: Kind) -> Bool {
         switch kind {
         // A stream could add a column under its former name, and two columns would have one role.
-        case .renameColumn: !features.contains(.addedColumns)
-        case .addsColumns: features.contains(.addedColumns)
-        case .unique: features.contains(.unique)
+        case .alter(.renameColumn): !features.contains(.addedColumns)
+        case .alter(.addsColumns): features.contains(.addedColumns)
+        case .alter(.unique): features.contains(.unique)
         default: true
         }
     }
