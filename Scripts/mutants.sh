@@ -8,7 +8,7 @@
 #
 # The simulator runs where the tests have caught nothing, for up to DURATION=120 seconds; with BOTH=1 always.
 # A bug whose name begins with shards- runs in the simulation of partitioned tables, and one with engine- under the
-# generated workload.
+# generated workload, for up to DURATION=300 seconds: the rarest needs about 100 seeds.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 
@@ -98,6 +98,7 @@ run_simulator() { # NAME
     local trap seeds options=(--steps 3000)
     [[ $1 != shards-* ]] || options=(--shards --steps 20000)
     [[ $1 != engine-* ]] || options=(--workload --steps 20000)
+    [[ $1 != engine-* ]] || local seconds=${DURATION:-300}
     if ! swift build --package-path "$tree" --scratch-path "$work/scratch" -j 2 \
         -c release -debug-info-format none --product marble-sim >"$log" 2>&1; then
         echo "doesn't build"
