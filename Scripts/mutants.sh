@@ -152,6 +152,12 @@ for name in "${names[@]}"; do
     [ -z "$failed" ] || { echo "the tests fail without a bug, too: $failed" >&2; exit 1; }
     break
 done
+for name in "${names[@]}"; do
+    [[ $name == engine-* ]] || continue
+    failed=$(run_simulator "$name")
+    [ -z "$failed" ] || { echo "the workload fails without a bug, too: $failed" >&2; exit 1; }
+    break
+done
 missed=0
 for name in "${names[@]}"; do
     printf '%-36s ' "$name"
