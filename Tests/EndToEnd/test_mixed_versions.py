@@ -10,6 +10,7 @@ import subprocess
 from pathlib import Path
 
 import ledgers
+import pyarrow as pa
 import pytest
 from data import EVENTS, events
 from load import Client, Writing, check_rows, start_writers, wait_for_calls, wait_for_progress
@@ -19,6 +20,7 @@ from rig.placement import wait_settled
 from rig.processes import binary, wait_until
 from rig.shards import partitioned, shards_of, wait_balanced
 from test_error_reasons import put, reason_of
+from test_evolving import sql
 
 EARLIER = [Path(each) for each in os.environ.get("MARBLE_EARLIER", "").split(":") if each]
 FAST = ["--election-timeout-ms", "600", "--heartbeat-interval-ms", "100"]
@@ -332,3 +334,29 @@ def test_five_nodes_with_all_shards_are_distributed_by_a_rolling_upgrade(make_cl
     assert {len(each["replicas"]) for each in balance["shards"]} == {3}
     for node in cluster.nodes:
         ledgers.assert_rows(read(node, ledgers.TABLE), ledger.rows, node)
+
+
+@pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "0177f23"], ids=name)
+def test_both_versions_serve_a_distributed_table(make_cluster, earlier):
+    cluster = make_cluster(size=5, flags=["--election-timeout-ms", "3000"], start=False)
+    for node in cluster.nodes[:3]:
+        node.program = earlier
+    cluster.start()
+    sql(cluster.nodes[0], "create table rows (id bigint primary key, n bigint) partitioned by (id)")
+    assert {len(each["replicas"]) for each in wait_settled(cluster)["shards"]} == {3}
+    count = 0
+    for leader in (cluster.nodes[0], cluster.nodes[4]):
+        if cluster.leader() is not leader:
+            hand_over(cluster.leader(), leader)
+        wait_until(lambda leader=leader: cluster.leader() is leader, 30, "it leads")
+        for node in (cluster.nodes[1], cluster.nodes[3]):
+            write(node, "rows", pa.record_batch({"id": range(count, count + 50), "n": [0] * 50}))
+            sql(node, f"update rows set n = n + 1 where id >= {count}")
+            with pytest.raises(pa.ArrowException, match="already"):
+                sql(node, f"insert into rows (id) values ({count})")
+            sql(node, f"alter table rows add column c{count} bigint")
+            sql(node, "alter table rows rename to renamed")
+            sql(node, "alter table renamed rename to rows")
+            count += 50
+        for node in cluster.nodes:
+            assert read(node, "rows").column("n").to_pylist() == [1] * count

@@ -21,6 +21,7 @@ REFUSED = (pa.ArrowException, flight.FlightError)
 COOKIES = {"adbc.flight.sql.rpc.with_cookie_middleware": "true"}
 PROXY = {"adbc.flight.sql.rpc.call_header.x-forwarded-for": "192.0.2.1"}
 EARLIER = [Path(each) for each in os.environ.get("MARBLE_EARLIER", "").split(":") if each]
+BEFORE_0_3 = [each for each in EARLIER if each.parent.name not in ("77b5527", "0177f23")]
 
 
 def sql(node, text, *parameters, within=None):
@@ -630,11 +631,11 @@ def test_random_transactions_are_isolated_when_the_leader_fails(make_cluster):
     run_clients(cluster, 15, fail)
 
 
-@pytest.mark.skipif(not EARLIER, reason="MARBLE_EARLIER isn't set; make upgrade does it")
+@pytest.mark.skipif(not BEFORE_0_3, reason="MARBLE_EARLIER has no release before 0.3.0; make upgrade builds them")
 def test_writes_are_atomic_while_the_leader_runs_the_release_before(make_cluster):
     cluster = make_cluster(start=False)
     old, node, _ = cluster.nodes
-    old.program = [each for each in EARLIER if each.parent.name not in ("77b5527", "0177f23")][-1]
+    old.program = BEFORE_0_3[-1]
     old.flags = ["--leader-priority", "10"]
     cluster.start()
     wait_until(lambda: cluster.leader() is old, 60, "the old node leads")
