@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import threading
 import time
 
 import pytest
@@ -392,6 +393,18 @@ def test_a_node_that_joins_again_at_its_endpoint_says_whose_place_to_take(make_c
     wiped.start()
     for node in (wiped, leader):
         node.process.wait_for_line(f"marble members replace {wiped.number} 4")
+
+
+def test_a_new_leader_waits_for_the_first_answer_of_a_member_that_a_change_needs(make_cluster):
+    cluster = make_cluster(flags=["--election-timeout-ms", "5000"])
+    fill(cluster.nodes[0], 0, 5)
+    cluster.wait_applied()
+    successor, late = cluster.followers()
+    former = cluster.leader()
+    late.pause()
+    assert command(former, "transfer", successor.number).returncode == 0
+    threading.Timer(0.5, late.resume).start()
+    assert act(successor, "remove_member", {"node_id": former.number, "dry_run": True})["voters"] == 2
 
 
 def test_a_change_that_would_lose_the_majority_is_refused(make_cluster):

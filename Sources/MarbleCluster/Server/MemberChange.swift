@@ -250,6 +250,7 @@ struct MemberChange: Sendable {
             )
         }
         let deadline = ContinuousClock.now + group.changeTimeout
+        let silenceDeadline: ContinuousClock.Instant = .now + group.changeTimeout / 4
         var wanted: Begun?
         var obstacle = "another membership change is in progress; try again later"
         while true {
@@ -258,7 +259,12 @@ struct MemberChange: Sendable {
                 guard let driver = group.driver, !group.isStopped else {
                     throw RaftGroup.notRunning
                 }
-                return try self.step(driver, isWanted, onlyChecks: onlyChecks, target)
+                do throws(RaftError) {
+                    return try self.step(driver, isWanted, onlyChecks: onlyChecks, target)
+                } catch {
+                    guard error.cause is SilentMember, .now < silenceDeadline else { throw error }
+                    return .waiting
+                }
             }.get()
             switch step {
             case .done(let members): return members
@@ -294,6 +300,9 @@ struct MemberChange: Sendable {
         the shards haven't completed the previous step of a membership change; try again \
         when marble status shows that all shards have leaders and all nodes have caught up
         """
+
+    /// The cause of a refusal that is final only after an election timeout: a new leader has not heard from all members yet.
+    private struct SilentMember: Error {}
 
     /// A change that is in the log.
     private struct Begun: Sendable {
@@ -401,7 +410,8 @@ struct MemberChange: Sendable {
         else {
             throw RaftError(
                 .unavailable,
-                "node \(nodeID) doesn't respond; start it, and check that it is reachable")
+                "node \(nodeID) doesn't respond; start it, and check that it is reachable",
+                cause: SilentMember())
         }
         guard progress.countsForQuorum else {
             throw RaftError(
@@ -476,7 +486,8 @@ struct MemberChange: Sendable {
                 \(missing.count == 1 ? "node \(list(missing)) doesn't" : "nodes \(list(missing)) don't") \
                 respond or can't vote, so it would stop accepting writes; start or replace \
                 the unavailable nodes first
-                """
+                """,
+                cause: SilentMember()
             )
         }
     }
