@@ -560,3 +560,21 @@ def test_the_action_partitions_a_table_once(cluster, node, table, columns, key):
     wait_placed(node)
     for each in cluster.nodes:
         assert sql(each, f"select * from {table}") == expected
+
+
+def test_a_commit_is_refused_if_no_holder_can_validate_its_reads(make_cluster):
+    cluster = make_cluster(flags=[*placement.FLAGS, "--shard-replicas", "1"])
+    balance = placement.distribute(cluster, 4)
+    node, holder = cluster.nodes[0], cluster.nodes[3]
+    shard = next(each["shard"] for each in balance["shards"] if each["replicas"] == [holder.number])
+    write(node, "seats", [pa.record_batch({"id": [-1]}, metadata={"marble.primary_key": "id", "marble.partition_by": "id"})])
+    sql(node, "create table offers (id bigint)")
+    seat = placement.ShardMap.of(node, "seats").keys(shard)[0]
+    transaction = begin(node)
+    assert sql(node, f"select * from seats where id = {seat}", transaction=transaction) == []
+    sql(node, f"insert into offers values ({seat})", transaction=transaction)
+    write(node, "seats", [pa.record_batch({"id": [seat]})])
+    holder.kill()
+    with pytest.raises(flight.FlightUnavailableError, match=f"shard {shard}"):
+        sql(node, "commit", transaction=transaction)
+    assert sql(node, "select * from offers") == []

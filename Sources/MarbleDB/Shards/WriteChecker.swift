@@ -30,6 +30,8 @@ package struct WriteChecker: Sendable {
         package var tables = ReadSet(index: 0)
         /// Whether it needs a verdict, even if that is of no shard.
         package var needsVerdict = false
+        /// Whether replicas read its verdict. They don't if only its reads need one, so they would apply it despite a refusal.
+        package var obeysVerdict: Bool = false
         /// Whether it can't be checked together with other writes.
         package var isExclusive = false
     }
@@ -107,6 +109,7 @@ package struct WriteChecker: Sendable {
             scope.isExclusive = true
         }
         for command in command?.writes ?? [] { add(command) }
+        scope.obeysVerdict = scope.needsVerdict
         for (name, reads) in write.reads?.tables ?? [:] where reads.hasRows {
             guard let table = database.catalog.withLock({ $0.byName[name] }),
                 let captures = table.store.capture().shards

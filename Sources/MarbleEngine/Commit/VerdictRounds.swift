@@ -186,9 +186,12 @@ final class VerdictRounds: Sendable {
             let request = requests[item.request]
             let missing = item.scope.shards.intersection(unavailable)
             let verdict = missing.isEmpty ? verdict : refusal(of: request, for: missing)
-            if case .refused(let error)? = verdict, error.isConflict, request.reads != nil {
+            if case .refused(let error)? = verdict, request.reads != nil,
+                error.isConflict || !item.scope.obeysVerdict
+            {
                 request.fail(RaftError(refusal: error))
                 failed.insert(item.request)
+                decided[item.request] = []
             } else if let verdict {
                 let payload = item.question.payload
                 decided[item.request].append(
