@@ -67,7 +67,7 @@ def test_an_open_stream_continues_across_changes(cluster, table, partitioned):
             if change:
                 sql(cluster.leader(), f"alter table {table} {change}")
         writer.close()
-    assert read(node, table).to_pylist() == [{"id": n, "z": n, "c": 5, "b": None} for n in range(6)]
+    assert read(node, table).to_pylist() == [{"id": n, "z": n, "c": 5, "b": 5 if n == 5 else None} for n in range(6)]
 
 
 def test_an_open_stream_keeps_its_columns_when_the_leader_changes(cluster, table):

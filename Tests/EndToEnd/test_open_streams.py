@@ -1,6 +1,7 @@
 """An open write stream behaves like a new one after its table's definition has changed."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pyarrow as pa
@@ -92,7 +93,7 @@ def test_dictionaries_and_sessions_follow_renamed_and_dropped_columns(target):
         target.name += "_renamed"
         send({"id": [2], **words}, **session)
         assert target.select() == [(1, "b", None), (2, "b", None)]
-        target.alter("drop column a")
+        target.alter("drop column a", "drop column b", "add column c text")
         send({"id": [3], **words})
     assert target.select() == [(1, None), (2, None), (3, None)]
 
@@ -107,6 +108,88 @@ def test_batches_in_flight_are_written_once(target):
             elif number % 50 == 0:
                 target.alter(f"add column c{number} bigint default {number}")
     assert target.select("id, a, c350") == [(number, number, 350) for number in range(400)]
+
+
+@pytest.mark.parametrize("change", ["a set not null", "a type int", "a type int using a + 0"])
+def test_a_stream_continues_after_a_rewrite_or_copy(target, change):
+    target.create("a bigint")
+    session = {"session": target.name, "sequence": 1}
+    with target.stream({"id": [0], "a": [0]}, "insert") as send:
+        send({"id": [1], "a": [1]}, **session)
+        target.alter(f"alter {change}", "add column u uuid default uuid()")
+        send({"id": [1], "a": [1]}, **session)
+        target.alter("rename a to z")
+        send({"id": [2], "a": [2]})
+    assert target.select("id, z") == [(0, 0), (1, 1), (2, 2)]
+
+
+def test_batches_that_race_with_rewrites_and_copies_are_written_once(target):
+    target.create("a bigint")
+    with target.stream({"id": [0], "a": [0]}, "insert") as send, ThreadPoolExecutor(1) as pool:
+        changes = pool.submit(target.alter, *["alter a type int", "alter a type bigint using a + 0"] * 2)
+        count = 1
+        while not changes.done():
+            send({"id": [count], "a": [count]}, waits=count > 8)
+            count += 1
+        changes.result()
+    assert target.select() == [(number, number) for number in range(count)]
+
+
+@pytest.mark.parametrize(
+    "statements",
+    [
+        "alter table {0} alter a type bigint[] using [a]",
+        "alter table {0} alter a type int; truncate {0}",
+        "alter table {0} alter a type int; drop table {0}; create table {0} (id bigint, a bigint)",
+        "alter table {0} rename to {0}_other; alter table {0}_other alter a type int",
+    ],
+    ids=["misfit", "truncated", "recreated", "renamed"],
+)
+def test_a_stream_ends_without_a_successor_that_fits(target, statements):
+    target.create("a bigint")
+    with pytest.raises(REFUSED, match=r"batch 1 .*got other columns"), target.stream({"id": [1], "a": [1]}) as send:
+        for statement in statements.format(target.name).split(";"):
+            sql(target.leader, statement)
+        send({"id": [2], "a": [2]})
+
+
+def test_a_column_that_is_added_again_gets_the_values_that_fit_its_type(target):
+    target.create("a bigint, b bigint")
+    with target.stream({"id": [1], "a": [1], "b": [1]}) as send:
+        target.alter("drop column a", "drop column b", "add column b bigint[]", "add column a int")
+        send({"id": [2], "a": [2], "b": [2]})
+        target.alter("rename a to z")
+        send({"id": [3], "a": [3], "b": [3]})
+    assert target.select("id, z, b") == [(1, None, None), (2, 2, None), (3, 3, None)]
+
+
+@pytest.mark.parametrize(
+    "change",
+    ["alter secret drop default", "alter id drop default", "alter id set default 1"],
+    ids=["column", "key", "duplicate"],
+)
+def test_errors_reveal_nothing_about_a_renamed_table(target, change):
+    target.create("a bigint, b bigint not null default 1")
+    target.alter("alter id set default 0 + 1")
+    with pytest.raises(REFUSED, match=r"batch 1 .*was renamed") as error, target.stream({"a": [1]}, "insert") as send:
+        target.alter(f"rename to {target.name}_secret")
+        target.name += "_secret"
+        target.alter("rename b to secret", change)
+        send({"a": [2]})
+    assert "secret" not in str(error.value)
+
+
+def test_replaced_dictionaries_do_not_count_against_the_limit(target):
+    def batch(number):
+        return {"id": [number], "a": pa.DictionaryArray.from_arrays([0], [b"a", bytes([number]) * (8 << 20)])}
+
+    target.create("a blob")
+    with target.stream(batch(0)) as send:
+        for number in range(1, 9):
+            send(batch(number))
+        target.alter("add column b bigint")
+        send(batch(9))
+    assert target.select("a") == [(b"a",)] * 10
 
 
 def test_a_large_batch_is_prepared_again(target):

@@ -329,14 +329,14 @@ def test_adding_a_primary_key_loses_no_concurrent_write(node, table):
 
 
 @pytest.mark.parametrize("action", ["alter id set not null", "add primary key (id)"])
-def test_an_open_stream_ends_when_a_constraint_is_added(node, table, action):
+def test_an_open_stream_obeys_an_added_constraint(node, table, action):
     sql(node, f"create table {table} (id bigint)")
     with connected(node) as client:
         writer, reader = client.do_put(flight.FlightDescriptor.for_path(table), batch(id=[1]).schema, TIMEOUT)
         writer.write_batch(batch(id=[1]))
         reader.read()
         sql(node, f"alter table {table} {action}")
-        with pytest.raises(REFUSED, match="dropped, or got other columns"), writer:
+        with pytest.raises(REFUSED, match=r"batch 1 .*null"), writer:
             writer.write_batch(batch(id=pa.array([None], pa.int64())))
     assert sql(node, f"from {table}") == [(1,)]
 

@@ -17,6 +17,9 @@ struct Catalog: Sendable {
 
     /// For each truncated table, by its current ID: the ID that it had before its first truncation. Snapshots don't store this.
     private var firstIDs: [UInt64: UInt64] = [:]
+    /// By table name: the latest write IDs that rewrites and copies have ended. Snapshots don't store this.
+    private(set) var supersededIDs: [String: [UInt64]] = [:]
+    private static let supersededIDCountMax: Int = 1024
 
     var count: Int {
         byName.count
@@ -94,6 +97,14 @@ struct Catalog: Sendable {
         for id in table.writeIDs { byID[id] = table }
     }
 
+    /// Replaces a table by its rewrite or copy, with which its open streams can continue.
+    mutating func supersede(_ table: Table, with successor: Table) {
+        let ids: [UInt64] = supersededIDs[table.name, default: []] + table.writeIDs
+        remove(table)
+        add(successor)
+        supersededIDs[successor.name] = ids.suffix(Self.supersededIDCountMax)
+    }
+
     /// Records that a truncation is about to give a table a new ID.
     mutating func noteTruncation(of table: Table, newID: UInt64) {
         firstIDs[newID] = firstIDs[table.id] ?? table.id
@@ -111,7 +122,7 @@ struct Catalog: Sendable {
             journalSegments[table.id] = nil
         } else {
             versions.remove(table.name)
-            byName[table.name] = nil
+            (byName[table.name], supersededIDs[table.name]) = (nil, nil)
         }
         for id in table.writeIDs { byID[id] = nil }
     }

@@ -166,9 +166,8 @@ struct CatalogStateMachine: Sendable {
         published.markChanged(at: index)
         // One step, because scans look tables up while entries are applied.
         catalog.withLock { catalog in
-            if let old { catalog.remove(old) }
             catalog.remove(staged)
-            catalog.add(published)
+            if let old { catalog.supersede(old, with: published) } else { catalog.add(published) }
         }
         if let old {
             release(old)
@@ -206,7 +205,8 @@ struct CatalogStateMachine: Sendable {
             let redefined = try table.redefined(
                 by: command, at: index, limit: configuration.scanLimit(columnCount: 0),
                 store: storage.storeConfiguration)
-            replace(table, with: redefined)
+            catalog.withLock { $0.supersede(table, with: redefined) }
+            release(table)
             changeFeed.redefine(table, to: redefined.writeID, at: index)
             if command.name != table.name {
                 changeFeed.end(redefined.writeID, .renamed(index))

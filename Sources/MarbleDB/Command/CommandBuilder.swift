@@ -98,19 +98,28 @@ package final class CommandBuilder: Sendable {
     }
 
     /// A writer that continues an open stream with the current definition of its table, which may have another name by now.
+    /// After a rewrite or a copy, the stream starts again by the name for which it was authorized.
     ///
     /// - Parameter writeID: the table's when the stream began.
-    /// - Throws: `notFound` if the table has been dropped, emptied or rewritten since.
+    /// - Throws: `notFound` if the table has been dropped or emptied since, or the stream doesn't fit its rewrite or copy.
     package func resumedWriter(table name: String, schemaMessage: ByteBuffer, writeID: UInt64)
         throws(DatabaseError) -> TableWriter
     {
-        guard let table = catalog.current.byID[writeID], !table.isJournalSegment else {
-            throw .streamOutlived(table: name)
-        }
+        let current: Catalog = catalog.current
         let schema: ArrowSchema = try Self.schema(schemaMessage, ofStreamTo: name)
-        return try writer(
-            to: table, schema: schema,
-            continued: ContinuedColumns(schema, of: table, since: writeID))
+        if let table = current.byID[writeID], !table.isJournalSegment {
+            let continued = ContinuedColumns(schema, of: table, since: writeID)
+            do { return try writer(to: table, schema: schema, continued: continued) } catch {
+                var error: DatabaseError = error
+                if table.name != name { error.message = DatabaseError.messageAfterRename(of: name) }
+                throw error
+            }
+        }
+        guard current.supersededIDs[name]?.contains(writeID) == true,
+            let table = try? current.find(name), table.schema.typed(as: schema) == nil,
+            let writer = try? writer(to: table, schema: schema)
+        else { throw .streamOutlived(table: name) }
+        return writer
     }
 
     private func writer(

@@ -106,6 +106,8 @@ public final class TableWriter: Sendable {
     /// The ID by which the proposals name the table. It changes when the table is truncated, altered or replaced.
     package var writeID: UInt64 { target.writeID }
     package var tableName: String { target.name }
+    /// Whether the stream's column names are those of an earlier write ID.
+    package var isContinued: Bool { continued != nil }
 
     /// The table that is written to.
     public var table: TableDescription {

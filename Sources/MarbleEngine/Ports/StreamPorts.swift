@@ -23,7 +23,7 @@ package struct StreamRequest: Sendable {
     package var seed: UInt64?
     /// The client's number of the first batch.
     package var firstBatch: UInt64 = 0
-    /// The write ID that the table had when the stream began; nil until a node has accepted the stream.
+    /// The write ID that the table had when the stream began, or followed a rewrite or copy; nil until a node has accepted the stream.
     package var tableID: UInt64?
 
     package init(table: String, schema: ByteBuffer, timeZone: String? = nil) {

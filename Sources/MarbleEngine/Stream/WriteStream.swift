@@ -47,6 +47,8 @@ package final class WriteStream: @unchecked Sendable {
     /// is a new change of leader, which gets its own deadline.
     private var hasFreshLeader: Bool = false
     private var isAcceptedHere: Bool = false
+    /// Whether the sink writes to a table that no longer has the requested name.
+    private var isRenamed: Bool = false
     private var isReading: Bool = true
     private var isStopping: Bool = false
     private var hasEnded: Bool = false
@@ -177,6 +179,10 @@ package final class WriteStream: @unchecked Sendable {
             } then: {
                 self.handle(validator.isOutdated ? .outdated : .failed(error))
             }
+        case .failed(let error)
+        where isRenamed && error.code != .unavailable && error.reason != .outcomeUnknown:
+            let message: String = DatabaseError.messageAfterRename(of: request.table)
+            fail(EngineError(error.code, message, reason: error.reason))
         case .failed(let error): fail(error)
         case .leaderLost(let error, let tableID): followLeader(tableID: tableID, orEndWith: error)
         case .ended(let error): finish(error)
@@ -205,7 +211,8 @@ package final class WriteStream: @unchecked Sendable {
         case .here(let writer, let index, let term):
             let validator = BatchValidator(self, writer: writer, preparedAt: index)
             guard writer.preparation == nil else { return sink = FirstBatchSink(validator) }
-            (request.tableID, isAcceptedHere) = (request.tableID ?? writer.writeID, true)
+            if !writer.isContinued { request.tableID = writer.writeID }
+            (isAcceptedHere, isRenamed) = (true, writer.tableName != request.table)
             sink = writer.isPartitioned ? ShardSink(validator) : RootSink(validator, term: term)
         }
     }

@@ -13,7 +13,7 @@ from .model import DEFAULTS, FUTURE, KEY, NULL_REASONS, TIME, Column
 class Alter:
     clause: str
     apply: Callable
-    #: "columns" fails transactions and ends feeds, "layout" can end streams, and "copy" loses the history.
+    #: "columns" fails transactions and ends feeds, "layout" ends streams that no longer fit, and "copy" loses the history.
     events: tuple = ("columns",)
     refusals: set = field(default_factory=set)
     #: Returns the equivalent body of the action `alter_table`, given the table's schema.
@@ -95,14 +95,14 @@ def partition(random, table):
     if table.partitioned or (table.unique and not table.keyed):
         return None
     by, apply = table.names("k") if table.keyed else "*", setting(table, "partitioned", True)
-    return Alter(f"set partitioned by ({by})", apply, ("layout",), action=lambda _: {"partition_by": by})
+    return Alter(f"set partitioned by ({by})", apply, (), action=lambda _: {"partition_by": by})
 
 
 def add_unique(random, table):
     if table.unique or (table.partitioned and not table.keyed):
         return None
     clause = f"add unique ({table.names('ku')})"
-    return Alter(clause, setting(table, "unique", True), ("layout",), refusals_with(table, "unique"))
+    return Alter(clause, setting(table, "unique", True), (), refusals_with(table, "unique"))
 
 
 def add_key(random, table):

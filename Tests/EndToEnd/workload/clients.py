@@ -34,6 +34,13 @@ class Stream(Client):
         self.operation = random.choice(self.run.plan.operations if self.table.keyed else OPERATIONS[:2])
         self.columns = draws.columns(random, self.table, self.operation)
         self.writer = self.now = None
+        self.last_write = self.start
+
+    def may_end(self):
+        """After a rewrite or a copy, the table must have the stream's columns under their original names."""
+        events, columns = self.table.since(self.last_write), self.table.columns
+        fits = all(each in columns and columns[each].name == self.start.columns[each].name for each in self.columns)
+        return "truncated" in events or ("layout" in events and not fits)
 
     def send(self, batches, **options):
         batches = [draws.batch(self.start, rows) for rows in batches]
@@ -58,7 +65,7 @@ class Stream(Client):
         # Only the last batch can be invalid, so that a long pipeline isn't cut short.
         trial, batches, effects = self.table.snapshot(), [], []
         count = random.choice([1, 2, 30]) if "group_commit" in self.run.plan.features else random.randint(1, 2)
-        for remaining in reversed(range(1 if "layout" in events else count)):
+        for remaining in reversed(range(1 if self.may_end() else count)):
             # Most batches are drawn again until they are valid, or few streams would live to see an ALTER.
             for _ in range(10 if self.writer is None else random.choice([1, 5])):
                 rows = draws.rows(random, self.start, self.columns)
@@ -71,12 +78,13 @@ class Stream(Client):
                 batches.append(rows)
         self.run.counts[f"put_{self.operation}"] += 1
         text = f"{self.label}: {self.operation} {len(batches)} batches, ending with {batches[-2:]}"
-        allowed = {"table_altered"} if "layout" in events else set()
+        allowed = {"table_altered"} if self.may_end() else set()
         refusal = self.run.expect(text, lambda: self.send(batches), effect.refusals, allowed)
         if refusal not in allowed:
             for each in effects:
                 self.table.apply(each)
         self.table.record("attempt")
+        self.last_write = self.table.snapshot()
         return refusal is None
 
     def close(self):

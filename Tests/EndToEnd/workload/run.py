@@ -180,7 +180,7 @@ class Run:
     def truncate(self, random, table):
         self.sql(random, f"truncate {table.name}")
         table.apply(Effect(table.rows))
-        table.record("layout")
+        table.record("truncated")
 
     def swap(self, random, _):
         (first, one), (second, other) = self.tables.items()

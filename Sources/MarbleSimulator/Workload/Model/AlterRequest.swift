@@ -77,12 +77,7 @@ struct AlterRequest: ModelRequest {
                 $0.kind != new.kind || $0.isNullable && !new.isNullable
             } ?? false
         }
-        table.streams =
-            rewritesRows
-            ? [:]
-            : table.streams.mapValues {
-                .init(nextBatch: $0.nextBatch, roles: $0.roles.intersection(roles))
-            }
+        if rewritesRows { table.inherit(table.streams) }
         table.rows = table.rows.map { row in
             row.filter { roles.contains($0.key) }.merging(filler) { $1 }
         }

@@ -91,8 +91,8 @@ struct PublicationRequest: ModelRequest {
 
     func apply(to catalog: inout ModelCatalog, at moment: ModelMoment) throws -> Int? {
         try catalog.redeem(source)
-        let staged: ModelTable = try catalog.remove(stagingTable)
-        catalog.tables[table] = nil
+        var staged: ModelTable = try catalog.remove(stagingTable)
+        staged.inherit(catalog.tables.removeValue(forKey: table)?.streams ?? [:])
         try catalog.add(staged, named: table, at: moment)
         return staged.rows.count
     }

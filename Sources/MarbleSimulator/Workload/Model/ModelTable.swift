@@ -29,6 +29,9 @@ struct ModelTable: Equatable {
         var nextBatch: Int = 0
         /// The stream's columns that haven't been dropped.
         var roles: Set<String>
+        var names: Set<String>
+        /// Whether the table has been rewritten or replaced since the stream's last batch.
+        var isSuperseded: Bool = false
     }
 
     var definition: ModelDefinition
@@ -122,6 +125,20 @@ struct ModelTable: Equatable {
     mutating func noteNewColumns(at moment: ModelMoment) {
         claims = claims.filter { $0.value == .unchanged }
         redefinedAt = moment.index
+        for (id, stream) in streams {
+            let written: [ModelColumn] = definition.columns.filter {
+                stream.roles.contains($0.role) || stream.names.contains($0.name)
+            }
+            streams[id]?.roles = Set(written.map(\.role))
+        }
+    }
+
+    /// Takes over the streams of the table that this one is a rewrite or a replacement of.
+    mutating func inherit(_ earlier: [Int: OpenStream]) {
+        for (id, var stream) in earlier {
+            (stream.roles, stream.isSuperseded) = (Set(definition.columns.map(\.role)), true)
+            streams[id] = stream
+        }
     }
 
     private func identity(of row: ModelRow) -> ModelRow { definition.isKeyed ? row.key : row }

@@ -1,4 +1,5 @@
 internal import MarbleDB
+internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
 
@@ -26,9 +27,6 @@ struct BatchRequest: ModelRequest {
     }
 
     func apply(to catalog: inout ModelCatalog, at moment: ModelMoment) throws -> Int? {
-        if let sequence, catalog.sequences.updateValue(moment.index, forKey: sequence) != nil {
-            throw ModelRefusal(reasons: [])
-        }
         guard
             let name = number == 0
                 ? table : catalog.tables.first(where: { $1.streams[stream] != nil })?.key
@@ -37,20 +35,42 @@ struct BatchRequest: ModelRequest {
         let conflict: Result<Void, any Error> = Result { try catalog.redeem(condition) }
         let rowCount: Int = try catalog.modify(name) { table in
             var open: ModelTable.OpenStream =
-                table.streams[stream] ?? .init(roles: Set(table.definition.columns.map(\.role)))
+                table.streams[stream]
+                ?? .init(
+                    roles: Set(table.definition.columns.map(\.role)),
+                    names: Set(batch.columns.map(\.name)))
             guard open.nextBatch == number else { throw ModelRefusal(reasons: []) }
-            open.nextBatch += 1
+            (open.nextBatch, open.isSuperseded) = (number + 1, false)
             table.streams[stream] = open
             var remaining: ModelBatch = batch
             remaining.columns.removeAll { !open.roles.contains($0.role) }
             return try table.write(remaining, at: moment)
         }
         try conflict.get()
+        // A duplicate is validated like any other batch.
+        if let sequence, catalog.sequences.updateValue(moment.index, forKey: sequence) != nil {
+            throw ModelRefusal(reasons: [])
+        }
         return rowCount
     }
 
     func excuses(in catalog: ModelCatalog) -> [ErrorReason] {
-        catalog.excuses(for: condition)
+        // The stream may not fit, and a node that has restored a snapshot doesn't know the table's predecessors.
+        let mayEnd: Bool = catalog.tables.values.contains {
+            $0.streams[stream]?.isSuperseded == true
+        }
+        // A delete that sends whole rows must fit the columns.
+        let lacksValue: Bool =
+            batch.operation == .delete
+            && catalog.tables.values.contains { table in
+                table.streams[stream] != nil
+                    && table.definition.columns.contains { column in
+                        !column.isNullable && batch.columns.contains { $0.role == column.role }
+                            && batch.rows.contains { $0[column.role] == nil }
+                    }
+            }
+        let misfit: [ErrorReason] = lacksValue ? [ErrorReason(.invalidArgument)] : []
+        return misfit + catalog.excuses(for: condition) + (mayEnd ? [.tableAltered] : [])
             + (number == 0 ? catalog.excuses(for: table, knownAt: knownAt) : [])
     }
 
