@@ -281,7 +281,7 @@ def test_a_session_says_where_it_is_so_that_a_broken_stream_can_go_on(cluster, t
 
 def test_a_session_goes_on_at_a_batch_that_was_refused(cluster, table):
     create_table(cluster.nodes[0], table, EVENTS, ["id"])
-    wider = EVENTS.set(1, pa.field("name", pa.large_utf8()))
+    wider = EVENTS.set(1, pa.field("label", pa.large_utf8()))
     with connected(cluster.nodes[0]) as client:
         descriptor = flight.FlightDescriptor.for_path(table)
         writer, reader = client.do_put(descriptor, EVENTS, TIMEOUT)
@@ -293,7 +293,7 @@ def test_a_session_goes_on_at_a_batch_that_was_refused(cluster, table):
         write_one(0)
         reader.read()
         schema = base64.b64encode(wider.serialize()).decode()
-        act(cluster.nodes[0], "alter_table", {"table": table, "schema": schema})
+        act(cluster.nodes[0], "alter_table", {"table": table, "schema": schema, "renamed": {"label": "name"}})
         # The refusal of the first may be there before the second is written.
         with pytest.raises((*REFUSED, KeyError), match="write again"):
             try:
@@ -303,6 +303,8 @@ def test_a_session_goes_on_at_a_batch_that_was_refused(cluster, table):
                 writer.close()
     for node in cluster.nodes:
         assert act(node, "session", {"session": table})["last_sequence"] == 0
+    schema = base64.b64encode(EVENTS.serialize()).decode()
+    act(cluster.nodes[0], "alter_table", {"table": table, "schema": schema, "renamed": {"name": "label"}})
     for _ in range(2):
         for sequence, node in ((1, cluster.nodes[1]), (2, cluster.nodes[2])):
             put(node, table, events(sequence, 1), session=table, sequence=sequence)
