@@ -22,26 +22,22 @@ package final class WriteGate: Sendable {
         var payloads: [ByteBuffer]
         var owner: ObjectIdentifier
         var lastToken: UInt64
-        var stream: ObjectIdentifier
         var preparedAt: RaftIndex
         var propose: @Sendable ([ByteBuffer]?) -> Void
 
         /// - Parameters:
-        ///   - owner: calls `settle` for the tokens `firstToken` and following, one for each payload.
-        ///   - stream: proposals of the same stream keep their order when one of them is held back.
+        ///   - owner: calls `settle` for the tokens `firstToken` and following, one for each payload. Its proposals keep their order.
         ///   - preparedAt: the index whose definitions the commands were made for; 0 if they suit any.
         ///   - propose: appends the commands to the log, after those of all earlier calls. It receives them with their commit times,
         ///     or nil if they are outdated and need no `settle`. The gate holds its lock, so it must not block or call the gate.
         package init(
             _ payloads: [ByteBuffer], owner: ObjectIdentifier, firstToken: UInt64,
-            stream: ObjectIdentifier, preparedAt: RaftIndex = 0,
-            propose: @escaping @Sendable ([ByteBuffer]?) -> Void
+            preparedAt: RaftIndex = 0, propose: @escaping @Sendable ([ByteBuffer]?) -> Void
         ) {
             precondition(!payloads.isEmpty, "a proposal needs at least one command")
             self.payloads = payloads
             self.owner = owner
             lastToken = firstToken + UInt64(payloads.count - 1)
-            self.stream = stream
             self.preparedAt = preparedAt
             self.propose = propose
         }
@@ -172,7 +168,7 @@ package final class WriteGate: Sendable {
     }
 
     private func mustWait(_ entry: Entry, reservation own: ReservationID?, _ state: State) -> Bool {
-        state.held.contains { $0.proposal.stream == entry.proposal.stream }
+        state.held.contains { $0.proposal.owner == entry.proposal.owner }
             || state.reservations.contains {
                 $0.isActive && $0.id != own && $0.reads.overlaps(entry.footprint(in: database))
             }

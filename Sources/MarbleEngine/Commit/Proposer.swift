@@ -193,7 +193,6 @@ final class Proposer: RaftProposalOwner {
         let (tokens, haveLinks): (Range<UInt64>, Bool) = (proposal.tokens, proposal.haveLinks)
         return WriteGate.Proposal(
             proposal.payloads, owner: ObjectIdentifier(self), firstToken: tokens.lowerBound,
-            stream: ObjectIdentifier(self),
             preparedAt: proposal.preparedAt
         ) { [self] payloads in
             guard let payloads else {

@@ -37,7 +37,7 @@ import Testing
         let submitted = Submitted(commands)
         let id = ObjectIdentifier(submitted)
         gate.submit(
-            WriteGate.Proposal(commands, owner: id, firstToken: 0, stream: id, preparedAt: index) {
+            WriteGate.Proposal(commands, owner: id, firstToken: 0, preparedAt: index) {
                 payloads in
                 submitted.recorded.withLock { $0 = payloads == nil ? .refused : .proposed }
             })

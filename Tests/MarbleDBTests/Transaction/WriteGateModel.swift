@@ -58,7 +58,7 @@ final class WriteGateModel {
         }
     }
 
-    /// A commit or a blind write. Its address identifies it to the gate.
+    /// A commit or a blind write.
     private final class Write: Sendable {
         let command: ByteBuffer
         let changes: Changes
@@ -154,7 +154,7 @@ final class WriteGateModel {
         do throws(DatabaseError) {
             guard
                 try gate.commit(
-                    proposal(write, in: write), reads: reads, reservation: client.reservation?.id)
+                    proposal(write), reads: reads, reservation: client.reservation?.id)
             else {
                 counts.waits += 1
                 let wasGranted = client.reservation != nil
@@ -229,21 +229,32 @@ final class WriteGateModel {
         let write = Write(
             try command(for: Commit(reads: ReadSet(index: 0), writes: [rows])), changes: changes,
             position: (number, streams[number].sentCount))
-        gate.submit(proposal(write, in: streams[number]))
+        gate.submit(proposal(write))
         if log.withLockedValue({ $0.last !== write }) { counts.heldWrites += 1 }
         proposed(write)
     }
 
-    private func proposal(_ write: Write, in stream: AnyObject) -> WriteGate.Proposal {
-        WriteGate.Proposal(
-            [write.command], owner: ObjectIdentifier(write), firstToken: 0,
-            stream: ObjectIdentifier(stream)
-        ) { [log] _ in log.withLockedValue { $0.append(write) } }
+    /// A blind write belongs to its stream, and a commit to itself.
+    private func identity(of write: Write) -> (owner: ObjectIdentifier, token: UInt64) {
+        write.position.map { (ObjectIdentifier(streams[$0.stream]), UInt64($0.number)) }
+            ?? (ObjectIdentifier(write), 0)
+    }
+
+    private func proposal(_ write: Write) -> WriteGate.Proposal {
+        let (owner, token) = identity(of: write)
+        return WriteGate.Proposal([write.command], owner: owner, firstToken: token) { [log] _ in
+            log.withLockedValue { $0.append(write) }
+        }
+    }
+
+    private func settle(_ write: Write) {
+        let (owner, token) = identity(of: write)
+        gate.settle(token...token, of: owner)
     }
 
     private func proposed(_ write: Write) {
         openCount += 1
-        if plantedBug == .forgetsPendingWrites { gate.settle(0...0, of: ObjectIdentifier(write)) }
+        if plantedBug == .forgetsPendingWrites { settle(write) }
     }
 
     private func reserve(_ reads: ReadSet, _ client: inout Client) throws(DatabaseError) {
@@ -297,7 +308,7 @@ final class WriteGateModel {
 
     private func settleNext() {
         guard !unsettled.isEmpty else { return }
-        gate.settle(0...0, of: ObjectIdentifier(unsettled.removeFirst()))
+        settle(unsettled.removeFirst())
         openCount -= 1
     }
 
@@ -308,7 +319,7 @@ final class WriteGateModel {
             defer { log = Array(log.prefix(keptCount)) }
             return Array(log.dropFirst(keptCount))
         }
-        for write in lost { gate.settle(0...0, of: ObjectIdentifier(write)) }
+        for write in lost { settle(write) }
         openCount -= lost.count
     }
 
