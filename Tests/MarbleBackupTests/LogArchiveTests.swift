@@ -89,10 +89,8 @@ import Testing
         let message = DatabaseFixtures.message(batch)
         let writer = try log.database.writer(
             table: "t", schemaMessage: DatabaseFixtures.schemaMessage(batch.schema))
-        var parts = try #require(
-            try writer.parts(
-                dataHeader: message.header, dataBody: message.body, appMetadata: ByteBuffer(),
-                streamID: streamID))
+        let checked = try writer.checked(StreamMessage(header: message.header, body: message.body))
+        var parts = writer.parts(of: try #require(checked), streamID: streamID)
         var commands: [ByteBuffer] = []
         while !parts.isComplete { commands.append(try parts.next()) }
         try #require(commands.count > 2)

@@ -76,13 +76,8 @@ final class LogApplier: Sendable {
         }
         if failure == nil { joiner.changeFeed.publish(through: progress.lastApplied) }
         pins.releaseExpired()
-        storage.files?.slowDown(afterApplying: entries.reduce(0) { $0 + $1.byteCount })
-        var outcomes: [ByteBuffer] = []
-        outcomes.reserveCapacity(entries.count)
-        for end in ends {
-            outcomes.append(buffer.readSlice(length: end - buffer.readerIndex) ?? ByteBuffer())
-        }
-        return outcomes
+        storage.files?.slowDown(afterApplying: entries.reduce(0) { $0 + $1.appliedByteCount })
+        return ends.map { buffer.readSlice(length: $0 - buffer.readerIndex) ?? ByteBuffer() }
     }
 
     /// Returns why the database has stopped; nil if the entry's rejection is one that all replicas share.
@@ -95,5 +90,12 @@ final class LogApplier: Sendable {
         )
         progress.stop(at: error)
         return error
+    }
+}
+
+extension RaftEntry {
+    /// `byteCount` without a call into another module, for which the entry would be copied.
+    @inline(__always) var appliedByteCount: Int {
+        attachments.reduce(payload.readableBytes) { $0 + $1.readableBytes }
     }
 }

@@ -5,10 +5,10 @@ import NIOCore
 
 /// Writes commands. The caller has checked that counts fit into their fields.
 enum CommandEncoder {
-    /// One copy of the client's bytes, into one buffer.
+    /// One copy of the client's bytes, into one buffer, which has room for `spareByteCount` more.
     static func write(
         operation: CommandOperation, layout: BatchLayout, tableID: UInt64, options: WriteOptions,
-        rowCount: Int, header: ByteBuffer, body: ByteBuffer
+        rowCount: Int, header: ByteBuffer, body: ByteBuffer, spareByteCount: Int = 0
     ) -> ByteBuffer {
         let textByteCount = options.session?.utf8.count ?? 0
         var buffer = prefix(
@@ -20,7 +20,7 @@ enum CommandEncoder {
             part: options.part,
             condition: options.condition, columns: layout.columnWords,
             rowCount: rowCount, headerByteCount: header.readableBytes,
-            textByteCount: textByteCount, bodyByteCount: body.readableBytes)
+            textByteCount: textByteCount, bodyByteCount: body.readableBytes + spareByteCount)
         if let session = options.session {
             buffer.writeString(session)
             pad(&buffer, after: textByteCount)
@@ -53,20 +53,6 @@ enum CommandEncoder {
             }
             return end
         }
-    }
-
-    /// A piece up to its body, with room for that.
-    static func piece(
-        ofShard shard: Int, operation: CommandOperation, layout: BatchLayout, tableID: UInt64,
-        rowCount: Int, header: ByteBuffer, bodyByteCount: Int
-    ) -> ByteBuffer {
-        var buffer = prefix(
-            operation: operation, layout: layout.rawValue, tableID: tableID,
-            sequence: UInt64(shard), columns: layout.columnWords, rowCount: rowCount,
-            headerByteCount: header.readableBytes,
-            textByteCount: 0, bodyByteCount: bodyByteCount)
-        writePadded(header, to: &buffer)
-        return buffer
     }
 
     static func createTable(_ definition: TableDefinition, ifNotExists: Bool) -> ByteBuffer {
@@ -299,7 +285,7 @@ enum CommandEncoder {
         pad(&buffer, after: bytes.readableBytes)
     }
 
-    private static func pad(_ buffer: inout ByteBuffer, after byteCount: Int) {
+    static func pad(_ buffer: inout ByteBuffer, after byteCount: Int) {
         let count: Int = CommandFormat.padding(after: byteCount)
         if count > 0 { buffer.writeRepeatingByte(0, count: count) }
     }

@@ -129,7 +129,10 @@ struct CommandTraits {
 
     /// A transaction frees space if all its writes do.
     static func spaceEffect(of payload: ByteBuffer) -> RaftSpaceEffect {
-        let operation: CommandOperation? = CommandFormat.operation(of: Verdict.command(in: payload))
+        var operation: CommandOperation? = CommandFormat.operation(of: payload)
+        if operation == .checked || operation == .timed {
+            operation = CommandFormat.operation(of: Verdict.command(in: payload))
+        }
         guard operation == .transaction, let writes = try? CommandDecoder.decode(payload).writes,
             writes.allSatisfy({ $0.operation.traits.space == .frees })
         else { return operation?.traits.space ?? .consumes }

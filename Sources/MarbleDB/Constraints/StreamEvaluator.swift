@@ -15,10 +15,11 @@ package struct StreamEvaluator: Sendable {
         fileprivate var isComplete: Bool { failure != nil || byteCount >= byteCountMax }
 
         /// Nil stands for a message that isn't a batch.
-        fileprivate mutating func append(_ batch: TableWriter.Checked?) {
+        fileprivate mutating func append(_ batch: consuming TableWriter.Checked?) {
             messageCount += 1
-            byteCount += batch?.byteCount ?? 0
-            if let batch { batches.append(batch) }
+            guard let batch = consume batch else { return }
+            byteCount += batch.byteCount
+            batches.append(batch)
         }
     }
 
@@ -41,14 +42,7 @@ package struct StreamEvaluator: Sendable {
         var output = Output()
         output.batches.reserveCapacity(messages.count)
         for message in messages where !output.isComplete {
-            do {
-                output.append(
-                    try writer.checked(
-                        dataHeader: message.header, dataBody: message.body,
-                        appMetadata: message.appMetadata))
-            } catch {
-                output.failure = error
-            }
+            do { output.append(try writer.checked(message)) } catch { output.failure = error }
         }
         return output
     }
@@ -95,7 +89,8 @@ package struct StreamEvaluator: Sendable {
             }
             offset += rowCount ?? 0
             guard byteCount < Self.byteCountMax else { throw Self.tooLarge }
-            let checked: TableWriter.Checked? = try writer.checked(message, evaluatedDefaults: own)
+            let checked: TableWriter.Checked? = try writer.checked(
+                message, hasEngine: true, evaluatedDefaults: own)
             byteCount += checked?.message.body.readableBytes ?? 0
             results.append(checked)
         }

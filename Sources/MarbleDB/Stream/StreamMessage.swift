@@ -21,10 +21,8 @@ package struct StreamMessage: Sendable {
 
     /// Copies the batch's buffers once. Metadata for a client needs a batch, if only an empty one, or pyarrow returns no data.
     package init(batch: ArrowRecordBatch, appMetadata: ByteBuffer = ByteBuffer()) {
-        let encoded = ArrowIPC.encodeRecordBatch(batch)
-        var body: ByteBuffer = ByteBufferAllocator().buffer(capacity: encoded.bodyByteCount)
-        for segment in encoded.segments { segment.withUnsafeBytes { _ = body.writeBytes($0) } }
-        self.init(header: ByteBuffer(bytes: encoded.header), body: body, appMetadata: appMetadata)
+        let (header, body) = ArrowIPC.encodeRecordBatch(batch).buffers
+        self.init(header: header, body: body, appMetadata: appMetadata)
     }
 
     package var byteCount: Int {

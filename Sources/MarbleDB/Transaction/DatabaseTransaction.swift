@@ -271,9 +271,8 @@ extension TableWriter {
 
     /// A write's rows as the commands of a large batch.
     func parts(_ write: TableWrite, streamID: UInt64) throws(DatabaseError) -> BatchParts? {
-        let (header, body) = ArrowIPC.encodeRecordBatch(write.rows).buffers
-        return try parts(
-            dataHeader: header, dataBody: body, appMetadata: write.options, streamID: streamID)
+        try checked(StreamMessage(batch: write.rows, appMetadata: write.options))
+            .map { parts(of: $0, streamID: streamID) }
     }
 }
 

@@ -93,8 +93,7 @@ struct AppliedOutcome: Sendable, Equatable {
         guard
             let (kind, code, messageByteCount, count, index, term) =
                 buffer.readMultipleIntegers(
-                    endianness: .little, as: (UInt8, UInt8, UInt16, UInt32, UInt64, UInt64).self),
-            let message = buffer.readSlice(length: Int(messageByteCount))
+                    endianness: .little, as: (UInt8, UInt8, UInt16, UInt32, UInt64, UInt64).self)
         else { throw malformed }
         self.init(index: index, term: term, rowCount: kind == 0 ? Int(count) : 0)
         switch kind {
@@ -102,6 +101,7 @@ struct AppliedOutcome: Sendable, Equatable {
             guard messageByteCount == 0 && code == 0 else { throw malformed }
         case 1:
             guard let code = DatabaseError.Code(rawValue: code),
+                let message = buffer.readSlice(length: Int(messageByteCount)),
                 let text = String(validating: message.readableBytesView, as: UTF8.self)
             else { throw malformed }
             failure = Failure(

@@ -82,8 +82,7 @@ package struct BatchParts: Sendable {
 extension ArrowEncodedRecordBatch {
     /// The metadata and the body, each in one buffer.
     var buffers: (header: ByteBuffer, body: ByteBuffer) {
-        var body = ByteBuffer()
-        body.reserveCapacity(bodyByteCount)
+        var body = ByteBufferAllocator().buffer(capacity: bodyByteCount)
         for segment in segments { segment.withUnsafeBytes { _ = body.writeBytes($0) } }
         return (ByteBuffer(bytes: header), body)
     }

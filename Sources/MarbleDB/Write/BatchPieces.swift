@@ -13,11 +13,12 @@ enum BatchPieces {
         /// Of the pieces' bodies.
         var byteCount: Int
 
-        var encoded: ByteBuffer {
-            var buffer = ByteBufferAllocator().buffer(capacity: 8)
-            buffer.writeMultipleIntegers(
-                UInt32(shardCount), UInt32(clamping: byteCount), endianness: .little)
-            return buffer
+        static let placeholder = ByteBuffer(repeating: 0, count: 8)
+
+        /// Replaces the summary of a record, which ends with it.
+        func store(in record: inout ByteBuffer) {
+            let fields: UInt64 = UInt64(shardCount) | UInt64(UInt32(clamping: byteCount)) << 32
+            record.setInteger(fields, at: record.writerIndex - 8, endianness: .little)
         }
     }
 
@@ -33,45 +34,46 @@ enum BatchPieces {
         seed: UInt64, entryByteCountMax: Int, batchByteCountMax: Int
     ) throws(DatabaseError) -> LinkedWriteQueue.Write {
         let totalByteCountMax = 2 * max(batchByteCountMax, 64 << 20)
-        var left: [ShardRows] = []
-        if table.isKeyed {
-            do throws(StoreError) {
-                left = try partitioning.split(
-                    batch, keyColumns: table.keyPositions(in: layout),
-                    byteCountMax: totalByteCountMax)
-            } catch {
-                throw DatabaseError(error, table: table.name)
-            }
-        } else if batch.rowCount > 0 {
-            let shard = (options.session.map(hash) ?? seed) % UInt64(partitioning.shardCount)
-            left = [ShardRows(shard: Int(shard), rows: batch)]
-        }
         let (pieces, byteCount) = try encode(
-            left, whole: message.map { (batch.rowCount, $0) }, operation: options.operation,
-            layout: layout,
-            tableID: table.writeID, table: table.name, entryByteCountMax: entryByteCountMax,
-            totalByteCountMax: totalByteCountMax)
+            split(
+                batch, layout, of: table, by: partitioning, seed: options.session.map(hash) ?? seed,
+                byteCountMax: totalByteCountMax),
+            whole: message.map { (batch.rowCount, $0) }, operation: options.operation,
+            layout: layout, tableID: table.writeID, table: table.name,
+            entryByteCountMax: entryByteCountMax, totalByteCountMax: totalByteCountMax)
         var options = options
         options.hasPieces = true
         // The node's own sessions may lag, and every node that has shards can retry a refused sequence.
         options.retriesRefused = options.session != nil
-        return LinkedWriteQueue.Write(
-            command: CommandEncoder.write(
-                operation: options.operation, layout: layout, tableID: table.writeID,
-                options: options, rowCount: batch.rowCount,
-                header: Summary(shardCount: partitioning.shardCount, byteCount: byteCount).encoded,
-                body: ByteBuffer()),
-            pieces: pieces)
+        var record: ByteBuffer = CommandEncoder.write(
+            operation: options.operation, layout: layout, tableID: table.writeID, options: options,
+            rowCount: batch.rowCount, header: Summary.placeholder, body: ByteBuffer())
+        Summary(shardCount: partitioning.shardCount, byteCount: byteCount).store(in: &record)
+        return LinkedWriteQueue.Write(command: record, pieces: pieces)
+    }
+
+    private static func split(
+        _ rows: ArrowRecordBatch, _ layout: BatchLayout, of table: Table,
+        by partitioning: Partitioning, seed: UInt64, byteCountMax: Int
+    ) throws(DatabaseError) -> [ShardRows] {
+        guard table.isKeyed else {
+            let shard = Int(seed % UInt64(partitioning.shardCount))
+            return rows.rowCount > 0 ? [ShardRows(shard: shard, rows: rows)] : []
+        }
+        return try withTableErrors(table.name) {
+            try partitioning.split(
+                rows, keyColumns: table.keyPositions(in: layout), byteCountMax: byteCountMax)
+        }
     }
 
     /// - Parameter whole: a batch's own bytes, which serve as the piece that has all of its rows.
     private static func encode(
-        _ rows: [ShardRows],
+        _ left: consuming [ShardRows],
         whole: (rowCount: Int, message: (header: ByteBuffer, body: ByteBuffer))?,
         operation: CommandOperation, layout: BatchLayout, tableID: UInt64, table: String,
         entryByteCountMax: Int, totalByteCountMax: Int
     ) throws(DatabaseError) -> (pieces: [(shard: Int, payload: ByteBuffer)], byteCount: Int) {
-        var left = Array(rows.reversed())
+        left.reverse()
         var pieces: [(shard: Int, payload: ByteBuffer)] = []
         var totalByteCount = 0
         while let piece = left.popLast() {
@@ -93,21 +95,19 @@ enum BatchPieces {
             guard totalByteCount <= totalByteCountMax else {
                 throw DatabaseError(Partitioning.tooLarge(totalByteCountMax), table: table)
             }
-            var payload = CommandEncoder.piece(
-                ofShard: piece.shard, operation: operation, layout: layout,
-                tableID: tableID, rowCount: rows.rowCount,
-                header: encoded.map { ByteBuffer(bytes: $0.header) } ?? whole?.message.header
-                    ?? ByteBuffer(),
-                bodyByteCount: byteCount)
-            if let encoded {
-                for segment in encoded.segments {
-                    segment.withUnsafeBytes { _ = payload.writeBytes($0) }
-                }
-            } else if let whole {
-                payload.writeImmutableBuffer(whole.message.body)
+            var options = WriteOptions()
+            options.sequence = UInt64(piece.shard)
+            let own: TableWriter.Message? = encoded == nil ? whole?.message : nil
+            var payload: ByteBuffer = CommandEncoder.write(
+                operation: operation, layout: layout, tableID: tableID, options: options,
+                rowCount: rows.rowCount,
+                header: own?.header ?? ByteBuffer(bytes: encoded?.header ?? []),
+                body: own?.body ?? ByteBuffer(), spareByteCount: encoded?.bodyByteCount ?? 0)
+            for segment in encoded?.segments ?? [] {
+                segment.withUnsafeBytes { _ = payload.writeBytes($0) }
             }
             // Aligns the entries after it in a Raft message.
-            payload.writeRepeatingByte(0, count: CommandFormat.padding(after: byteCount))
+            CommandEncoder.pad(&payload, after: byteCount)
             pieces.append((piece.shard, payload))
         }
         return (pieces, totalByteCount)
@@ -118,7 +118,6 @@ enum BatchPieces {
         _ write: LinkedWriteQueue.Write, for table: Table, partitioning: Partitioning, seed: UInt64,
         entryByteCountMax: Int
     ) throws(DatabaseError) -> LinkedWriteQueue.Write {
-        let prefix = try CommandDecoder.prefix(of: ArrowBuffer(write.command))
         guard
             case .write(let command) = try CommandDecoder.decode(
                 write.command, attachments: write.pieces.map(\.payload)),
@@ -126,24 +125,16 @@ enum BatchPieces {
         else { return write }
         var rows: [ShardRows] = []
         for piece in try decode(command, for: table, shardCount: partitioning.shardCount).pieces {
-            guard table.isKeyed else {
-                let shard = (command.session.map(hash) ?? seed) % UInt64(partitioning.shardCount)
-                rows.append(ShardRows(shard: Int(shard), rows: piece.rows))
-                continue
-            }
-            rows += try withTableErrors(table.name) {
-                try partitioning.split(
-                    piece.rows, keyColumns: table.keyPositions(in: command.layout))
-            }
+            rows += try split(
+                piece.rows, command.layout, of: table, by: partitioning,
+                seed: command.session.map(hash) ?? seed, byteCountMax: .max)
         }
         let (pieces, byteCount) = try encode(
             rows, whole: nil, operation: command.operation, layout: command.layout,
             tableID: command.tableID, table: table.name, entryByteCountMax: entryByteCountMax,
             totalByteCountMax: .max)
         var record = write.command
-        record.setBuffer(
-            Summary(shardCount: partitioning.shardCount, byteCount: byteCount).encoded,
-            at: record.readerIndex + prefix.header.lowerBound)
+        Summary(shardCount: partitioning.shardCount, byteCount: byteCount).store(in: &record)
         return LinkedWriteQueue.Write(command: record, pieces: pieces)
     }
 

@@ -361,7 +361,7 @@ final class RowStateMachine: Sendable {
             if !tableIDs.contains(tableID) { tableIDs.append(tableID) }
         }
         for entry in entries {
-            byteCount += entry.byteCount
+            byteCount += entry.appliedByteCount
             let upsert: (tableID: UInt64, rowCount: Int)? = SmallUpsert.peek(entry)
             if upsert == nil || upsert?.tableID != joinedTableID { separateCount += 1 }
             joinedTableID = upsert?.tableID

@@ -60,7 +60,9 @@ package struct StreamDivider: Sendable {
         }
     }
 
-    private mutating func add(_ checked: TableWriter.Checked) throws(DatabaseError) {
+    @inline(__always) private mutating func add(_ checked: TableWriter.Checked)
+        throws(DatabaseError)
+    {
         let options = checked.options
         isGrouping =
             writer.groupsBatches && options.operation == .upsert && options.session == nil

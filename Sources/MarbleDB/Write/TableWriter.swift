@@ -1,4 +1,4 @@
-import MarbleArrow
+package import MarbleArrow
 import MarbleArrowNIO
 package import MarbleReplication
 import MarbleStore
@@ -157,15 +157,7 @@ public final class TableWriter: Sendable {
             body: checked.message.body)
     }
 
-    /// Like `encode`, for a batch that may be too large for one entry: makes several proposals of it, of which
-    /// the last one makes all rows visible. Takes long; not for an event loop.
-    package func parts(
-        dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer, streamID: UInt64
-    ) throws(DatabaseError) -> BatchParts? {
-        try checked(dataHeader: dataHeader, dataBody: dataBody, appMetadata: appMetadata)
-            .map { parts(of: $0, streamID: streamID) }
-    }
-
+    /// The proposals of a batch that may be too large for one entry. The last one makes all rows visible.
     package func parts(of checked: Checked, streamID: UInt64) -> BatchParts {
         var options = checked.options
         options.streamID = streamID
@@ -178,14 +170,17 @@ public final class TableWriter: Sendable {
     package var isPartitioned: Bool { target.partitioned != nil }
 
     private var partitioning: Partitioning? {
-        target.partitioning.map { currentTable(writeID)?.partitioning ?? $0 }
+        isPartitioned ? currentTable(writeID)?.partitioning ?? target.partitioning : nil
     }
 
     /// Validates a batch of any size; nil for a dictionary batch.
-    func checked(dataHeader: ByteBuffer, dataBody: ByteBuffer, appMetadata: ByteBuffer)
-        throws(DatabaseError) -> Checked?
-    {
-        try check((dataHeader, dataBody), appMetadata, byteCountMax: batchByteCountMax)
+    package func checked(
+        _ message: StreamMessage, hasEngine: Bool = false,
+        evaluatedDefaults: ArrowRecordBatch? = nil
+    ) throws(DatabaseError) -> Checked? {
+        try check(
+            (message.header, message.body), message.appMetadata, byteCountMax: batchByteCountMax,
+            hasEngine: hasEngine, evaluatedDefaults: evaluatedDefaults)
     }
 
     /// Divides a batch of a partitioned table among the shards.
@@ -257,9 +252,7 @@ public final class TableWriter: Sendable {
     ) throws(DatabaseError) -> Checked? {
         guard try hasBatch(message, appMetadata) else { return nil }
         if streamSchema.hasDictionaries, try readDictionary(message) { return nil }
-        var options =
-            appMetadata.readableBytes == 0
-            ? WriteOptions() : try WriteOptions(appMetadata: appMetadata)
+        var options: WriteOptions = try options(in: appMetadata)
         if let index = options.unchangedSince {
             options.condition = WriteCondition(
                 index: index, tableIDs: try tableIDs(options.unchangedTables ?? [target.name]))
@@ -295,14 +288,14 @@ public final class TableWriter: Sendable {
             (batch, message) = (normal, ArrowIPC.encodeRecordBatch(normal).buffers)
             try checkByteCount(message, rowCount: batch.rowCount, byteCountMax)
         }
-        var checked = Checked(batch: batch, message: message, layout: way.layout, options: options)
-        if let enforcer, options.operation != .delete {
-            checked.untested = try enforcer.test(batch, layout: way.layout)
-            if !hasEngine, let check = checked.untested.first {
-                throw lacksEngine(for: "the CHECK constraint \"\(check.name)\"")
-            }
+        let untested: [TableCheck] =
+            options.operation == .delete ? [] : try enforcer?.test(batch, layout: way.layout) ?? []
+        if !hasEngine, let check = untested.first {
+            throw lacksEngine(for: "the CHECK constraint \"\(check.name)\"")
         }
-        return checked
+        return Checked(
+            batch: batch, message: message, layout: way.layout,
+            options: options, untested: untested)
     }
 
     private func lacksEngine(for subject: String) -> DatabaseError {
@@ -431,7 +424,8 @@ extension TableWriter {
             case .recordBatch(let header)? = try? ArrowIPC.decodeMessage(
                 header: ArrowBuffer(message.header))
         else { return nil }
-        let defaults: [ColumnDefault] = try way(for: options(of: message).operation).defaults
+        let defaults: [ColumnDefault] = try way(for: options(in: message.appMetadata).operation)
+            .defaults
         guard !defaults.isEmpty else { return nil }
         return try reading { (dictionaries) throws(ArrowError) in
             let rowCount: Int = try ArrowIPC.decodeRecordBatch(
@@ -444,17 +438,9 @@ extension TableWriter {
         }
     }
 
-    func checked(_ message: StreamMessage, evaluatedDefaults: ArrowRecordBatch?)
-        throws(DatabaseError) -> Checked?
-    {
-        try check(
-            (message.header, message.body), message.appMetadata, byteCountMax: batchByteCountMax,
-            hasEngine: true, evaluatedDefaults: evaluatedDefaults)
-    }
-
     /// A batch without rows that gets the first outcome of a session's write; nil unless that write has taken effect.
     func emptyRetry(of message: StreamMessage) -> Checked? {
-        guard let options = try? options(of: message), let session = options.session,
+        guard let options = try? options(in: message.appMetadata), let session = options.session,
             isApplied(session, options.sequence), let way = try? way(for: options.operation)
         else { return nil }
         let empty: ArrowRecordBatch = .empty(target.schema(of: way.layout))
@@ -463,8 +449,7 @@ extension TableWriter {
             options: options)
     }
 
-    private func options(of message: StreamMessage) throws(DatabaseError) -> WriteOptions {
-        message.appMetadata.readableBytes == 0
-            ? WriteOptions() : try WriteOptions(appMetadata: message.appMetadata)
+    private func options(in metadata: ByteBuffer) throws(DatabaseError) -> WriteOptions {
+        metadata.readableBytes == 0 ? WriteOptions() : try WriteOptions(appMetadata: metadata)
     }
 }

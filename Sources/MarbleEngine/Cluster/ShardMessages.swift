@@ -47,24 +47,28 @@ enum ShardMessages {
     }
 
     static func encode(_ results: ProposalResults.Results) -> ByteBuffer {
-        encode(
-            results.map { result -> Item in
-                switch result {
-                case .success(let result):
-                    var bytes = ByteBuffer()
-                    bytes.writeMultipleIntegers(result.index, result.term, endianness: .little)
-                    bytes.writeImmutableBuffer(result.outcome)
-                    return (0, bytes)
-                case .failure(let error) where error.isOutdatedDefinition:
-                    return (outdatedDefinition, ByteBuffer())
-                case .failure(let error):
-                    let code = error.isForLackOfSpace ? .noSpace : error.code
-                    let position =
-                        failureCodes.firstIndex(of: code)
-                        ?? failureCodes.firstIndex(of: .outcomeUnknown) ?? 0
-                    return (UInt64(position + 1), ByteBuffer(string: error.message))
-                }
-            })
+        var body = ByteBufferAllocator().buffer(capacity: 56 * results.count)
+        for result in results {
+            switch result {
+            case .success(let result):
+                // An item would cost an allocation.
+                let length = UInt64(16 + result.outcome.readableBytes)
+                body.writeMultipleIntegers(
+                    UInt64(0), length, result.index, result.term, endianness: .little)
+                body.writeImmutableBuffer(result.outcome)
+                body.writeRepeatingByte(0, count: -body.readableBytes & 7)
+            case .failure(let error): body.writeImmutableBuffer(encode([item(for: error)]))
+            }
+        }
+        return body
+    }
+
+    private static func item(for error: RaftError) -> Item {
+        if error.isOutdatedDefinition { return (outdatedDefinition, ByteBuffer()) }
+        let code: RaftError.Code = error.isForLackOfSpace ? .noSpace : error.code
+        let position: Int =
+            failureCodes.firstIndex(of: code) ?? failureCodes.firstIndex(of: .outcomeUnknown) ?? 0
+        return (UInt64(position + 1), ByteBuffer(string: error.message))
     }
 
     /// - Parameter count: how many proposals the request had.
@@ -73,26 +77,17 @@ enum ShardMessages {
     {
         let items = try items(in: body)
         guard items.count == count else { throw malformed }
-        var results: ProposalResults.Results = []
-        for (token, var item) in items.enumerated() {
-            if item.number == 0,
-                let (index, term) = item.bytes.readMultipleIntegers(
-                    endianness: .little, as: (UInt64, UInt64).self)
-            {
-                results.append(
-                    .success(
-                        RaftProposalResult(
-                            token: UInt64(token), index: index, term: term, outcome: item.bytes)))
-            } else if item.number == outdatedDefinition {
-                results.append(.failure(RaftError(refusal: .outdatedDefinition)))
-            } else if item.number > 0, item.number <= failureCodes.count {
-                results.append(
-                    .failure(
-                        RaftError(failureCodes[Int(item.number) - 1], String(buffer: item.bytes))))
-            } else {
-                throw malformed
+        return try items.indices.map { (token) throws(EngineError) in
+            var (number, bytes): Item = items[token]
+            if number == outdatedDefinition { return .failure(.init(refusal: .outdatedDefinition)) }
+            if number > 0, number <= failureCodes.count {
+                return .failure(RaftError(failureCodes[Int(number) - 1], String(buffer: bytes)))
             }
+            guard number == 0,
+                let (index, term) = bytes.readMultipleIntegers(
+                    endianness: .little, as: (UInt64, UInt64).self)
+            else { throw malformed }
+            return .success(.init(token: UInt64(token), index: index, term: term, outcome: bytes))
         }
-        return results
     }
 }

@@ -23,17 +23,19 @@ final class ProposalResults: RaftProposalOwner {
     }
 
     func proposalsApplied(_ results: [RaftProposalResult]) {
-        record(results.map { ($0.token, .success($0)) })
+        record(results.count) { all in
+            for result in results { all[Int(result.token)] = .success(result) }
+        }
     }
 
     func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
-        record(tokens.map { ($0, .failure(error)) })
+        record(tokens.count) { all in for token in tokens { all[Int(token)] = .failure(error) } }
     }
 
-    private func record(_ results: [(UInt64, Result<RaftProposalResult, RaftError>)]) {
+    private func record(_ count: Int, _ store: (inout [Results.Element?]) -> Void) {
         let all = state.withLockedValue { state -> Results? in
-            for (token, result) in results { state.results[Int(token)] = result }
-            state.openCount -= results.count
+            store(&state.results)
+            state.openCount -= count
             return state.openCount == 0 ? state.results.compactMap { $0 } : nil
         }
         if let all { completion(all) }
