@@ -567,6 +567,23 @@ import Testing
         #expect(try !hasPart(keeping: []))
     }
 
+    @Test func `a shard that a truncation completes is not secured before a snapshot`() throws {
+        let cluster = try Cluster(partitionBy: "id", key: ["id"])
+        try cluster.distribute()
+        let local = cluster.nodes[3].database.localShards
+        local.beginFetch(of: 0)
+        let schema = try cluster.any.catalog.find("t").schemaMessage
+        try cluster.apply(
+            cluster.any.createTableCommand(name: "u", schemaMessage: schema, primaryKey: ["id"]))
+        local.endFetch(of: 0)
+        local.beginSecuring()
+        local.endSecuring()
+        #expect(!local.inventory.held[0])
+        _ = try cluster.checkAndApply(cluster.any.commands.truncateTableCommand(name: "t"))
+        #expect(local.inventory.held[0])
+        #expect(local.inventory.unsecured == ShardSet(shard: 0))
+    }
+
     @Test(arguments: [["id"], []], [false, true])
     func `small writes have the same effect when they are applied together`(
         key: [String], isDistributed: Bool

@@ -199,6 +199,9 @@ package final class TableStorage: Sendable {
     func release(_ table: Table) {
         unsealedByteCount.withLock { $0 -= table.store.changes.memoryByteCount }
         tablesWithJobs.withLock { $0[table.writeID] = nil }
+        // A shard that only this table lacked is complete now, but not in the last snapshot.
+        let missing: ShardSet = table.store.capture().missingShards
+        distribution.update { $0.unsecured.formUnion(missing.subtracting($0.skipped)) }
     }
 
     /// Begins again with the tables of a restored snapshot, which are in the catalog.
