@@ -82,13 +82,6 @@ struct RowChunk: Sendable {
         }
     }
 
-    /// The first neighbouring live rows among some; nil if none of them lives.
-    @inline(__always)
-    func firstLiveRun(in rows: Range<Int>) -> Range<Int>? {
-        guard let liveness else { return rows.isEmpty ? nil : rows }
-        return liveness.firstRun(in: rows)
-    }
-
     /// Which rows live, as the bytes that `RowLiveness` is made of; empty if all do.
     var livenessBytes: [UInt8] { liveness?.bytes ?? [] }
 

@@ -60,26 +60,6 @@ struct RowLiveness: Sendable {
         if !run.isEmpty { body(run) }
     }
 
-    /// The first neighbouring live rows among some; nil if none of them lives.
-    func firstRun(in rows: Range<Int>) -> Range<Int>? {
-        guard let start = first(live: true, in: rows) else { return nil }
-        return start..<(first(live: false, in: start..<rows.upperBound) ?? rows.upperBound)
-    }
-
-    @inline(__always)
-    private func first(live: Bool, in rows: Range<Int>) -> Int? {
-        var row = rows.lowerBound
-        while row < rows.upperBound {
-            let word = (live ? words[row >> 6] : ~words[row >> 6]) >> UInt64(row & 63)
-            if word != 0 {
-                row += word.trailingZeroBitCount
-                return row < rows.upperBound ? row : nil
-            }
-            row = (row | 63) + 1
-        }
-        return nil
-    }
-
     /// One bit a row, from each byte's lowest on.
     var bytes: [UInt8] {
         words.flatMap { word in withUnsafeBytes(of: word.littleEndian) { [UInt8]($0) } }

@@ -131,7 +131,7 @@ package struct RowMerge: Sendable {
         } catch let error as StoreError {
             throw error
         } catch {
-            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
+            throw StoreError.gatherFailure(error)
         }
     }
 

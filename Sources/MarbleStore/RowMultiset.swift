@@ -89,9 +89,7 @@ package struct RowMultiset: Sendable {
 
     private func rows(repeating counts: [Int]) throws(StoreError) -> ArrowRecordBatch {
         let rows: [Int] = counts.indices.flatMap { repeatElement($0, count: max(counts[$0], 0)) }
-        do throws(ArrowError) { return try index.rows.take(rows: rows) } catch {
-            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
-        }
+        return try gathering { try index.rows.take(rows: rows) }
     }
 }
 

@@ -258,11 +258,8 @@ package struct StoreScan {
     /// Gathers decoded steps until a batch is full, or none is left.
     private mutating func gatherDecoded() throws(StoreError) {
         guard let rows = decoded else { return }
-        var numbers: [Int32] = []
-        do throws(ArrowError) {
-            for source in rows.sources { numbers.append(Int32(try gather.addSource(source))) }
-        } catch {
-            throw Self.failure(error)
+        let numbers: [Int32] = try gathering {
+            try rows.sources.map { Int32(try gather.addSource($0)) }
         }
         while decodedStep < rows.steps.count, !gather.isFull {
             decodedStep +=
@@ -297,10 +294,8 @@ package struct StoreScan {
     {
         var source = Int(sources[chunk])
         if source < 0 {
-            do throws(ArrowError) {
-                source = try gather.addSource(columns.map { batch.select($0) } ?? batch)
-            } catch {
-                throw Self.failure(error)
+            source = try gathering {
+                try gather.addSource(columns.map { batch.select($0) } ?? batch)
             }
             sources[chunk] = Int32(source)
         }
@@ -338,7 +333,7 @@ package struct StoreScan {
 
     /// Rows that can't be read though they could be before lie in a file that its disk has damaged meanwhile.
     private func nameDamage(behind error: ArrowError) -> StoreError {
-        guard error.code == .malformed else { return Self.failure(error) }
+        guard error.code == .malformed else { return .gatherFailure(error) }
         do throws(StoreError) {
             for chunk in sources.indices where sources[chunk] >= 0 {
                 try steps.chunk(chunk).rows.check(columns: columns)
@@ -346,11 +341,7 @@ package struct StoreScan {
         } catch {
             return error
         }
-        return Self.failure(error)
-    }
-
-    private static func failure(_ error: ArrowError) -> StoreError {
-        StoreError(.gather, "rows can't be combined into one batch", cause: error)
+        return .gatherFailure(error)
     }
 }
 

@@ -60,12 +60,10 @@ extension TableCapture {
             try rows(at: chunk).checked(columns: nil, oncePerRound: true)
         }
         var gather = ArrowGather(schema: schema)
-        do throws(ArrowError) {
+        return try gathering {
             for source in scattered.sources { _ = try gather.addSource(source) }
             for step in scattered.steps { gather.append(source: step.chunk, rows: step.rows) }
             return (try gather.finish(), found)
-        } catch {
-            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
         }
     }
 
@@ -179,9 +177,7 @@ extension RowChunk {
         guard liveCount < rowCount else { return batch }
         var live: [Int] = []
         forEachLiveRun { live += $0 }
-        do throws(ArrowError) { return try batch.take(rows: live) } catch {
-            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
-        }
+        return try gathering { try batch.take(rows: live) }
     }
 }
 

@@ -1,20 +1,14 @@
 /// A table's rows at one moment: shares their memory with the table, and doesn't change.
 package struct TableCapture: Sendable {
     /// In a table without a key: in log order. Places may be empty.
-    var chunks: [RowChunk?]
+    var chunks: [RowChunk?] = []
     /// The sealed rows among them. Without a key: in log order, and before all others.
     var runs: [TableRun] = []
-    package internal(set) var rowCount: Int
+    package internal(set) var rowCount: Int = 0
     /// The log index of the last change.
-    package internal(set) var version: UInt64
+    package internal(set) var version: UInt64 = 0
     /// The same rows by shard. Nil for a table that isn't partitioned, and once the capture has been changed.
     package internal(set) var shards: ShardCaptures?
-
-    init(chunks: [RowChunk?] = [], rowCount: Int = 0, version: UInt64 = 0) {
-        self.chunks = chunks
-        self.rowCount = rowCount
-        self.version = version
-    }
 
     /// Whether rows are read from a file that releases without encodings cannot open.
     package var hasEncodedFiles: Bool {

@@ -38,12 +38,10 @@ extension ChunkRows {
         switch checked {
         case .plain(let whole):
             if hull.count == rows.count { return whole.slice(offset: rows[0], length: rows.count) }
-            do throws(ArrowError) {
-                return try batch(whole.schema) { (position) throws(ArrowError) in
+            return try gathering {
+                try batch(whole.schema) { (position) throws(ArrowError) in
                     try whole.columns[position].take(rows: rows)
                 }
-            } catch {
-                throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
             }
         case .encoded(let encoded):
             return try encoded.decoding { () throws(ArrowError) in

@@ -127,9 +127,7 @@ package struct UniqueWrite {
     private mutating func indexRemovedRows() throws(StoreError) -> Bool {
         let batches: [ArrowRecordBatch] = steps.filter(\.change.isDelete).map(\.rows)
         guard removed == nil, !batches.isEmpty else { return !batches.isEmpty }
-        do throws(ArrowError) { removed = RowIndex(try .concatenate(batches)) } catch {
-            throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
-        }
+        removed = try gathering { RowIndex(try .concatenate(batches)) }
         return true
     }
 

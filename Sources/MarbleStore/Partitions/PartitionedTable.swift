@@ -242,11 +242,8 @@ package final class PartitionedTable: TableStore, @unchecked Sendable {
         var joined: [ShardRows] = []
         let byShard = Dictionary(grouping: pieces, by: \.shard).sorted { $0.key < $1.key }
         for (shard, parts) in byShard {
-            let rows: ArrowRecordBatch
-            do throws(ArrowError) {
-                rows = parts.count == 1 ? parts[0].rows : try .concatenate(parts.map(\.rows))
-            } catch {
-                throw StoreError(.gather, "rows can't be combined into one batch", cause: error)
+            let rows: ArrowRecordBatch = try gathering {
+                parts.count == 1 ? parts[0].rows : try .concatenate(parts.map(\.rows))
             }
             do throws(StoreError) { try copies[shard]?.checkInsert(rows) } catch {
                 throw error.withoutRowNumbers

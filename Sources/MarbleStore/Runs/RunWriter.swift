@@ -110,11 +110,7 @@ struct RunWriter {
                 continue
             }
             if sources[chunk] == nil, let batch = open[chunk] {
-                do throws(ArrowError) {
-                    sources[chunk] = try gather.addSource(batch)
-                } catch {
-                    throw Self.failure(error)
-                }
+                sources[chunk] = try gathering { try gather.addSource(batch) }
             }
             gather.append(source: sources[chunk] ?? 0, rows: part)
             if gather.rowCount == blockRowCount { try finishBlock() }
@@ -123,8 +119,7 @@ struct RunWriter {
 
     private mutating func finishBlock() throws(StoreError) {
         guard gather.rowCount > 0 else { return }
-        let block: ArrowRecordBatch
-        do throws(ArrowError) { block = try gather.finish() } catch { throw Self.failure(error) }
+        let block: ArrowRecordBatch = try gathering { try gather.finish() }
         try add(block)
         gather.removeSources()
         for index in sources.indices { sources[index] = nil }
@@ -151,11 +146,7 @@ struct RunWriter {
         guard !blocks.isEmpty else { return }
         var batch = blocks[0]
         if blocks.count > 1 {
-            do throws(ArrowError) {
-                batch = try ArrowRecordBatch.concatenate(blocks)
-            } catch {
-                throw Self.failure(error)
-            }
+            batch = try gathering { try ArrowRecordBatch.concatenate(blocks) }
         }
         blocks.removeAll(keepingCapacity: true)
         blocksByteCount = 0
@@ -187,9 +178,5 @@ struct RunWriter {
             file.abandon()
             throw error
         }
-    }
-
-    private static func failure(_ error: ArrowError) -> StoreError {
-        StoreError(.gather, "rows can't be combined into one batch", cause: error)
     }
 }
