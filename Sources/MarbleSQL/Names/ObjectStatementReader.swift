@@ -2,15 +2,10 @@ internal import MarbleFlight
 
 /// Reads the statements about schemas, views and the session's settings.
 struct ObjectStatementReader {
-    private let tokens: SQLTokens
-    private let path: SQLSearchPath
-    private var position: Int = 0
+    let tokens: SQLTokens
+    let path: SQLSearchPath
+    var position: Int = 0
     private var end: Int { tokens.tokens.count }
-
-    init(_ tokens: SQLTokens, path: SQLSearchPath) {
-        self.tokens = tokens
-        self.path = path
-    }
 
     /// Nil for any other statement.
     mutating func read() throws(FlightError) -> SQLObjectChange? {
@@ -163,11 +158,7 @@ struct ObjectStatementReader {
 
     // MARK: Parts
 
-    private mutating func skip(_ words: String...) -> Bool {
-        guard tokens.areWords(position, words) else { return false }
-        position += words.count
-        return true
-    }
+    private mutating func skip(_ words: String...) -> Bool { tokens.skip(words, at: &position) }
 
     private mutating func takeParts(of kind: String) throws(FlightError) -> [String] {
         guard let (parts, end) = tokens.dottedName(at: position) else {

@@ -268,8 +268,7 @@ struct TableReferences {
         while let name = tokens.name(position) ?? tokens.string(position) {
             position += 1
             _ = skipParentheses()
-            if tokens.areWords(position, ["USING", "KEY"]) {
-                position += 2
+            if tokens.skip(["USING", "KEY"], at: &position) {
                 _ = skipParentheses()
             }
             guard tokens.isWord(position, "AS") else { return }

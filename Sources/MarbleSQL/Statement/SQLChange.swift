@@ -73,7 +73,7 @@ package enum SQLChange: Sendable, Equatable {
     ) throws(FlightError) {
         let tokens: SQLTokens = text.tokens
         try Self.checkShape(tokens)
-        var objects = ObjectStatementReader(tokens, path: path)
+        var objects = ObjectStatementReader(tokens: tokens, path: path)
         if !tokens.isUnbalanced, let change = try objects.read() {
             self = .object(change)
             return

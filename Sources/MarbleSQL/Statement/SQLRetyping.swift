@@ -21,11 +21,7 @@ package struct SQLRetyping: Sendable, Equatable {
     init?(_ tokens: SQLTokens, action start: Int) throws(FlightError) {
         let end: Int = tokens.tokens.count
         var position: Int = start + 1
-        func skip(_ words: String...) -> Bool {
-            guard tokens.areWords(position, words) else { return false }
-            position += words.count
-            return true
-        }
+        func skip(_ words: String...) -> Bool { tokens.skip(words, at: &position) }
         _ = skip("COLUMN")
         let isCast: Bool = tokens.isWord(start, "ALTER")
         if !isCast { _ = skip("IF", "NOT", "EXISTS") || skip("IF", "EXISTS") }

@@ -99,6 +99,13 @@ struct SQLTokens {
         words.enumerated().allSatisfy { isWord(position + $0.offset, $0.element) }
     }
 
+    /// Steps over a sequence of words, and returns whether it was there.
+    func skip(_ words: [String], at position: inout Int) -> Bool {
+        guard areWords(position, words) else { return false }
+        position += words.count
+        return true
+    }
+
     /// The identifier at a position, without quotes; nil for any other token.
     func name(_ position: Int) -> String? {
         guard tokens.indices.contains(position) else { return nil }

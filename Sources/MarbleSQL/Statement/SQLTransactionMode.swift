@@ -32,11 +32,7 @@ struct TransactionStatementReader {
 
     private var isAtEnd: Bool { position >= tokens.tokens.count }
 
-    private mutating func skip(_ words: String...) -> Bool {
-        guard tokens.areWords(position, words) else { return false }
-        position += words.count
-        return true
-    }
+    private mutating func skip(_ words: String...) -> Bool { tokens.skip(words, at: &position) }
 
     private func unsupported(from start: Int, _ remedy: String) -> FlightError {
         .unsupported(

@@ -27,11 +27,7 @@ package struct SQLTypeChange: Sendable, Equatable {
     init?(_ tokens: SQLTokens, path: SQLSearchPath) throws(FlightError) {
         let end: Int = tokens.tokens.count
         var position: Int = 0
-        func skip(_ words: String...) -> Bool {
-            guard tokens.areWords(position, words) else { return false }
-            position += words.count
-            return true
-        }
+        func skip(_ words: String...) -> Bool { tokens.skip(words, at: &position) }
         if skip("ALTER", "TABLE") {
             isConditional = skip("IF", "EXISTS")
             guard let (parts, next) = tokens.dottedName(at: position),

@@ -24,11 +24,7 @@ struct StatementReader {
     /// What stands before the statement: its `WITH`.
     private var prefix: String { start > 0 ? tokens.text(0..<start) + " " : "" }
 
-    mutating func skip(_ words: String...) -> Bool {
-        guard tokens.areWords(position, words) else { return false }
-        position += words.count
-        return true
-    }
+    mutating func skip(_ words: String...) -> Bool { tokens.skip(words, at: &position) }
 
     /// The stored name of an existing table.
     mutating func name() throws(FlightError) -> String {

@@ -130,9 +130,7 @@ package struct SQLTypeReferences {
         }
         guard tokens.isWord(position, "ADD", "ALTER") else { return starts }
         position += 1
-        func skip(_ words: String...) {
-            if tokens.areWords(position, words) { position += words.count }
-        }
+        func skip(_ words: String...) { _ = tokens.skip(words, at: &position) }
         skip("COLUMN")
         skip("IF", "NOT", "EXISTS")
         let column: String? = tokens.name(position)
