@@ -96,24 +96,12 @@ private struct TypeNames {
             case .utf8View: ("unicode", "string_view", nil)
             case .binary: ("bytes", "binary", nil)
             case .largeBinary: ("object", "large_binary", nil)
-            case .date32: ("date", "date32[day]", nil)
-            case .date64: ("date", "date64[ms]", nil)
-            case .time32(let unit): ("time", "time32[\(Self.symbol(of: unit))]", nil)
-            case .time64(let unit): ("time", "time64[\(Self.symbol(of: unit))]", nil)
-            case .duration(let unit): ("object", "duration[\(Self.symbol(of: unit))]", nil)
-            case .timestamp(let unit, nil): ("datetime", "timestamp[\(Self.symbol(of: unit))]", nil)
-            case .timestamp(let unit, let zone?):
-                ("datetimetz", "timestamp[\(Self.symbol(of: unit)), tz=\(zone)]", nil)
+            case .date32, .date64: ("date", type.description, nil)
+            case .time32, .time64: ("time", type.description, nil)
+            case .duration: ("object", type.description, nil)
+            case .timestamp(_, nil): ("datetime", type.description, nil)
+            case .timestamp: ("datetimetz", type.description, nil)
             default: ("object", "", nil)
             }
-    }
-
-    private static func symbol(of unit: ArrowTimeUnit) -> String {
-        switch unit {
-        case .second: "s"
-        case .millisecond: "ms"
-        case .microsecond: "us"
-        case .nanosecond: "ns"
-        }
     }
 }
