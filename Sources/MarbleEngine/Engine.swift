@@ -15,6 +15,7 @@ package final class Engine: Sendable {
     package let scans: ScanService
     package let history: HistoryService
     package let jobs: PeriodicJobs
+    package let scrubber: Scrubber
     private let shardReads: ShardReadService
     private let replicas: ReplicaManager
     private let maintenance: Maintenance
@@ -33,6 +34,7 @@ package final class Engine: Sendable {
         history = HistoryService(node)
 
         jobs = PeriodicJobs(node)
+        scrubber = Scrubber(node)
         replicas = ReplicaManager(pipeline)
         maintenance = Maintenance(commits: commits)
     }
@@ -41,6 +43,7 @@ package final class Engine: Sendable {
     package func start() {
         replicas.start(in: jobs)
         maintenance.start(in: jobs)
+        scrubber.start(in: jobs)
     }
 
     /// Releases the writes that are held back, and stops the background work.

@@ -24,8 +24,17 @@ struct ConfigCommand: AsyncParsableCommand {
             _ action: String, _ body: (inout JSONWriter) -> Void = { _ in },
             _ text: (JSONValue) -> [String]
         ) async throws {
-            let answer = try await NodeStatus.act(
+            try print(await act(action, body), text)
+        }
+
+        func act(_ action: String, _ body: (inout JSONWriter) -> Void = { _ in }) async throws
+            -> JSONValue
+        {
+            try await NodeStatus.act(
                 action, JSONWriter.object(body), at: endpoint, try access.configuration())
+        }
+
+        func print(_ answer: JSONValue, _ text: (JSONValue) -> [String]) throws {
             guard json else { return try StandardOutput.line(text(answer).joined(separator: "\n")) }
             var writer = JSONWriter()
             writer.value(answer)

@@ -2,6 +2,7 @@ import ArgumentParser
 import CoreMetrics
 import Foundation
 import Logging
+import MarbleCluster
 import MarbleEnvironment
 import MarbleMetrics
 import MarbleServer
@@ -55,6 +56,8 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(.shardReplicaCount) var shardReplicaCount: Int?
     @Option(.repairDelay) var repairDelayMilliseconds: Int?
     @Option(.moveBytesPerSecond) var moveBytesPerSecond: Int?
+    @Option(.scrubBytesPerSecond) var scrubBytesPerSecond: Int?
+    @Option(.scrubInterval) var scrubIntervalMilliseconds: Int?
     @Option(.sqlLibraryPath) var sqlLibraryPath: String?
     @Option(.sqlMemoryByteCountMax) var sqlMemoryByteCountMax: Int?
     @Option(.sqlSpillByteCountMax) var sqlSpillByteCountMax: Int?
@@ -105,6 +108,8 @@ struct ServeCommand: AsyncParsableCommand {
         settings.shardReplicaCount = shardReplicaCount
         settings.repairDelayMilliseconds = repairDelayMilliseconds
         settings.moveBytesPerSecond = moveBytesPerSecond
+        settings.scrubBytesPerSecond = scrubBytesPerSecond
+        settings.scrubIntervalMilliseconds = scrubIntervalMilliseconds
         settings.sqlLibraryPath = sqlLibraryPath
         settings.sqlMemoryByteCountMax = sqlMemoryByteCountMax
         settings.sqlSpillByteCountMax = sqlSpillByteCountMax
@@ -122,7 +127,8 @@ struct ServeCommand: AsyncParsableCommand {
         let fileLimit = OpenFiles.raiseLimit()
         var configuration = try await NodeConfiguration.load(
             flags: settings, environment: ProcessInfo.processInfo.environment, file: config)
-        configuration.sql.program = Bundle.main.executablePath ?? CommandLine.arguments[0]
+        let program: String = Bundle.main.executablePath ?? CommandLine.arguments[0]
+        configuration.sql.program = program
         LoggingSystem.bootstrap { StreamLogHandler.standardError(label: $0) }
         let logging = NodeLogging(
             level: configuration.logLevel, levels: configuration.logLevels
@@ -142,7 +148,7 @@ struct ServeCommand: AsyncParsableCommand {
         let node = try MarbleNode(
             configuration: configuration, logging: logging, metrics: metrics)
         let service = NodeService(node: node, configuration: configuration, logger: logger)
-        Self.endOnUnreadablePages()
+        ProcessRestart.prepare(program: program, dataDirectory: configuration.dataDirectory)
         if stopsWithInput { Self.stopWithInput() }
         do {
             try await ServiceGroup(
@@ -153,20 +159,6 @@ struct ServeCommand: AsyncParsableCommand {
             throw error
         } catch {
             throw ServerError(.node, "the node failed: \(error)", cause: error)
-        }
-    }
-
-    /// A page of a mapped file that can't be read raises SIGBUS. While a backtrace of that is made, for up to a minute,
-    /// clients and peers would wait for a node that seems to be there.
-    private static func endOnUnreadablePages() {
-        signal(SIGBUS) { _ in
-            let message: StaticString = """
-                marble: error: a table file is truncated or unreadable; restart this node, which \
-                repairs a truncated file from another node. If it fails again, replace the node and its disk
-
-                """
-            _ = write(STDERR_FILENO, message.utf8Start, message.utf8CodeUnitCount)
-            _exit(1)
         }
     }
 
@@ -200,7 +192,15 @@ private struct NodeService: Service {
             return logger.notice("the node was stopped during startup")
         }
         async let announcement: Void = announce()
-        try await node.run()
+        do { try await node.run() } catch let error as ServerError {
+            if (error.cause as? RaftError)?.isRepairedByRestart == true,
+                !Task.isShuttingDownGracefully
+            {
+                logger.warning("restarting to repair the data directory")
+                ProcessRestart.run()
+            }
+            throw error
+        }
         await announcement
     }
 

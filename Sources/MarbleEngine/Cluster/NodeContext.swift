@@ -1,6 +1,8 @@
 package import Logging
 package import MarbleDB
 package import MarbleRaft
+package import MarbleReplication
+internal import NIOConcurrencyHelpers
 
 /// What all parts of an engine share: the node's database, its ports, and its view of the cluster.
 package final class NodeContext: Sendable {
@@ -17,6 +19,7 @@ package final class NodeContext: Sendable {
     package let leader: LeaderLocator
     package let barrier: ReadBarrier
     package let directory: ShardDirectory
+    let scrubStatus = NIOLockedValueBox(ScrubStatus())
 
     package init(
         database: Database, ports: EnginePorts, electionTimeout: Duration, messageByteCountMax: Int,
@@ -32,6 +35,15 @@ package final class NodeContext: Sendable {
     }
 
     package var id: RaftNodeID { raft.nodeID }
+
+    /// What the node knows to be wrong with itself. It never waits.
+    package var condition: NodeCondition {
+        var condition: NodeCondition = replicas.condition
+        let scrub: ScrubStatus = scrubStatus.withLockedValue { $0 }
+        condition.scrubAge = scrub.endedAt.map { runtime.now - $0 }
+        condition.damagedFileCount += scrub.damagedSegments.count
+        return condition
+    }
 
     /// The last applied entry, whether it is a command or not. The catalog is at least as new.
     package var appliedIndex: RaftIndex { max(database.lastApplied, raft.appliedIndex) }

@@ -11,8 +11,13 @@ package protocol ReplicaPort: Sendable {
     var moveBytesPerSecond: Int { get }
     /// Blocking.
     var disk: (byteCount: UInt64, freeByteCount: UInt64)? { get }
+    /// Never waits for the disk or for another thread.
+    var condition: NodeCondition { get }
     /// Throws while the node isn't running.
     var host: any ShardHost { get throws }
+    /// Throws while the node isn't running.
+    var files: any RaftFilesHost { get throws }
+    var scrub: ScrubSettings { get }
 
     func initialShardCount(for founders: RaftMembership) -> Int
 

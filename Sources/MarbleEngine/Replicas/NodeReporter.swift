@@ -41,6 +41,7 @@ final class NodeReporter: Sendable {
         (report.isEligible, report.shards) = try await host.withDrivers { root, coordinator, _ in
             (root.core.mayVote && !host.isSpaceLow, coordinator?.duties.reports ?? [])
         }
+        report.condition = node.condition
         add(inventory, fetches, to: &report)
         guard let view = try await exchange(report, at: leader) else { return }
         node.directory.update(view)
@@ -76,6 +77,7 @@ final class NodeReporter: Sendable {
         guard leader != node.id else { return try collect(report) }
         var body = ByteBuffer()
         report.write(to: &body)
+        report.condition.write(to: &body)
         let timeout: Duration = max(node.electionTimeout, .seconds(1))
         return ClusterView(
             decoding: try await node.peers.call(.report, body, at: leader, timeout: timeout))
@@ -84,8 +86,10 @@ final class NodeReporter: Sendable {
     // MARK: The leader
 
     func answer(_ body: consuming ByteBuffer) throws -> ByteBuffer {
-        guard let report = NodeReport(reading: &body) else { throw ShardMessages.malformed }
-        return try collect(report).encoded
+        guard var report = NodeReport(reading: &body) else { throw ShardMessages.malformed }
+        let condition: NodeCondition? = NodeCondition(reading: &body)
+        report.condition = condition ?? NodeCondition()
+        return try collect(report).encoded(withConditions: condition != nil)
     }
 
     private func collect(_ report: NodeReport) throws -> ClusterView {
@@ -101,7 +105,7 @@ final class NodeReporter: Sendable {
                     electionTimeout: node.electionTimeout, now: now)
             defer { collector = (term, reports) }
             reports.receive(report, now: now)
-            return reports.view(of: members, now: now)
+            return reports.view(of: members, repairDelay: node.replicas.repairDelay, now: now)
         }
     }
 }

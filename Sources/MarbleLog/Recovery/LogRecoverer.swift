@@ -66,7 +66,7 @@ struct LogRecoverer {
         else { throw .damaged(path(numbers.last ?? 0), at: 0, "no segment has this number") }
     }
 
-    private func readHeader(_ number: UInt64) throws(LogError) -> SegmentHeader {
+    func readHeader(_ number: UInt64) throws(LogError) -> SegmentHeader {
         var bytes = [UInt8](repeating: 0, count: LogFormat.segmentHeaderByteCount)
         let count: Int
         do {

@@ -189,6 +189,25 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
         do { try log.checkFiles() } catch { throw Self.failure(error) }
     }
 
+    /// A segment file, as far as it is durable.
+    package struct Segment: Sendable {
+        fileprivate let durable: DurableSegment
+
+        package var number: UInt64 { durable.number }
+        package var byteCount: Int { durable.byteCount }
+
+        /// Reads it from the disk, on any thread. The damage counts only if the log still has the segment afterward.
+        package func damage() throws(RaftError) -> RaftError? {
+            do { try durable.verify() } catch {
+                guard error.code == .damaged else { throw DurableRaftLog.failure(error) }
+                return DurableRaftLog.failure(error)
+            }
+            return nil
+        }
+    }
+
+    package var segments: [Segment] { log.durableSegments.map { Segment(durable: $0) } }
+
     /// Bytes that the log takes on the disk.
     package var byteCount: Int { Int(log.byteCount) }
 

@@ -16,6 +16,8 @@ package struct SnapshotStore: Sendable {
 
         /// In a request to a peer: whichever is its newest.
         package static let newest = Name(index: 0, term: 0)
+        /// In a request to a running peer: a snapshot of the root that it writes after the request.
+        package static let fresh = Name(index: 0, term: 1)
     }
 
     let fileSystem: any FileSystem
@@ -103,6 +105,26 @@ package struct SnapshotStore: Sendable {
         }
     }
 
+    /// Reads the snapshot at an index, or a newer one, from the disk. One that is missing or unreadable counts as damaged.
+    package func scrub(covering index: RaftIndex) throws -> (byteCount: Int, damage: String?) {
+        // Its replacement needs the directory.
+        if try !fileSystem.exists(directory) { try fileSystem.createDirectory(directory) }
+        guard let name = try current(), name.index >= index else {
+            return (0, "the snapshot at index \(index) is missing from \(directory)")
+        }
+        let file: any File = try open(name)
+        let byteCount: UInt64 = try file.byteCount()
+        file.evictFromCache(0..<byteCount)
+        defer { file.evictFromCache(0..<byteCount) }
+        do throws(RaftError) { try SnapshotFileSource(file: file, name: name).verify() } catch {
+            guard error.damage != nil || (error.cause as? FileSystemError)?.code == .io else {
+                throw error
+            }
+            return (Int(clamping: byteCount), error.message)
+        }
+        return (Int(clamping: byteCount), nil)
+    }
+
     /// A part of a snapshot's file as it is, for shipping. Empty at its end.
     package func read(_ name: Name, at offset: UInt64, byteCountMax: Int) throws(RaftError)
         -> (bytes: ByteBuffer, fileByteCount: UInt64)
@@ -122,6 +144,17 @@ package struct SnapshotStore: Sendable {
     /// Where a snapshot that comes from a peer gathers; `adopt` puts it in its place.
     package func receive(_ name: Name) throws(RaftError) -> SnapshotReceiver {
         try SnapshotReceiver(store: self, name: name)
+    }
+
+    /// Moves a snapshot here from another store on the same disk, and removes all others.
+    package func replaceAll(with name: Name, from other: SnapshotStore) throws(RaftError) {
+        do throws(FileSystemError) {
+            try fileSystem.rename(other.path(Self.fileName(name)), to: path(Self.fileName(name)))
+            try fileSystem.syncDirectory(directory)
+        } catch {
+            throw Self.failure(error)
+        }
+        try removeAll(but: name)
     }
 
     /// The indices of the snapshots that are here.
@@ -198,6 +231,15 @@ package struct SnapshotStore: Sendable {
     }
 
     func path(_ file: String) -> String { FilePaths.join(directory, file) }
+
+    /// Opens a file for writing, even if the directory was removed while the node runs.
+    func create(_ path: String) throws(FileSystemError) -> any File {
+        do { return try fileSystem.open(path, .create) } catch {
+            guard error.code == .notFound else { throw error }
+            try fileSystem.createDirectory(directory)
+            return try fileSystem.open(path, .create)
+        }
+    }
 
     private func list() throws(RaftError) -> [String] {
         do { return try fileSystem.list(directory) } catch { throw Self.failure(error) }

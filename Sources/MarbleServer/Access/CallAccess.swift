@@ -94,7 +94,7 @@ struct CallAccess: Sendable {
         case .settings, .changeSetting, .reloadSettings, .setLogLevel, .cancelStatement,
             .transferLeadership, .addMember, .promoteMember, .removeMember, .replaceMember,
             .pauseBalance, .resumeBalance, .recoverShards, .pinBackup, .unpinBackup, .recordBackup,
-            .retainLog:
+            .retainLog, .scrub, .startScrub:
             try tables.requireClusterWide(role, for: what)
         }
     }

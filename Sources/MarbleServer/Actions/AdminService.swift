@@ -70,7 +70,7 @@ struct AdminService: Sendable {
             case .alterTable: try await tables.alterTable(&reader)
             case .writeTables: try await tables.writeTables(&reader)
             case .status: try await diagnostics.status(reader)
-            case .health: try await diagnostics.health(reader)
+            case .health: try await diagnostics.health(reader, for: access)
             case .metrics: try await diagnostics.metrics(reader, for: access)
             case .setLogLevel: try diagnostics.setLogLevel(&reader)
             case .settings: try settings.settings(reader)
@@ -98,6 +98,8 @@ struct AdminService: Sendable {
                     byteCountMax: settings.live.read { $0.archiveLogByteCountMax }
                 )
             case .compact: try await tables.change(&reader, CatalogChange.compact)
+            case .scrub: try ScrubActions(engine: engine).scrub(reader)
+            case .startScrub: try ScrubActions(engine: engine).startScrub(reader)
             case .session: try await tables.session(&reader, of: access)
             case .cancelStatement: try diagnostics.cancelStatement(&reader)
             }

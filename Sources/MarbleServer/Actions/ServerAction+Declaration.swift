@@ -152,6 +152,18 @@ extension ServerAction {
                 details:
                     "The system flight `statements` lists the IDs. A change that is already committing completes",
                 result: #"`{"id"}`"#)
+        case .scrub:
+            Declaration(
+                purpose:
+                    "Reports how far this node has verified its files, and the damage that it found.",
+                result:
+                    #"`{"node_id", "state", "age_ms", "passes", "error", "current", "last"}`. `state` is `off`, `idle` or `running`. `age_ms` is the time since the last complete pass, or null. `current` and `last` are null, or describe a pass as `{"files", "bytes", "damaged_files", "damage": [text]}`"#
+            )
+        case .startScrub:
+            Declaration(
+                purpose: "Starts a scrubbing pass on this node.",
+                details: "A running pass starts again from the first file", result: "As for `scrub`"
+            )
         case .session:
             Declaration(
                 purpose: "Returns the last sequence number that a write session committed.",

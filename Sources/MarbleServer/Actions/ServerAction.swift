@@ -29,6 +29,8 @@ enum ServerAction: String, CaseIterable {
     case pin
     case unpin
     case compact
+    case scrub
+    case startScrub = "start_scrub"
     case session
     case cancelStatement = "cancel_statement"
     case pinBackup = "pin_backup"
@@ -53,6 +55,8 @@ enum ServerAction: String, CaseIterable {
         case .retainLog, .balance, .shardMap: .reader
         case .pauseBalance, .resumeBalance, .recoverShards: .admin
         case .pinBackup, .unpinBackup, .recordBackup: .admin
+        case .scrub: .reader
+        case .startScrub: .admin
         case .createTable, .writeTables: .writer
         case .dropTable, .truncateTable, .alterTable, .setLogLevel, .changeSetting,
             .reloadSettings, .transferLeadership, .compact, .cancelStatement,
@@ -70,6 +74,7 @@ enum ServerAction: String, CaseIterable {
         case .dropTable: "retry the action; NOT_FOUND then means that the table was dropped"
         case .pinBackup, .unpinBackup, .recordBackup, .retainLog: "retry the action"
         case .balance, .pauseBalance, .resumeBalance, .recoverShards, .shardMap: "retry the action"
+        case .scrub, .startScrub: "retry the action"
         case .alterTable: "check the table's columns"
         case .writeTables: "check whether the rows were written"
         case .transferLeadership: "check the current leader with marble status"
@@ -96,7 +101,7 @@ enum ServerAction: String, CaseIterable {
             true
         case .pauseBalance, .resumeBalance, .recoverShards: true
         case .pin, .unpin, .pinBackup, .unpinBackup: false
-        case .recordBackup, .retainLog, .balance, .shardMap: false
+        case .recordBackup, .retainLog, .balance, .shardMap, .scrub, .startScrub: false
         case .tables, .status, .health, .metrics, .members, .setLogLevel, .settings, .changeSetting,
             .reloadSettings, .session, .cancelStatement:
             false

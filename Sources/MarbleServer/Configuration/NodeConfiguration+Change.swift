@@ -60,6 +60,8 @@ extension NodeConfiguration {
         case .shardReplicaCount: shardReplicaCount = try setting.number(text)
         case .repairDelay: repairDelay = .milliseconds(try setting.number(text))
         case .moveBytesPerSecond: moveBytesPerSecond = try setting.number(text)
+        case .scrubBytesPerSecond: scrubBytesPerSecond = try setting.number(text)
+        case .scrubInterval: scrubInterval = .milliseconds(try setting.number(text))
         case .logLevel: logLevel = try Logger.Level(word: text, of: setting.rawValue)
         case .logLevels:
             let texts = text.split(separator: ",").map { SavedText.trimmed(String($0)) }
@@ -146,6 +148,8 @@ extension NodeConfiguration {
         case .shardReplicaCount: number(shardReplicaCount)
         case .repairDelay: milliseconds(repairDelay)
         case .moveBytesPerSecond: number(moveBytesPerSecond)
+        case .scrubBytesPerSecond: number(scrubBytesPerSecond)
+        case .scrubInterval: milliseconds(scrubInterval)
         case .sqlLibraryPath: text(sql.libraryPath)
         case .sqlMemoryByteCountMax: number(sql.memoryByteCountMax)
         case .sqlSpillByteCountMax: number(sql.spillByteCountMax)

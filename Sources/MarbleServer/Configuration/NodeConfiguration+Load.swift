@@ -118,6 +118,10 @@ private struct NodeConfigurationLoader {
             try await milliseconds(.repairDelay) ?? configuration.repairDelay
         configuration.moveBytesPerSecond =
             try await number(.moveBytesPerSecond) ?? configuration.moveBytesPerSecond
+        configuration.scrubBytesPerSecond =
+            try await number(.scrubBytesPerSecond) ?? configuration.scrubBytesPerSecond
+        configuration.scrubInterval =
+            try await milliseconds(.scrubInterval) ?? configuration.scrubInterval
         try configuration.validateAssignedSettings()
         configuration.listenHost = try await string(.listenHost)
         configuration.allowedHosts = try await strings(.allowedHosts) ?? []

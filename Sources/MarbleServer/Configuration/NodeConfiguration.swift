@@ -57,6 +57,10 @@ public struct NodeConfiguration: Sendable {
     public var repairDelay = Self.repairDelayDefault
     /// The rate limit for shard data that this node copies from other nodes, in bytes per second; 0 for no limit.
     public var moveBytesPerSecond = Self.moveBytesPerSecondDefault
+    /// The rate at which this node reads its files to find damage, in bytes per second; 0 turns scrubbing off.
+    public var scrubBytesPerSecond: Int = Self.scrubBytesPerSecondDefault
+    /// The pause between two scrubbing passes.
+    public var scrubInterval: Duration = Self.scrubIntervalDefault
     public var logLevel: Logger.Level
     /// Per-component log levels, which override `logLevel`.
     public var logLevels: [LogComponent: Logger.Level]
@@ -76,6 +80,8 @@ public struct NodeConfiguration: Sendable {
     package static let shardReplicaCountDefault = 3
     static let repairDelayDefault = Duration.seconds(300)
     static let moveBytesPerSecondDefault = 64 << 20
+    static let scrubBytesPerSecondDefault: Int = 8 << 20
+    static let scrubIntervalDefault: Duration = .seconds(6 * 3600)
     public static let snapshotDistanceDefault = 10_000
     public static let messageByteCountMaxDefault = messageByteCountMaxLimit
     /// A batch of 1 GiB, and the rest of its message.
@@ -164,6 +170,8 @@ public struct NodeConfiguration: Sendable {
         try NodeSetting.stalledReadTimeout.check(
             Int(clamping: stalledReadTimeout.wholeMilliseconds))
         try NodeSetting.moveBytesPerSecond.check(moveBytesPerSecond)
+        try NodeSetting.scrubBytesPerSecond.check(scrubBytesPerSecond)
+        try NodeSetting.scrubInterval.check(Int(clamping: scrubInterval.wholeMilliseconds))
         for (setting, name) in [(NodeSetting.zone, zone), (.leaderZone, leaderZone)]
         where !Self.isName(name) {
             throw ServerError(

@@ -235,6 +235,18 @@ extension NodeSetting {
                 text:
                     "The rate limit for shard data that this node copies from other nodes; 0 disables the limit.",
                 canChange: true)
+        case .scrubBytesPerSecond:
+            Declaration(
+                kind: .number(0...Int.max), placeholder: "BYTES",
+                standard: "\(NodeConfiguration.scrubBytesPerSecondDefault)",
+                text:
+                    "The rate at which this node reads its files to find damage; 0 turns scrubbing off.",
+                canChange: true)
+        case .scrubInterval:
+            Declaration(
+                kind: .number(1...Int(Int32.max)), placeholder: "MS",
+                standard: "\(NodeConfiguration.scrubIntervalDefault.wholeMilliseconds)",
+                text: "The pause between two scrubbing passes.", canChange: true)
         case .sqlLibraryPath:
             Declaration(
                 placeholder: "FILE", standard: "next to `marble`, then the system library path",

@@ -26,6 +26,8 @@ package enum NodeSetting: String, CaseIterable, Sendable {
     case changesByteCountMax = "changes_memory_bytes"
     case archiveLogByteCountMax = "archive_log_bytes"
     case stalledReadTimeout = "stalled_read_timeout_ms"
+    case scrubBytesPerSecond = "scrub_bytes_per_second"
+    case scrubInterval = "scrub_interval_ms"
     case logLevel = "log_level"
     case logLevels = "log_levels"
 

@@ -35,6 +35,8 @@ public struct NodeSettings: Sendable {
     public var shardReplicaCount: Int?
     public var repairDelayMilliseconds: Int?
     public var moveBytesPerSecond: Int?
+    public var scrubBytesPerSecond: Int?
+    public var scrubIntervalMilliseconds: Int?
     public var sqlLibraryPath: String?
     public var sqlMemoryByteCountMax: Int?
     public var sqlSpillByteCountMax: Int?
@@ -93,6 +95,8 @@ public struct NodeSettings: Sendable {
         set(.shardReplicaCount, shardReplicaCount.map { .int($0) })
         set(.repairDelay, repairDelayMilliseconds.map { .int($0) })
         set(.moveBytesPerSecond, moveBytesPerSecond.map { .int($0) })
+        set(.scrubBytesPerSecond, scrubBytesPerSecond.map { .int($0) })
+        set(.scrubInterval, scrubIntervalMilliseconds.map { .int($0) })
         set(.sqlLibraryPath, sqlLibraryPath.map { .string($0) })
         set(.sqlMemoryByteCountMax, sqlMemoryByteCountMax.map { .int($0) })
         set(.sqlSpillByteCountMax, sqlSpillByteCountMax.map { .int($0) })

@@ -109,10 +109,11 @@ extension ServerAction {
         case .createTable, .dropTable, .truncateTable, .alterTable, .setLogLevel,
             .changeSetting, .reloadSettings, .transferLeadership, .addMember, .promoteMember,
             .removeMember, .replaceMember, .pauseBalance, .resumeBalance, .recoverShards,
-            .compact, .cancelStatement:
+            .compact, .cancelStatement, .startScrub:
             true
         case .tables, .writeTables, .status, .health, .metrics, .settings, .members, .pin, .unpin,
-            .session, .pinBackup, .unpinBackup, .recordBackup, .retainLog, .balance, .shardMap:
+            .session, .pinBackup, .unpinBackup, .recordBackup, .retainLog, .balance, .shardMap,
+            .scrub:
             false
         }
     }

@@ -66,7 +66,7 @@ extension MetricCatalog {
         gauge(
             "shards_under_replicated",
             meaning:
-                "Available shards of a distributed cluster that have too few live, current replicas."
+                "Shards with a quorum that have too few live, current replicas."
         ),
         gauge(
             "shard_moves", by: "state", meaning: "Moves of shard replicas in the cluster.",
@@ -82,6 +82,29 @@ extension MetricCatalog {
         gauge(
             "shard_bytes", by: "shard",
             meaning: "Size of the rows of all partitioned tables, per shard on this node."),
+        gauge(
+            "cluster_copies", meaning: "Current, intact copies of the data that has the fewest.",
+            details:
+                "Without shards, the action `metrics` has the `cluster_` metrics only after a recent scrape or `balance`"
+        ),
+        gauge(
+            "cluster_failures_tolerated",
+            meaning:
+                "Further node failures that the root and every shard tolerate; 0 without a leader."),
+        gauge(
+            "cluster_healthy",
+            meaning: "1 if the root and every shard serve reads and writes, otherwise 0."),
+        gauge("node_ready", meaning: "1 if this node can serve clients, otherwise 0."),
+        gauge(
+            "node_stalled_seconds",
+            meaning: "How long this node has made no progress; 0 if it works."),
+        gauge("node_broken_links", meaning: "Running members that this node can't reach directly."),
+        gauge(
+            "node_regaining_vote",
+            meaning: "1 while this node regains its vote after losing data, otherwise 0."),
+        gauge(
+            "scrub_age_seconds", meaning: "Time since the last complete scrubbing pass ended.",
+            details: "Absent until the first pass has ended"),
         gauge("tables", meaning: "Number of tables."),
         gauge(
             "table_rows", by: "table", meaning: "Rows per table, for the largest tables.",
@@ -110,6 +133,14 @@ extension MetricCatalog {
             meaning:
                 "Corrupt table files on this node that have not yet been repaired from another node."
         ),
+        gauge(
+            "process_max_mappings",
+            meaning:
+                "The limit on memory mappings, on Linux. Each table file and index file uses one."),
+        counter("scrub_passes", meaning: "Complete scrubbing passes over this node's files."),
+        counter("scrub_bytes", meaning: "Bytes that scrubbing has verified."),
+        counter(
+            "scrub_damaged_files", meaning: "Damaged or missing files that scrubbing has found."),
         gauge(
             "table_files_pinned_bytes",
             meaning: "Bytes of obsolete table files that pinned snapshots keep on the disk."),

@@ -13,12 +13,15 @@ internal import NIOPosix
 struct NodeObservations: Sendable {
     let database: Database
     let router: LeaderRouter
+    let readiness: NodeReadiness
     let metrics: MetricsRegistry
     let backups: BackupMonitor
     let tableReads: ScanService
     let statements: RunningStatements
     let settings: LiveSettings
     let stalledReads: StalledReads
+    let scrubber: Scrubber
+    let peers: PeerSurvey = PeerSurvey()
 
     /// Only so many tables, the largest, have series of their own: users decide how many tables there are.
     private static let observedTableCountMax = 100
@@ -27,6 +30,10 @@ struct NodeObservations: Sendable {
     ///
     /// - Parameter access: selects the tables that have series; nil for all.
     func metricFamilies(for access: TableAccess? = nil) async -> [MetricFamily] {
+        // Most measurements would wait for the disk, and hide the reason behind a timeout.
+        guard !isHung else {
+            return metrics.families(adding: (try? await shardReport())?.observations ?? [])
+        }
         let directory = router.configuration.dataDirectory
         let ofSystem = try? await NIOThreadPool.singleton.runIfActive { [backups] in
             Self.observeSystem(dataDirectory: directory) + backups.observations()
@@ -39,13 +46,30 @@ struct NodeObservations: Sendable {
                 + (await observeGroup()) + (shards?.observations ?? []))
     }
 
+    private var isHung: Bool { router.node.condition.stall?.cause == .hungDisk }
+
+    /// Calls no other node.
     func shardReport() async throws -> ShardReport {
-        try await ShardReport(router, database, settings: settings.read { $0 })
+        try await ShardReport(
+            router, own: readiness.ownHealth, answers: peers.answers, isHung: isHung,
+            settings: settings.read { $0 })
+    }
+
+    func surveyedReport() async throws -> ShardReport {
+        await survey(patience: .seconds(1))
+        return try await shardReport()
+    }
+
+    /// Queries the other nodes, unless their reports are current.
+    func survey(patience: Duration) async {
+        guard let state = try? PlacementState(router) else { return }
+        await peers.refresh(state.unreportedPeers, router.peers, patience: patience)
     }
 
     /// What the operating system says of the process and its disk. Blocking.
     private static func observeSystem(dataDirectory: String) -> [MetricObservation] {
         var observations = [MetricObservation("process_max_fds", Double(OpenFiles.limit))]
+        observations.add("process_max_mappings", mappingCountMax)
         observations.add("process_open_fds", OpenFiles.count)
         observations.add("process_resident_memory_bytes", ProcessMemory.residentByteCount)
         let disk = try? DiskUse.disk(of: dataDirectory)
@@ -58,6 +82,16 @@ struct NodeObservations: Sendable {
                 label, try? DiskUse.byteCount(ofFilesIn: FilePaths.join(dataDirectory, name)))
         }
         return observations
+    }
+
+    /// Linux's `vm.max_map_count`. Blocking.
+    private static var mappingCountMax: Int? {
+        guard let file = try? PosixFileSystem().open("/proc/sys/vm/max_map_count", .readOnly) else {
+            return nil
+        }
+        var bytes = [UInt8](repeating: 0, count: 32)
+        _ = try? bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
+        return Int(String(decoding: bytes.prefix { $0 >= UInt8(ascii: "0") }, as: UTF8.self))
     }
 
     private func observeTables(_ tables: [TableDescription]) -> [MetricObservation] {
@@ -102,6 +136,12 @@ struct NodeObservations: Sendable {
             MetricObservation("table_index_files_pending", Double(indexes.pendingCount)),
             counter("table_index_files_written", Double(load.counters.indexFileCount)),
             counter("table_index_skipped_batches", Double(load.counters.indexSkippedBatchCount)),
+        ]
+        let scrub: ScrubStatus = scrubber.status
+        observations += [
+            counter("scrub_passes", Double(scrub.passCount)),
+            counter("scrub_bytes", Double(scrub.total.byteCount)),
+            counter("scrub_damaged_files", Double(scrub.total.damagedCount)),
         ]
         let keys = load.counters
         for (result, count) in [

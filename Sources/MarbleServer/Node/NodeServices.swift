@@ -66,9 +66,10 @@ final class NodeServices: Sendable {
         readiness = NodeReadiness(router)
         backups = BackupMonitor(dataDirectory: configuration.dataDirectory, logger: logger)
         let observations = NodeObservations(
-            database: database, router: router, metrics: metrics, backups: backups,
+            database: database, router: router, readiness: readiness, metrics: metrics,
+            backups: backups,
             tableReads: engine.scans, statements: statements, settings: settings,
-            stalledReads: stalledReads)
+            stalledReads: stalledReads, scrubber: engine.scrubber)
         resources = NodeResources(readiness: readiness, observations: observations)
         let diagnostics = DiagnosticActions(
             router: router, readiness: readiness, observations: observations, settings: settings,

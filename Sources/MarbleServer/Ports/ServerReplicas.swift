@@ -18,10 +18,20 @@ struct ServerReplicas: ReplicaPort {
         try? DiskUse.disk(of: settings.withLockedValue { $0.dataDirectory })
     }
 
+    var condition: NodeCondition { (try? raft.started())?.condition ?? NodeCondition() }
+
     var host: any ShardHost {
         get throws {
             if let shards = try raft.started().shards { return shards }
             throw RaftError(.stopped, "node \(raft.nodeID) isn't running; use another node")
+        }
+    }
+
+    var files: any RaftFilesHost { get throws { try raft.started().files() } }
+
+    var scrub: ScrubSettings {
+        settings.withLockedValue {
+            ScrubSettings(bytesPerSecond: $0.scrubBytesPerSecond, interval: $0.scrubInterval)
         }
     }
 

@@ -12,18 +12,11 @@ package final class TableDirectory: Sendable {
     /// for unused before whoever wrote it has opened it.
     private struct Names {
         var open: [String: Reference] = [:]
-        /// Damaged files that are being fetched anew.
-        var fetched: Set<String> = []
         /// Temporary names of files that are being written.
         var written: Set<String> = []
         var writtenCount = 0
         /// Files that were asked for in this round, and whose index was as it was written.
         var checked: Set<String> = []
-    }
-
-    /// Gets a damaged file anew.
-    private struct Fetcher {
-        var fetch: (@Sendable (String, UInt64) async -> Void)?
     }
 
     package let fileSystem: any FileSystem
@@ -34,14 +27,11 @@ package final class TableDirectory: Sendable {
     package let lookups = KeyLookups()
     private let names = Mutex(Names())
     /// Files that are damaged and not yet replaced. Marked also under the lock of `names`.
-    private let damaged = Mutex<Set<String>>([])
+    package let damaged = DamagedFiles()
     private let round = CheckRound()
-    private let fetcher = Mutex(Fetcher())
 
     private static let partSuffix = ".part"
     private static let damagedSuffix = ".damaged"
-    /// Between two attempts to get a file that nobody has.
-    private static let fetchPause = Duration.seconds(60)
 
     /// Nothing is read or written yet.
     package init(
@@ -87,7 +77,7 @@ package final class TableDirectory: Sendable {
             file = try TableFile(
                 name: name, mapping: mapping, schema: schema, keyColumns: keyColumns,
                 round: round, isIndexChecked: names.checked.remove(name) != nil,
-                markDamaged: { [weak self] in self?.markDamaged(name) })
+                damaged: damaged, markDamaged: { [weak self] in self?.markDamaged(name) })
         } catch {
             markDamaged(name)
             throw error
@@ -96,15 +86,15 @@ package final class TableDirectory: Sendable {
         return file
     }
 
+    /// The files that tables, snapshots or readers use or have used lately, in any order.
+    var openNames: [String] { names.withLock { Array($0.open.keys) } }
+
+    func openFile(_ name: String) -> TableFile? { names.withLock { $0.open[name]?.file } }
+
     /// From now on what single rows are looked up in is checked once more.
     package func beginCheckRound() {
         names.withLock { $0.checked = [] }
         round.begin()
-    }
-
-    /// From now on `fetch` is called with the name and byte count of each file that is found to be damaged.
-    package func whenDamaged(_ fetch: @escaping @Sendable (String, UInt64) async -> Void) {
-        fetcher.withLock { $0.fetch = fetch }
     }
 
     /// Has a damaged file fetched anew, and leaves a mark beside it: if that fails, the next start tries it again,
@@ -112,24 +102,15 @@ package final class TableDirectory: Sendable {
     package func markDamaged(_ name: String) {
         let file = try? fileSystem.open(damagedPath(name), .create)
         file?.close()
-        _ = damaged.withLock { $0.insert(name) }
-        guard let fetch = fetcher.withLock({ $0.fetch }),
-            let byteCount = try? fileSystem.open(FilePaths.join(path, name), .readOnly).byteCount()
-        else { return }
-        Task {
-            guard names.withLock({ $0.fetched.insert(name).inserted }) else { return }
-            await fetch(name, byteCount)
-            if isMarked(name) { try? await Task.sleep(for: Self.fetchPause) }
-            _ = names.withLock { $0.fetched.remove(name) }
-        }
+        damaged.insert(name)
     }
 
     private func isMarked(_ name: String) -> Bool {
-        (try? fileSystem.exists(damagedPath(name))) ?? false
+        damaged.names.contains(name) || (try? fileSystem.exists(damagedPath(name))) == true
     }
 
     /// How many files are known to be damaged, and weren't replaced yet.
-    package var damagedFileCount: Int { damaged.withLock { $0.count } }
+    package var damagedFileCount: Int { damaged.names.count }
 
     /// Removes the files that nobody uses, and what is left of others.
     ///
@@ -138,6 +119,9 @@ package final class TableDirectory: Sendable {
         try names.withLock { (names) throws(StoreError) in
             let kept = kept()
             names.open = names.open.filter { $0.value.file != nil }
+            for name in damaged.names where names.open[name] == nil && !kept.contains(name) {
+                damaged.remove(name)
+            }
             do throws(FileSystemError) {
                 guard try fileSystem.exists(path) else { return }
                 for name in try fileSystem.list(path) where !names.written.contains(name) {
@@ -150,7 +134,6 @@ package final class TableDirectory: Sendable {
                     let isUsed = names.open[String(file)] != nil || kept.contains(String(file))
                     if isUsed { continue }
                     try fileSystem.remove(FilePaths.join(path, name))
-                    _ = damaged.withLock { $0.remove(String(file)) }
                 }
             } catch {
                 throw StoreError(error)
@@ -162,11 +145,49 @@ package final class TableDirectory: Sendable {
     package func restoreRemoved() throws(StoreError) {
         for file in names.withLock({ $0.open.values.compactMap(\.file) })
         where (try? fileSystem.exists(FilePaths.join(path, file.name))) == false {
-            _ = try receivedByteCount(of: file.name)
-            try file.bytes.withUnsafeBytes { (bytes) throws(StoreError) in
-                try receive(bytes, of: file.name, at: 0)
+            let (created, part) = try create(file.name)
+            defer { abandon(created, part) }
+            do throws(FileSystemError) {
+                try file.bytes.withUnsafeBytes { (bytes) throws(FileSystemError) in
+                    try created.write(bytes, at: 0)
+                }
+            } catch {
+                guard error.isUnreadable else { throw StoreError(error) }
             }
-            try finishReceiving(file.name, byteCount: UInt64(file.byteCount))
+            do throws(StoreError) {
+                try adopt(
+                    FilePaths.join(path, part), as: file.name, byteCount: UInt64(file.byteCount))
+            } catch {
+                guard error.code == .damaged else { throw error }
+                markDamaged(file.name)
+            }
+        }
+    }
+
+    /// Reads every file, marks the damaged table files, and removes unreadable index files. Only before any file is open.
+    package func verifyAll() {
+        for name in (try? fileSystem.list(path)) ?? [] {
+            if IndexFiles.owner(of: name[...]) != nil {
+                if isUnreadable(name) { try? fileSystem.remove(FilePaths.join(path, name)) }
+            } else if (try? check(name)) != nil {
+                if isUnreadable(name) { markDamaged(name) } else { try? verify(name) }
+            }
+        }
+    }
+
+    /// Reads a file without mapping it, because a bad sector under a mapping raises SIGBUS.
+    private func isUnreadable(_ name: String) -> Bool {
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 64)
+        defer { buffer.deallocate() }
+        do throws(FileSystemError) {
+            let file = try fileSystem.open(FilePaths.join(path, name), .readOnly)
+            defer { file.close() }
+            for offset in stride(from: 0, to: try file.byteCount(), by: buffer.count) {
+                _ = try file.read(into: buffer, at: offset)
+            }
+            return false
+        } catch {
+            return error.isUnreadable
         }
     }
 
@@ -228,8 +249,8 @@ package final class TableDirectory: Sendable {
         do throws(FileSystemError) {
             let file = FilePaths.join(path, name)
             guard try fileSystem.exists(file) else { return false }
-            if try fileSystem.exists(damagedPath(name)) {
-                _ = damaged.withLock { $0.insert(name) }
+            if isMarked(name) {
+                damaged.insert(name)
                 return false
             }
             let opened = try fileSystem.open(file, .readOnly)
@@ -240,6 +261,7 @@ package final class TableDirectory: Sendable {
             _ = names.withLock { $0.checked.insert(name) }
             return true
         } catch {
+            if error.isUnreadable { return false }
             throw StoreError(error)
         }
     }
@@ -253,6 +275,9 @@ package final class TableDirectory: Sendable {
             defer { file.close() }
             mapping = try file.map()
         } catch {
+            if error.isUnreadable || error.code == .notFound, isOpen(name), damaged.isRepairable {
+                markDamaged(name)
+            }
             throw StoreError(error)
         }
         do throws(StoreError) {
@@ -331,40 +356,35 @@ package final class TableDirectory: Sendable {
     /// Checks a file that has come from another node, and gives it its name. One that isn't as it must be is removed.
     package func finishReceiving(_ name: String, byteCount: UInt64) throws(StoreError) {
         try check(name)
+        try adopt(partPath(name), as: name, byteCount: byteCount)
+    }
+
+    private func adopt(_ part: String, as name: String, byteCount: UInt64) throws(StoreError) {
         let mapping: FileMapping
         do throws(FileSystemError) {
-            let file = try fileSystem.open(partPath(name), .readWrite)
+            let file = try fileSystem.open(part, .readWrite)
             defer { file.close() }
             try file.sync()
             mapping = try file.map()
         } catch {
             // After a failed sync the system may take the lost bytes for written: the next try mustn't go on from them.
-            try? fileSystem.remove(partPath(name))
+            try? fileSystem.remove(part)
             throw StoreError(error)
         }
         do throws(StoreError) {
             try TableFile.verify(mapping, name: name, byteCount: byteCount)
         } catch {
-            try? fileSystem.remove(partPath(name))
+            try? fileSystem.remove(part)
             throw error
         }
         // Afterwards nothing shows that a write has read damaged keys; the failure stays with them.
-        if isMarked(name) { try? lookups.confirm() }
+        if isOpen(name) { try? lookups.confirm() }
         let content = try TableFileContent(mapping, name: name)
         try names.withLock { (names) throws(StoreError) in
-            let open: TableFile? = names.open[name]?.file
-            // Only plain copies are sure to have the same bytes.
-            let isSame: Bool =
-                open.map { $0.content.encoding == nil && $0.byteCount == content.bytes.count }
-                == true && content.encoding == nil
-            if !isSame { try open?.replace(with: content) }
+            // The former copy is never patched in place: it may be truncated, unlinked or on bad sectors.
+            try names.open[name]?.file?.replace(with: content)
             do throws(FileSystemError) {
-                if isSame, try hasByteCount(name, content.bytes.count) {
-                    try overwrite(name, with: mapping)
-                    try fileSystem.remove(partPath(name))
-                } else {
-                    try fileSystem.rename(partPath(name), to: FilePaths.join(path, name))
-                }
+                try fileSystem.rename(part, to: FilePaths.join(path, name))
                 try unmark(name)
                 try fileSystem.syncDirectory(path)
             } catch {
@@ -373,35 +393,12 @@ package final class TableDirectory: Sendable {
         }
     }
 
-    /// False also if the file doesn't exist.
-    private func hasByteCount(_ name: String, _ byteCount: Int) throws(FileSystemError) -> Bool {
-        guard try fileSystem.exists(FilePaths.join(path, name)) else { return false }
-        let file = try fileSystem.open(FilePaths.join(path, name), .readOnly)
-        defer { file.close() }
-        return try file.byteCount() == byteCount
-    }
+    private func isOpen(_ name: String) -> Bool { names.withLock { $0.open[name]?.file != nil } }
 
     /// A file that was damaged is good again.
     private func unmark(_ name: String) throws(FileSystemError) {
         if try fileSystem.exists(damagedPath(name)) { try fileSystem.remove(damagedPath(name)) }
-        _ = damaged.withLock { $0.remove(name) }
-    }
-
-    /// Writes the bytes of a file that are other ones than they must be. Whoever has it mapped sees them at once.
-    private func overwrite(_ name: String, with mapping: FileMapping) throws(FileSystemError) {
-        let file = try fileSystem.open(FilePaths.join(path, name), .readWrite)
-        defer { file.close() }
-        let damaged = try file.map()
-        let stepByteCount = 1 << 16
-        for start in stride(from: 0, to: mapping.bytes.count, by: stepByteCount) {
-            let range = start..<min(start + stepByteCount, mapping.bytes.count)
-            let good = UnsafeRawBufferPointer(rebasing: mapping.bytes[range])
-            let isSame =
-                range.upperBound <= damaged.bytes.count
-                && damaged.bytes[range].elementsEqual(good)
-            if !isSame { try file.write(good, at: UInt64(start)) }
-        }
-        try file.sync()
+        damaged.remove(name)
     }
 
     /// Names from other nodes lead to nothing but this directory.
@@ -418,6 +415,11 @@ package final class TableDirectory: Sendable {
     private func damagedPath(_ name: String) -> String {
         FilePaths.join(path, name + Self.damagedSuffix)
     }
+}
+
+extension FileSystemError {
+    /// Whether the cause is the file itself, so that a new copy helps.
+    fileprivate var isUnreadable: Bool { code == .io || code == .permission }
 }
 
 extension StoreError {

@@ -221,6 +221,8 @@ final class HashIndex: Sendable {
 struct HashIndexes: ~Copyable, Sendable {
     private let indexes = Mutex<[HashIndex]>([])
 
+    var all: [HashIndex] { indexes.withLock { $0 } }
+
     subscript(columns: [Int]) -> HashIndex? {
         indexes.withLock { $0.first { $0.subject.columns == columns } }
     }

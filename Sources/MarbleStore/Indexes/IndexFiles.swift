@@ -24,7 +24,7 @@ package struct IndexFiles: Sendable {
 
     package init(in directory: TableDirectory) { self.directory = directory }
 
-    private static func name(of file: TableFile, _ columns: [Int]) -> String {
+    static func name(of file: TableFile, _ columns: [Int]) -> String {
         "\(file.name).\(columns.map { String($0) }.joined(separator: "_"))\(suffix)"
     }
 

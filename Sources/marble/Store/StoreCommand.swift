@@ -6,5 +6,6 @@ struct StoreCommand: ParsableCommand {
         abstract: "Inspects, verifies and compacts table files.",
         subcommands: [
             StoreInspectCommand.self, StoreVerifyCommand.self, StoreCompactCommand.self,
+            StoreScrubCommand.self,
         ])
 }

@@ -13,7 +13,7 @@ final class GroupReplica: RaftDriverPorts {
     // Both are set once, as soon as the objects that they need exist.
     private(set) var driver: RaftDriver!
     unowned var process: ShardProcess!
-    private let logReports = LogReports()
+    let logReports = LogReports()
 
     init(
         shard: Int?, stateMachine: any RaftStateMachine, snapshots: SnapshotStore,

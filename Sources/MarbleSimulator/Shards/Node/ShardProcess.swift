@@ -10,7 +10,7 @@ final class ShardProcess: @unchecked Sendable {
     // Unchecked: a simulation has one thread.
 
     static let ended = RaftError(.stopped, "the process has ended")
-    private static let directory = "/node"
+    static let directory = "/node"
 
     let world: ShardWorld
     unowned let machine: ShardMachine
@@ -27,6 +27,7 @@ final class ShardProcess: @unchecked Sendable {
     /// Takes the engine's requests to the drivers.
     let loop: SimulatedQueue
     var routes = ShardRoutes()
+    var router = SimulatedRouter()
     /// The open calls, which end with the process.
     var streams: [SimulatedStream] = []
     var observer = PlacementObserver()
@@ -121,6 +122,7 @@ final class ShardProcess: @unchecked Sendable {
         world.checker.checkState(of: self, at: root.driver.appliedIndex)
         flush(root)
         coordinate()
+        SimulatedRouter.start(in: self)
         engine?.start()
     }
 

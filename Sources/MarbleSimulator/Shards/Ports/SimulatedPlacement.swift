@@ -19,7 +19,15 @@ struct SimulatedPlacement: ReplicaPort {
     var repairDelay: Duration { profile.repairDelay }
     var moveBytesPerSecond: Int { 0 }
     var disk: (byteCount: UInt64, freeByteCount: UInt64)? { nil }
+    var condition: NodeCondition {
+        var condition: NodeCondition = NodeCondition()
+        condition.unreachablePeers = process.router.routes.brokenLinks.map(\.peer)
+        return condition
+    }
+
     var host: any ShardHost { self }
+    var files: any RaftFilesHost { SimulatedRaftFiles(process: process) }
+    var scrub: ScrubSettings { ScrubSettings(bytesPerSecond: 256 << 10, interval: .seconds(3)) }
 
     func initialShardCount(for founders: RaftMembership) -> Int { world.profile.shardCount }
 

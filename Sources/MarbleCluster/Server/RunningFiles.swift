@@ -1,0 +1,52 @@
+internal import MarbleEnvironment
+internal import MarbleRaft
+internal import NIOCore
+
+/// The log and the snapshots of a running server.
+private struct RunningFiles: RaftFilesHost {
+    let server: RaftServer
+    let running: RaftServer.Running
+
+    var fileSystem: any FileSystem { server.fileSystem }
+    var dataDirectory: String { server.dataDirectory }
+
+    func logSegments() async throws -> [DurableRaftLog.Segment] {
+        try await withCheckedThrowingContinuation { continuation in
+            let job: LogJob = .call {
+                continuation.resume(returning: ($0 as? DurableRaftLog)?.segments ?? [])
+            }
+            if !running.group.logWriter.submit(job) {
+                continuation.resume(throwing: RaftGroup.notRunning)
+            }
+        }
+    }
+
+    func repairLog(_ damage: RaftError) async -> Bool {
+        guard (try? await withGroup(of: nil) { _, _, _ in running.peers.isDispensable }) == true
+        else { return false }
+        await server.restart(after: damage)
+        return true
+    }
+
+    func withGroup<Value: Sendable>(
+        of shard: Int?,
+        _ body: @escaping @Sendable (RaftDriver, SnapshotStore, RaftInstant) -> Value
+    ) async throws -> Value {
+        try await running.group.eventLoop.submit {
+            let id: RaftGroupID = shard.map(ShardPool.groupID) ?? RaftServer.groupID
+            guard let group = running.peers.group(id), !group.isStopped, let driver = group.driver
+            else {
+                throw RaftGroup.notRunning
+            }
+            defer { group.flush() }
+            return body(driver, group.snapshots, RaftGroup.now())
+        }.get()
+    }
+}
+
+extension RaftServer {
+    package func files() throws -> any RaftFilesHost {
+        guard let running else { throw RaftGroup.notRunning }
+        return RunningFiles(server: self, running: running)
+    }
+}
