@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [index] [space] [soak] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [index] [space] [soak] [idle] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import cost, failover, files, index, memory, nodes, partitions, python_client, scale, soak, space, sql, store, tables, transactions, wan  # noqa: E402
+from bench import cost, failover, files, idle, index, memory, nodes, partitions, python_client, scale, soak, space, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -34,7 +34,7 @@ COST = "cost"
 SPACE = "space"
 # Writes 100 million rows, and runs only when it is named.
 INDEX = "index"
-NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "python", "failover", "soak", *(name for name in BENCHMARKS if name != "flight"))
+NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "python", "failover", "soak", "idle", *(name for name in BENCHMARKS if name != "flight"))
 
 
 def measure(benchmark, rounds):
@@ -151,6 +151,11 @@ def run_soak():
     write("soak", {"benchmark": "soak", "machine": machine(), **soak.run(soak.Load())})
 
 
+def run_idle():
+    print("\n## Many idle tables\n")
+    write("idle", {"benchmark": "idle", "machine": machine(), "runs": idle.run()})
+
+
 def run_space(options):
     print("\n## Compressed files\n")
     write(SPACE, {"benchmark": SPACE, "machine": machine(), **space.run(options)})
@@ -224,6 +229,8 @@ def main():
             run_cost(arguments)
         elif name == "soak":
             run_soak()
+        elif name == "idle":
+            run_idle()
         elif name == SPACE:
             run_space(arguments)
         elif name == INDEX:

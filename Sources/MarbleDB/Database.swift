@@ -85,7 +85,7 @@ public final class Database: RaftStateMachine {
             configuration, storeConfiguration: store, catalog: catalog, sequencer: sequencer,
             pins: pins, features: features)
         reader = TableReader(
-            configuration: configuration, catalog: catalog, files: files, pins: pins,
+            configuration: configuration, catalog: catalog, storage: storage, pins: pins,
             progress: progress, conditions: conditions)
         watches = TableWatches(catalog, progress: progress)
         changes = TableChanges(
@@ -135,7 +135,7 @@ public final class Database: RaftStateMachine {
 
     /// The tables, sorted by name.
     public var tables: [TableDescription] {
-        catalog.withLock { $0.sortedByName }
+        catalog.current.sortedByName
             .filter {
                 !$0.isJournalSegment && !StagingTable.isName($0.name)
                     && !QualifiedName.isTemporary($0.name)
@@ -250,7 +250,8 @@ public final class Database: RaftStateMachine {
 
     /// The state at an index that is pinned, for a backup. Throws `notFound` if it isn't kept here.
     package func pinnedSnapshot(at index: RaftIndex) throws(DatabaseError) -> PinnedSnapshot {
-        PinnedSnapshot(try pins.pinned(index))
+        try storage.checkUndamaged()
+        return PinnedSnapshot(try pins.pinned(index))
     }
 
     /// Throws a conflict if a write that this node has applied overlaps a read set. Only the leader's check at commit is
@@ -269,9 +270,12 @@ public final class Database: RaftStateMachine {
 
     /// The disk space that pins and readers keep occupied. From any thread.
     package func measure(_ retired: inout RetiredFiles, uptime: Duration) -> RetiredFiles.Usage {
-        retired.measure(
-            tables: catalog.current.sortedByID.map { $0.store.capture() }, pinned: pins.captures,
-            named: files?.namedFiles ?? [], uptime: uptime)
+        let version: Int = catalog.census(\.fileVersion)
+        if retired.isSettled(at: version, uptime: uptime) { return RetiredFiles.Usage() }
+        storage.noteRetiredFiles()
+        return retired.measure(
+            tables: catalog.tables(\.stored).map { $0.store.capture() }, pinned: pins.captures,
+            named: files?.namedFiles ?? [], uptime: uptime, version: version)
     }
 
     /// Whether nodes may have different shards of the partitioned tables. Once true, it stays so.

@@ -43,10 +43,7 @@ final class CommandApplier: Sendable {
             case let command: return try apply(command, entry, verdict: verdict)
             }
         } catch {
-            // That is no outcome: the other nodes, whose files are good, carry the command out.
-            if let cause = error.cause as? StoreError, cause.code == .damaged {
-                storage.fail(cause)
-            }
+            storage.failIfDamaged(error)
             return AppliedOutcome(index: entry.index, term: entry.term, error: error)
         }
     }
@@ -56,12 +53,15 @@ final class CommandApplier: Sendable {
     {
         let index: RaftIndex = entry.index
         catalog.withLock { $0.versions.entryIndex = index }
-        let earlier: Catalog? =
-            command.operation.traits.footprint.changesTables ? catalog.current : nil
+        let earlier: JournalStateMachine.Earlier? =
+            command.operation.traits.footprint.changesTables ? journals.earlier(than: command) : nil
         defer {
             if let earlier {
                 journals.follow(command, at: index, since: earlier)
-                storage.distribution.noteCopies(in: catalog.current)
+                // A new table has exactly the shards that aren't skipped.
+                if command.operation.traits.footprint != .creation {
+                    storage.distribution.noteCopies(in: catalog.current)
+                }
             }
         }
         var count: Int = 0
@@ -99,10 +99,10 @@ final class CommandApplier: Sendable {
 
     private func apply(_ plan: ObjectPlan, at index: RaftIndex) throws(DatabaseError) {
         for name in plan.droppedTables {
-            // Keeping the earlier catalog costs a copy of it.
-            let earlier: Catalog? = catalog.withLock { $0.journals.isEmpty ? nil : $0 }
+            let earlier: JournalStateMachine.Earlier = journals.earlier(
+                than: .dropTable(name: name))
             try definitions.drop(name)
-            if let earlier { journals.follow(.dropTable(name: name), at: index, since: earlier) }
+            journals.follow(.dropTable(name: name), at: index, since: earlier)
         }
         if !plan.droppedTables.isEmpty { storage.distribution.noteCopies(in: catalog.current) }
         catalog.withLock { catalog in

@@ -6,6 +6,9 @@ import Synchronization
 /// The current catalog. The state machines change it, and any thread may read it.
 package final class SharedCatalog: Sendable {
     private let catalog = Mutex(Catalog())
+    let changes = ChangedTables()
+    private let tableCensus = Mutex(TableCensus())
+    private let copyCensus = Mutex(CopyCensus())
 
     var current: Catalog { catalog.withLock { $0 } }
 
@@ -25,6 +28,8 @@ package final class SharedCatalog: Sendable {
     /// Changes on this node when a table or catalog object comes, goes or is redefined.
     package var version: Int { withLock { $0.version } }
 
+    package var tableCount: Int { withLock { $0.count } }
+
     package func hasTable(named name: String) -> Bool {
         withLock { $0.byName[name] != nil }
     }
@@ -36,15 +41,29 @@ package final class SharedCatalog: Sendable {
 
     /// The rows and bytes of all partitioned tables, by shard; empty if there are no such tables. The bytes include journals.
     package var shardSizes: [(rowCount: Int, byteCount: Int)] {
-        var sizes: [(rowCount: Int, byteCount: Int)] = []
-        for table in withLock({ $0.all.filter { $0.partitioned != nil } }) {
-            for (shard, rows) in (table.store.capture().shards?.captures ?? []).enumerated() {
-                if shard == sizes.count { sizes.append((0, 0)) }
-                if !table.isJournalSegment { sizes[shard].rowCount += rows.rowCount }
-                sizes[shard].byteCount += rows.byteCount
-            }
+        census(\.shardSizes)
+    }
+
+    /// Reads the current totals. The cost follows the tables that have changed since the last call.
+    func census<Value: Sendable>(_ read: (TableCensus) -> Value) -> Value {
+        tableCensus.withLock { census in
+            for (id, table) in changes.take(for: .census, in: self) { census.update(id, to: table) }
+            return read(census)
         }
-        return sizes
+    }
+
+    /// The same for the copies of shards. Only between entries.
+    var copies: CopyCensus {
+        copyCensus.withLock { census in
+            for (id, table) in changes.take(for: .copies, in: self) { census.update(id, to: table) }
+            return census
+        }
+    }
+
+    /// The tables of a set in the census, in the order of their creation.
+    func tables(_ selection: (TableCensus) -> Set<UInt64>) -> [Table] {
+        let ids: Set<UInt64> = census(selection)
+        return withLock { catalog in ids.compactMap { catalog.byID[$0] } }.sorted { $0.id < $1.id }
     }
 
     /// The table that a name of SQL stands for now. Unlike `TableReader.state(of:)`, it doesn't wait for entries that are being applied.
@@ -63,7 +82,9 @@ package final class SharedCatalog: Sendable {
     /// The temporary tables and views of all sessions.
     package var temporaryNames: [QualifiedName] {
         let current: Catalog = current
-        return (current.byName.keys.sorted() + current.objects.all(.view).map(\.name))
+        return
+            (current.byName.keys.filter { QualifiedName.isTemporary($0) }.sorted()
+            + current.objects.all(.view).map(\.name))
             .compactMap(QualifiedName.init(temporary:))
     }
 

@@ -36,6 +36,7 @@ final class Table: Sendable {
     let partitioned: PartitionedTable?
     /// The store, if it isn't.
     let ordinary: (any ShardStore)?
+    let mark = ChangedTables.Mark()
     private let outlines = Mutex<[UInt64: Table]>([:])
 
     var partitioning: Partitioning? { partitioned?.partitioning }

@@ -49,6 +49,34 @@ package final class TableStorage: Sendable {
 
     func fail(_ error: StoreError) { storageFailure.withLock { $0 = error } }
 
+    /// Fails if damage has caused an entry's error. That is no outcome: the nodes with intact files carry the command out.
+    func failIfDamaged(_ error: DatabaseError) {
+        if let cause = error.cause as? StoreError, cause.code == .damaged { fail(cause) }
+    }
+
+    /// The damage that an entry has read, so that the tables may differ from those of other nodes.
+    var damage: StoreError? {
+        (failure ?? files?.directory.lookups.failure).flatMap { $0.code == .damaged ? $0 : nil }
+    }
+
+    /// Keeps such tables from clients and peers while the node hands over its work.
+    func checkUndamaged() throws(DatabaseError) {
+        guard let damage, files?.directory.damaged.isRepairable == true else { return }
+        throw DatabaseError(
+            .dataLoss, "\(damage.message); try again, or use another node", reason: .temporary,
+            cause: damage)
+    }
+
+    /// Reads a whole table file, and has it repaired if it is damaged.
+    package func verifyFile(_ name: String) throws(DatabaseError) {
+        guard let directory = files?.directory else { return }
+        do throws(StoreError) { try directory.verify(name) } catch {
+            throw DatabaseError(
+                .dataLoss, "\(error.message); try again, or use another node",
+                reason: directory.damaged.isRepairable ? .temporary : nil, cause: error)
+        }
+    }
+
     // MARK: Memory
 
     /// Changes about how many bytes of rows may be in memory before they are in files; nil for a quarter of the
@@ -81,6 +109,7 @@ package final class TableStorage: Sendable {
 
     /// Notes what a change has done to a table's memory, of which there were so many bytes before.
     func changed(_ table: Table, unsealedByteCount before: Int) {
+        catalog.changes.note(table)
         guard files != nil else { return }
         handOverJobs(of: table)
         let sum = unsealedByteCount.withLock { sum in
@@ -89,14 +118,18 @@ package final class TableStorage: Sendable {
         }
         guard sum > Self.unsealedByteCountMax else { return }
         // Many tables that are each small enough.
-        let tables = catalog.withLock { $0.sortedByID }
+        let sizes: [(table: Table, byteCount: Int)] = catalog.current.all.map {
+            ($0, $0.store.changes.memoryByteCount)
+        }
+        // Of equally large tables, every node seals the oldest.
         guard
-            let largest = tables.max(by: {
-                $0.store.changes.memoryByteCount < $1.store.changes.memoryByteCount
-            })
+            let largest = sizes.max(by: {
+                ($0.byteCount, $1.table.id) < ($1.byteCount, $0.table.id)
+            })?.table
         else { return }
         let largestByteCount = largest.store.changes.memoryByteCount
         largest.store.seal()
+        catalog.changes.note(largest)
         unsealedByteCount.withLock {
             $0 += largest.store.changes.memoryByteCount - largestByteCount
         }
@@ -140,6 +173,7 @@ package final class TableStorage: Sendable {
     ) throws(Failure) {
         defer {
             handOverJobs(of: table)
+            catalog.changes.note(table)
             if table.store.hasOpenJobs { tablesWithJobs.withLock { $0[table.writeID] = table } }
             maintenance.withLock { $0.tidyIndex = nil }
         }
@@ -176,6 +210,7 @@ package final class TableStorage: Sendable {
         if tables.isEmpty { return }
         for (id, table) in tables.sorted(by: { $0.key < $1.key }) {
             table.store.placeFiles()
+            catalog.changes.note(table)
             if !table.store.hasOpenJobs { tablesWithJobs.withLock { $0[id] = nil } }
             if let failure = table.store.failure { fail(failure) }
         }
@@ -230,7 +265,9 @@ package final class TableStorage: Sendable {
         let (count, isQuiet) = maintenance.withLock { maintenance in
             // A snapshot names its files when it is written, which may be long after a table of its capture was dropped.
             if hasJobs || maintenance.namingCount != namingCount { maintenance.tidyIndex = nil }
-            if maintenance.namingCount != namingCount { maintenance.obsoleteSince = nil }
+            if maintenance.namingCount != namingCount {
+                (maintenance.obsoleteSince, maintenance.filesChangedAt) = (nil, maintenance.count)
+            }
             maintenance.namingCount = namingCount
             let isQuiet =
                 !hasJobs && maintenance.appliedIndex == index && maintenance.tidyIndex != index
@@ -239,23 +276,33 @@ package final class TableStorage: Sendable {
             return (maintenance.count, isQuiet)
         }
         if files.jobs.failure.current != nil { cancelJobsOfDroppedTables(pins) }
-        if count % Maintenance.removalInterval == 0 {
-            let rowCount = tableFiles.reduce(0) { $0 + $1.file.rowCount }
-            maintenance.withLock { $0.livenessByteCount = rowCount / 8 }
+        let (fileCount, rowCount, version): (Int, Int, Int) = catalog.census {
+            ($0.fileCount, $0.fileRowCount, $0.fileVersion)
+        }
+        let isBusy: Bool = hasJobs || files.directory.damagedFileCount > 0
+        let (buildsIndexes, listsFiles): (Bool, Bool) = maintenance.withLock { maintenance in
+            if count % Maintenance.removalInterval == 0 {
+                maintenance.livenessByteCount = rowCount / 8
+            }
+            if isBusy || maintenance.fileVersion != version || maintenance.obsoleteSince != nil {
+                (maintenance.fileVersion, maintenance.filesChangedAt) = (version, count)
+            }
+            let stride: Int = maintenance.stride(fileCount: fileCount)
+            return (count % stride == 0, count % (stride * Maintenance.removalInterval) == 0)
         }
         // Disks can damage what they gave before.
         let isCheckDue = count % Maintenance.checkInterval == 0
         if isCheckDue { files.directory.beginCheckRound() }
         if isCheckDue || isQuiet { files.confirmLookups() }
         // What fails is tried again the next time.
-        if count % Maintenance.removalInterval == 0 {
+        if listsFiles {
             try? files.directory.restoreRemoved()
         }
-        if hasEndedPins || count % Maintenance.removalInterval == 0 { files.removeUnused() }
-        indexes?.maintain(listsFiles: count % Maintenance.removalInterval == 0)
-        guard isQuiet || count % Maintenance.removalInterval == 0 else { return false }
+        if hasEndedPins || listsFiles { files.removeUnused() }
+        indexes?.maintain(listsFiles: listsFiles, builds: buildsIndexes)
+        guard isQuiet || listsFiles else { return false }
         let obsoleteByteCount: Int = files.obsoleteByteCount(
-            current: Set(tableFiles.map(\.file.name)))
+            current: catalog.census(\.fileNames))
         let (isCovered, memtableByteCount) = (files.namedIndex == index, memtableByteCount)
         return maintenance.withLock { maintenance in
             guard obsoleteByteCount > 0 else {
@@ -284,10 +331,20 @@ package final class TableStorage: Sendable {
                 : maintenance.count % Maintenance.releaseInterval == 0
         }
         guard isDue, files != nil else { return }
-        let tables: [Table] = catalog.current.sortedByID.filter(\.store.holdsDeadRows)
-        for table in tables { table.store.releaseDeadRows() }
+        let tables: [Table] = catalog.changes.take(for: .deadRows, in: catalog).compactMap(\.table)
+            .filter(\.store.holdsDeadRows)
+        for table in tables {
+            table.store.releaseDeadRows()
+            catalog.changes.note(table)
+        }
         maintenance.withLock { $0.isReleasing = !tables.isEmpty }
     }
+
+    /// Notes that a file which no table has may lose its last reader at any time.
+    func noteRetiredFiles() { maintenance.withLock { $0.filesChangedAt = $0.count } }
+
+    /// Nil if all tables stay in memory.
+    package var scrub: TableFileScrub? { files.map { TableFileScrub(in: $0.directory) } }
 
     /// Whether obsolete files stay because the newest snapshot is of the last entry. Any further entry allows the next one.
     func awaitsEntry(after index: RaftIndex) -> Bool {
@@ -300,13 +357,31 @@ package final class TableStorage: Sendable {
         files?.jobs.cancel { id in catalogs.allSatisfy { $0.byID[id] == nil } }
     }
 
+    /// Gives up the stuck merges of dropped tables and copies, which would retain their damaged files. Only between entries.
+    func cancelAbandonedMerges() {
+        files?.jobs.cancelDamaged { job, id in
+            let catalog: Catalog = catalog.current
+            // A stale copy isn't in the capture, and a recovery may still adopt it.
+            if let copies = catalog.byID[id]?.partitioned?.copies,
+                (0..<copies.partitioning.shardCount).contains(where: {
+                    copies.staleIndex(of: $0) != nil
+                })
+            {
+                return false
+            }
+            let tables: [Table] = catalog.byID[id].map { [$0] } ?? catalog.sortedByID
+            return !tables.contains { job.isAwaited(by: $0.store.capture()) }
+        }
+    }
+
     // MARK: Monitoring
 
     /// The files of all tables, by the tables' names.
     package var tableFiles: [(table: String, file: StoredFileDescription)] {
-        catalog.withLock { $0.sortedByName }.flatMap { table in
-            table.store.capture().files.map { (table: table.name, file: $0) }
-        }
+        catalog.tables(\.stored).sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+            .flatMap { table in
+                table.store.capture().files.map { (table: table.name, file: $0) }
+            }
     }
 
     /// How far the index files of all tables are built.
@@ -355,6 +430,16 @@ private struct Maintenance: Sendable {
     var blockedIndex: RaftIndex?
     /// About how many bytes a snapshot needs to record which rows of the files are live.
     var livenessByteCount = 0
+    /// See `TableCensus.fileVersion`.
+    var fileVersion: Int = 0
+    /// The count at which files last came or went, or were about to.
+    var filesChangedAt: Int = 0
+
+    /// How many times less often the work is due that looks at every file. While no file comes or goes, that work finds only what
+    /// others have done to the directory, and gets a fixed budget.
+    func stride(fileCount: Int) -> Int {
+        count - filesChangedAt <= Self.removalInterval ? 1 : fileCount / 256 + 1
+    }
 }
 
 /// How much a database's storage has done, and has to do.

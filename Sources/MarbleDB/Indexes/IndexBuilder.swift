@@ -44,18 +44,20 @@ final class IndexBuilder: Sendable {
 
     /// Does what is due once a second.
     ///
-    /// - Parameter listsFiles: whether to compare the directory with the tables, even if no index has changed.
-    func maintain(listsFiles: Bool) {
+    /// - Parameters:
+    ///   - listsFiles: whether to compare the directory with the tables, even if no index has changed.
+    ///   - builds: likewise, whether to look for missing index files.
+    func maintain(listsFiles: Bool, builds: Bool) {
         let hasChanged: Bool = state.withLock { state in
             defer { state.reconciledCount = state.changeCount }
             return state.reconciledCount != state.changeCount
         }
         if listsFiles || hasChanged {
             files.reconcile(
-                with: { catalog.current.sortedByID.map(Self.indexed) },
+                with: { catalog.tables(\.stored).map(Self.indexed) },
                 hasIndexes: !indexedTables.isEmpty)
         }
-        build()
+        if builds || hasChanged { build() }
     }
 
     private func build() {
@@ -84,7 +86,7 @@ final class IndexBuilder: Sendable {
     }
 
     private var indexedTables: [Table] {
-        catalog.withLock { $0.all.filter { !$0.indexes.columns.isEmpty } }.sorted { $0.id < $1.id }
+        catalog.tables(\.indexed)
     }
 
     private static func indexed(_ table: Table) -> IndexFiles.IndexedTable {

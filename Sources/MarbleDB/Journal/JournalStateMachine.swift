@@ -17,13 +17,34 @@ struct JournalStateMachine: Sendable {
     let storage: TableStorage
     let writer: JournalWriter
 
+    /// What `follow` needs of the catalog before a command.
+    struct Earlier: Sendable {
+        fileprivate var version: Int
+        /// The only name whose table can change, if the command has one.
+        fileprivate var name: String?
+        fileprivate var byName: [String: Table] = [:]
+    }
+
+    /// Keeping all tables makes the command copy them, so creating or dropping many would take quadratic time.
+    func earlier(than command: Command) -> Earlier {
+        let current: Catalog = catalog.current
+        let name: String
+        switch command {
+        case .createTable(let command): name = command.name
+        case .publishTable(let command): name = command.name
+        case .dropTable(let dropped): name = dropped
+        default: return Earlier(version: current.version, byName: current.byName)
+        }
+        return Earlier(
+            version: current.version, name: name,
+            byName: current.byName[name].map { [name: $0] } ?? [:])
+    }
+
     /// Makes the journals follow a command that has changed the catalog.
-    ///
-    /// - Parameter earlier: the catalog before the command.
-    func follow(_ command: Command, at index: RaftIndex, since earlier: Catalog) {
+    func follow(_ command: Command, at index: RaftIndex, since earlier: Earlier) {
         let current: Catalog = catalog.current
         guard current.version != earlier.version else { return }
-        let (old, new): (Table?, Table?) = Self.subject(of: command, earlier, current)
+        let (old, new): (Table?, Table?) = Self.subject(earlier, current)
         let time: CommitTime = writer.entryTime
         var journal: ChangeJournal? = old.flatMap { current.journals[$0.name] }
         var (dropped, added): ([ChangeJournal.Segment], Table?) = ([], nil)
@@ -70,11 +91,9 @@ struct JournalStateMachine: Sendable {
 
     /// The table that a command has changed, as it was and as it is. A published table succeeds the one that it replaces.
     private static func subject(
-        of command: Command, _ earlier: Catalog, _ current: Catalog
+        _ earlier: Earlier, _ current: Catalog
     ) -> (old: Table?, new: Table?) {
-        if case .publishTable(let command) = command {
-            return (earlier.byName[command.name], current.byName[command.name])
-        }
+        if let name = earlier.name { return (earlier.byName[name], current.byName[name]) }
         return (
             earlier.byName.first { current.byName[$0.key] !== $0.value }?.value,
             current.byName.first { earlier.byName[$0.key] !== $0.value }?.value

@@ -18,6 +18,7 @@ struct ExpiryStateMachine: Sendable {
         guard let table = catalog.withLock({ $0.byID[id] }),
             let expiry = table.options.retention?.expiry(at: time, in: table.schema)
         else { return 0 }
+        defer { catalog.changes.note(table) }
         let rowCount: Int
         do throws(StoreError) {
             rowCount = try table.store.expire(expiry, version: index)

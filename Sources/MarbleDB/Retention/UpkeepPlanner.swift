@@ -17,6 +17,10 @@ package struct UpkeepPlanner: Sendable {
     private var checks: [UInt64: Check] = [:]
     /// By write ID: the result of the last search.
     private var wasteful: [UInt64: [RunAddress: Int]] = [:]
+    /// The write IDs of the tables with a retention period, as of a version of the catalog.
+    private var retained: (version: Int, ids: [UInt64]) = (0, [])
+    /// When the first of them is due again; nil if there are none.
+    private var expiryUptime: Duration?
     private var searchUptime = Duration.zero
 
     package init(_ database: Database) { self.database = database }
@@ -33,8 +37,8 @@ package struct UpkeepPlanner: Sendable {
             return []
         }
         let catalog: Catalog = database.catalog.current
-        let tables: [Table] = catalog.sortedByID
-        var commands: [ByteBuffer] = expiries(of: isLeader ? tables : [], at: time, uptime: uptime)
+        if !isLeader { retry() }
+        var commands: [ByteBuffer] = isLeader ? expiries(in: catalog, at: time, uptime: uptime) : []
         if isLeader {
             commands += catalog.changeExpiries(at: time).map(CommandEncoder.expireChanges)
         }
@@ -42,7 +46,9 @@ package struct UpkeepPlanner: Sendable {
         searchUptime = uptime
         let isDistributed: Bool = database.isDistributed
         commands += rewrites(
-            of: tables.filter { isLeader || isDistributed && $0.partitioned != nil }, at: time)
+            of: database.catalog.tables(\.wasteful).filter {
+                isLeader || isDistributed && $0.partitioned != nil
+            }, at: time)
         if commands.isEmpty, database.storage.awaitsEntry(after: database.lastApplied) {
             commands.append(CommandEncoder.rewriteRuns([], id: 0))
         }
@@ -50,7 +56,7 @@ package struct UpkeepPlanner: Sendable {
     }
 
     /// Makes the next call examine all tables again, after a command has failed.
-    package mutating func retry() { checks = [:] }
+    package mutating func retry() { (checks, expiryUptime) = ([:], .zero) }
 
     /// Whether another node may ask the leader to propose a command.
     package static func isRequest(_ command: ByteBuffer) -> Bool {
@@ -58,9 +64,21 @@ package struct UpkeepPlanner: Sendable {
         return (try? CommandDecoder.decode(command)) != nil
     }
 
-    private mutating func expiries(of tables: [Table], at time: CommitTime, uptime: Duration)
+    private mutating func expiries(in catalog: Catalog, at time: CommitTime, uptime: Duration)
         -> [ByteBuffer]
     {
+        if retained.version != catalog.version {
+            let tables: [Table] = catalog.all.filter { $0.options.retention != nil }
+            retained = (catalog.version, tables.sorted { $0.id < $1.id }.map(\.writeID))
+            expiryUptime = uptime
+        }
+        guard let due = expiryUptime, due <= uptime else { return [] }
+        let tables: [Table] = retained.ids.compactMap { catalog.byID[$0] }
+        defer {
+            expiryUptime = retained.ids.map {
+                checks[$0].map { $0.uptime + $0.retention.expiryInterval } ?? uptime
+            }.min()
+        }
         let earlier: [UInt64: Check] = exchange(&checks, with: [:])
         var commands: [ByteBuffer] = []
         for table in tables {

@@ -35,22 +35,9 @@ package struct LocalShards: Sendable {
         var inventory = database.progress.betweenEntries {
             let state = distribution.current
             var inventory = Inventory(layout: state.layout)
-            let count = state.layout?.shardCount ?? 0
-            (inventory.held, inventory.unsecured) = (
-                .all(count), state.unsecured.union(state.securing)
-            )
+            inventory.unsecured = state.unsecured.union(state.securing)
             inventory.fetched = state.fetched
-            for copies in tables.compactMap(\.partitioned?.copies) {
-                inventory.hasTables = true
-                for shard in 0..<count {
-                    let stale = copies.staleIndex(of: shard)
-                    if copies[shard] == nil { inventory.held[shard] = false }
-                    if copies[shard] != nil || stale != nil { inventory.present[shard] = true }
-                    guard let stale else { continue }
-                    inventory.staleIndexes[shard] = min(
-                        inventory.staleIndexes[shard] ?? .max, stale)
-                }
-            }
+            database.catalog.copies.complete(&inventory)
             return inventory
         }
         inventory.sizes = database.catalog.shardSizes
@@ -93,6 +80,7 @@ package struct LocalShards: Sendable {
         let state: DatabaseCapture = database.progress.betweenEntries {
             database.state.current(at: database.lastApplied)
         }
+        try database.storage.checkUndamaged()
         return try ShardSections(ShardSet(shard: shard), of: state)
     }
 

@@ -42,6 +42,8 @@ final class Distribution: Sendable {
         var unsecured: ShardSet = []
         /// Those that the snapshot in progress will have.
         var securing: ShardSet = []
+        /// The shards that the next restore skips, because their files are damaged.
+        var abandoned: ShardSet = []
     }
 
     private let state = Mutex(State())
@@ -55,12 +57,10 @@ final class Distribution: Sendable {
     func noteCopies(in catalog: Catalog) {
         guard let layout else { return }
         let tables = catalog.all.compactMap(\.partitioned)
-        var skipped = tables.isEmpty ? [] : ShardSet.all(layout.shardCount)
-        for table in tables {
-            for shard in skipped.shards where table.copies.isFollowing(shard) {
-                skipped[shard] = false
-            }
-        }
+        let skipped = ShardSet(
+            shards: (0..<layout.shardCount).filter { shard in
+                !tables.isEmpty && !tables.contains { $0.isFollowing(shard) }
+            })
         update { $0.skipped = skipped.subtracting($0.fetched) }
     }
 

@@ -10,7 +10,7 @@ import Synchronization
 final class RowStateMachine: Sendable {
     let journal: JournalWriter
     private let catalog: SharedCatalog
-    private let storage: TableStorage
+    let storage: TableStorage
     private let changeFeed: ChangeFeed
     private let stagedBatch = Mutex<StagedBatch?>(nil)
 
@@ -294,13 +294,13 @@ final class RowStateMachine: Sendable {
     ) throws(DatabaseError) -> StagedBatch? {
         var staged = stagedBatch.withLock { $0.take() }
         if part.number == 0, let streamID = command.streamID {
-            staged?.discard()
+            if let staged { discard(staged) }
             staged = StagedBatch(
                 streamID: streamID, term: term, table: table, writeID: command.tableID,
                 operation: command.operation, layout: command.layout)
         }
         guard staged?.isContinued(by: command, part) == true else {
-            staged?.discard()
+            if let staged { discard(staged) }
             throw DatabaseError(
                 .failedPrecondition,
                 """
@@ -323,7 +323,13 @@ final class RowStateMachine: Sendable {
             staged = nil
             return batch
         }
-        dropped?.discard()
+        if let dropped { discard(dropped) }
+    }
+
+    /// A table releases no dead rows while it has a staged batch.
+    private func discard(_ batch: StagedBatch) {
+        batch.discard()
+        catalog.changes.note(batch.table)
     }
 
     /// - Parameter mergesUnkeyed: whether to merge also the files of a table without a key, as all members do.

@@ -16,6 +16,8 @@ struct BackupStream: Sendable {
         case sections = 1
     }
 
+    private static let batchByteCount: Int = 64 << 10
+
     private let node: NodeContext
     private let snapshot: PinnedSnapshot
 
@@ -42,7 +44,9 @@ struct BackupStream: Sendable {
         @Sendable func send(_ chunk: ByteBuffer) async throws {
             if let bytes = file.add(chunk) { try await sink.write(StreamMessage(body: bytes)) }
         }
-        try await stream(snapshot.write) { content in
+        try await stream(snapshot.write) {
+            if case .chunk(let chunk) = $0 { chunk.readableBytes } else { Self.batchByteCount }
+        } to: { content, _ in
             switch content {
             case .chunk(let chunk): try await send(chunk)
             case .missing(let shard): try await relay(shard, from: suppliers[shard], to: send)
@@ -72,18 +76,36 @@ struct BackupStream: Sendable {
             try await sink.write(StreamMessage(body: body))
         case .sections:
             try await backup.stream(snapshot.sections(of: shards).write) {
-                try await sink.write(StreamMessage(body: $0))
+                $0.readableBytes
+            } to: {
+                try await sink.write(StreamMessage(body: $0), isFollowed: $1)
             }
         }
     }
 
-    /// `body` may block, as files may still be written.
+    /// `body` may block, as files may still be written. Each shard of each table has a few small chunks, so they change threads in batches.
     private func stream<Value: Sendable>(
         _ body: @escaping @Sendable ((Value) throws -> Void) throws -> Void,
-        to consume: @escaping @Sendable (Value) async throws -> Void
+        byteCount: @escaping @Sendable (Value) -> Int,
+        to consume: @escaping @Sendable (Value, _ isFollowed: Bool) async throws -> Void
     ) async throws {
         do {
-            try await node.runtime.makeWorker(name: "marble-backup").stream(body, to: consume)
+            try await node.runtime.makeWorker(name: "marble-backup").stream {
+                (emit: ([Value]) throws -> Void) in
+                var (batch, size): ([Value], Int) = ([], 0)
+                try body { value in
+                    batch.append(value)
+                    size += byteCount(value)
+                    guard size >= Self.batchByteCount else { return }
+                    try emit(batch)
+                    (batch, size) = ([], 0)
+                }
+                try emit(batch)
+            } to: { (batch: [Value]) in
+                for (number, value) in zip(1..., batch) {
+                    try await consume(value, number < batch.count)
+                }
+            }
         } catch let error as StoreError {
             throw EngineError(
                 error.code == .noSpace ? .resourceExhausted : .unavailable,

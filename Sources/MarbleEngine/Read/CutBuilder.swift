@@ -16,7 +16,9 @@ struct CutBuilder: Sendable {
     private static let attemptCountMax = 4
 
     private var database: Database { reads.database }
-    private var peers: ShardPeers { reads.peers }
+    private var peers: ShardPeers {
+        ShardPeers(context: reads.node, tableCount: names == nil ? database.catalog.tableCount : 0)
+    }
 
     /// A cut at an index that is at least this node's applied index.
     ///
@@ -167,7 +169,7 @@ struct CutBuilder: Sendable {
         on nodes: some Collection<RaftNodeID> & Sendable, timeout: Duration
     ) async -> [RaftNodeID: CutContents] {
         guard !nodes.isEmpty else { return [:] }
-        let timeout = timeout + peers.networkDelay
+        let timeout = timeout + peers.networkDelay + peers.describingTime
         let results = await concurrently(on: nodes) { [peers] node in
             try CutContents(answer: await peers.call(action, body, at: node, timeout: timeout))
         }

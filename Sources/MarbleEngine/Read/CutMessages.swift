@@ -1,5 +1,6 @@
 internal import Foundation
 internal import MarbleDB
+internal import MarbleJSON
 internal import MarbleRaft
 internal import NIOCore
 
@@ -29,12 +30,37 @@ struct CutReference: Codable, Sendable {
 }
 
 /// What a node has of a cut.
-struct CutContents: Codable, Sendable {
+struct CutContents: Decodable, Sendable {
     var index: RaftIndex
     /// The partitioned tables, by their own names.
     var tables: [String: ShardHolding]
 
     init(_ state: DatabaseState) { (index, tables) = (state.index, state.holdings) }
+
+    /// The answer has an object for each shard of each table, so it is written without the tree that `JSONEncoder` builds.
+    var answer: ByteBuffer {
+        func write(_ size: ShardHolding.Size?, to writer: inout JSONWriter) {
+            guard let size else { return writer.null() }
+            writer.object {
+                $0.member("byteCount", size.byteCount)
+                $0.member("rowCount", size.rowCount)
+            }
+        }
+        return JSONWriter.object { writer in
+            writer.member("index", index)
+            writer.key("tables")
+            writer.object { writer in
+                for (name, holding) in tables.sorted(by: { $0.key < $1.key }) {
+                    writer.key(name)
+                    writer.object { writer in
+                        writer.key("sizes")
+                        writer.array(holding.sizes) { write($1, to: &$0) }
+                        writer.member("tableID", holding.tableID)
+                    }
+                }
+            }
+        }
+    }
 
     /// Throws unless the answer is well-formed.
     init(answer: ByteBuffer) throws(EngineError) {

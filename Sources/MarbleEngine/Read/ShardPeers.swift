@@ -6,9 +6,14 @@ internal import NIOCore
 /// The other nodes, as a read of shards needs them.
 struct ShardPeers: Sendable {
     let context: NodeContext
+    /// How many tables an answer describes.
+    var tableCount: Int = 0
+
+    /// The time that a node gets for describing them.
+    var describingTime: Duration { .microseconds(200) * tableCount }
 
     /// How long a node may take to answer before other holders are asked as well.
-    var hedgeDelay: Duration { .milliseconds(300) + roundTrip * 2 }
+    var hedgeDelay: Duration { .milliseconds(300) + roundTrip * 2 + describingTime }
 
     /// How long the network may delay a call, which can need a new connection and a read barrier.
     var networkDelay: Duration { roundTrip * 6 }
@@ -95,7 +100,7 @@ struct ShardPeers: Sendable {
     }
 
     /// Whether a node has reported recently, as far as this node knows.
-    func isLive(_ node: RaftNodeID) -> Bool { directory.view?.nodes[node]?.isLive ?? true }
+    func isLive(_ node: RaftNodeID) -> Bool { directory.view?.nodes[node]?.isWorking ?? true }
 }
 
 /// Calls several nodes at once, and returns all results in the order of the nodes' IDs.

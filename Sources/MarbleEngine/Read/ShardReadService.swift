@@ -19,8 +19,8 @@ final class ShardReadService: Sendable {
     /// Answers one of the requests about cuts.
     func answer(_ request: PeerRequest, _ body: ByteBuffer) async throws -> ByteBuffer {
         switch request {
-        case .openCut: return try ByteBuffer(cutMessage: CutContents(await open(body.cutMessage())))
-        case .fixCut: return try ByteBuffer(cutMessage: CutContents(await fix(body.cutMessage())))
+        case .openCut: return try CutContents(await open(body.cutMessage())).answer
+        case .fixCut: return try CutContents(await fix(body.cutMessage())).answer
         case .renewCut: cuts.renew((try body.cutMessage() as CutReference).cut)
         default: cuts.close((try body.cutMessage() as CutReference).cut)
         }

@@ -22,15 +22,30 @@ package struct RetiredFiles: Sendable {
     }
 
     private var known: [String: Known] = [:]
+    /// While the tables have all known files: the version of their lists of files, and the last time that it was seen.
+    private var settled: (version: Int, uptime: Duration)?
 
     package init() {}
 
+    /// Whether no file can be retired, because none was at the last measurement and the tables have the same files.
+    package mutating func isSettled(at version: Int, uptime: Duration) -> Bool {
+        guard settled?.version == version else { return false }
+        settled?.uptime = uptime
+        return true
+    }
+
     /// To be called regularly. A file that comes and goes between two calls isn't seen.
     ///
-    /// - Parameter named: the files of the node's snapshots.
+    /// - Parameters:
+    ///   - named: the files of the node's snapshots.
+    ///   - version: changes with the tables' lists of files.
     package mutating func measure(
-        tables: [TableCapture], pinned: [TableCapture], named: Set<String>, uptime: Duration
+        tables: [TableCapture], pinned: [TableCapture], named: Set<String>, uptime: Duration,
+        version: Int = 0
     ) -> Usage {
+        if let seen = settled.take()?.uptime {
+            for name in Array(known.keys) { known[name]?.neededAt = seen }
+        }
         func files(_ captures: [TableCapture]) -> [TableFile] {
             captures.flatMap(\.runs).flatMap(\.parts).flatMap { $0.files ?? [] }
         }
@@ -53,6 +68,7 @@ package struct RetiredFiles: Sendable {
                 usage.readAge = max(usage.readAge, uptime - file.neededAt)
             }
         }
+        if known.keys.allSatisfy(currentNames.contains) { settled = (version, uptime) }
         return usage
     }
 }

@@ -1,0 +1,46 @@
+import MarbleRaft
+import MarbleReplication
+import MarbleStore
+
+/// Which copies the partitioned tables have, updated one changed table at a time.
+struct CopyCensus: Sendable {
+    private struct Copies: Hashable {
+        var held: [Int] = []
+        /// By shard.
+        var staleIndexes: [Int: RaftIndex] = [:]
+    }
+
+    /// By write ID.
+    private var tables: [UInt64: Copies] = [:]
+    /// Nearly all tables have the same copies.
+    private var tableCounts: [Copies: Int] = [:]
+
+    /// Only between entries.
+    ///
+    /// - Parameter table: nil if it has left the catalog.
+    mutating func update(_ id: UInt64, to table: Table?) {
+        if let old = tables.removeValue(forKey: id), let count = tableCounts[old] {
+            tableCounts[old] = count > 1 ? count - 1 : nil
+        }
+        guard let copies = table?.partitioned?.copies else { return }
+        var new = Copies()
+        for shard in 0..<copies.partitioning.shardCount {
+            if copies[shard] != nil { new.held.append(shard) }
+            if let stale = copies.staleIndex(of: shard) { new.staleIndexes[shard] = stale }
+        }
+        tables[id] = new
+        tableCounts[new, default: 0] += 1
+    }
+
+    /// Sets the fields that depend on the tables.
+    func complete(_ inventory: inout LocalShards.Inventory) {
+        inventory.hasTables = !tables.isEmpty
+        guard let layout = inventory.layout else { return }
+        inventory.held = .all(layout.shardCount)
+        for copies in tableCounts.keys {
+            inventory.held = inventory.held.intersection(ShardSet(shards: copies.held))
+            inventory.present.formUnion(ShardSet(shards: copies.held + copies.staleIndexes.keys))
+            inventory.staleIndexes.merge(copies.staleIndexes, uniquingKeysWith: min)
+        }
+    }
+}
