@@ -5,13 +5,16 @@ one FIFO queue that all connections share. The network needs Linux with user nam
 `nsenter`. It does not need root, and it changes nothing in the machine's own network.
 """
 
+import contextlib
 import functools
 import itertools
 import json
+import os
 import shutil
 import subprocess
 import sys
 import threading
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Self
@@ -152,6 +155,25 @@ class Network:
             for each in silences or list(self._silences):
                 self._silences.remove(each)
             self._configure()
+
+    @contextlib.contextmanager
+    def broken(self, a: int, b: int, one_way: bool = False, refuses: bool = False) -> Iterator[None]:
+        """Breaks all links between two hosts. They drop packets, and new connections fail at once if `refuses` is set."""
+        silence = self.silence(a, b, one_way=one_way)
+        wires = [each for each in self._wires() if refuses and silence.matches(*each)]
+        environment = {"PATH": f"{os.environ['PATH']}:/usr/sbin:/sbin"}
+
+        def change_routes(verb: str) -> None:
+            for sender, receiver, path in wires:
+                route = ["ip", "route", verb, "prohibit", self.address(receiver, path)]
+                subprocess.run([*self.launcher(sender), *route], env=environment, check=True)
+
+        change_routes("add")
+        try:
+            yield
+        finally:
+            change_routes("delete")
+            self.heal(silence)
 
     def delivered_bytes(self, sender: int | None = None, receiver: int | None = None, path: int | None = None) -> int:
         """The size of all IP packets that have arrived over the selected links, in one direction."""

@@ -52,6 +52,8 @@ public final class ArrowFlightTransport: RaftTransport {
     private let carrier: MessageCarrier?
     /// Whether endpoints are network addresses, rather than names that only a carrier understands.
     var usesSockets: Bool { carrier == nil }
+    var supportsRelays: Bool { usesSockets && network.allowsTCP }
+    let relay = RelayService()
     private let inbox = TransportInbox(byteCountMax: 64 << 20)
     private let state = NIOLockedValueBox(State())
     let transferPace = NIOLockedValueBox(TransferPace())
@@ -189,6 +191,7 @@ public final class ArrowFlightTransport: RaftTransport {
         if let server { await waitForCalls(of: server, atMost: gracePeriod) }
         await receiver?.closePeerStreams()
         for stream in state.withLockedValue({ Array($0.inbound.values) }) { stream.end() }
+        relay.stop()
         _ = await isClosed
         await clients?.close()
         await network.stop()
@@ -197,10 +200,11 @@ public final class ArrowFlightTransport: RaftTransport {
         state.withLockedValue { $0.receiver = nil }
     }
 
-    /// Returns when no calls are open but peers' streams.
+    /// Returns when no calls are open but peers' streams and tunnels.
     private func waitForCalls(of server: FlightServer, atMost limit: Duration) async {
         let deadline = ContinuousClock.now + limit
-        while server.counters.callsOpen > state.withLockedValue({ $0.inbound.count }),
+        while server.counters.callsOpen > state.withLockedValue({ $0.inbound.count })
+            + relay.tunnelCount,
             ContinuousClock.now < deadline
         {
             try? await Task.sleep(for: .milliseconds(5))

@@ -9,6 +9,8 @@ final class PeerClients: @unchecked Sendable {
     private let eventLoop: any EventLoop
     /// The clients of the control lanes, by endpoint.
     private var shared: [String: FlightClient] = [:]
+    /// The clients that carry tunnels, by the relay's endpoint.
+    private var relays: [String: FlightClient] = [:]
     private var closing: [ObjectIdentifier: Task<Void, Never>] = [:]
     private var isStopped = false
 
@@ -40,6 +42,24 @@ final class PeerClients: @unchecked Sendable {
         }
     }
 
+    /// The client for tunnels through a member. It is never relayed itself, so a route has one relay at most.
+    func relayClient(for endpoint: String) -> FlightClient? {
+        if let client = relays[endpoint] { return client }
+        relays[endpoint] = makeClient(for: endpoint) {
+            $0.connector = DirectConnector(network: transport.network)
+        }
+        return relays[endpoint]
+    }
+
+    /// A new client, which the caller passes to `close(_:)` in the end.
+    func makeProbeClient(for endpoint: String, connector: DirectConnector) -> FlightClient? {
+        makeClient(for: endpoint) {
+            $0.connector = connector
+            // `PeerRoutes` decides when a probe has timed out.
+            $0.connectTimeout *= 4
+        }
+    }
+
     private func makeClient(
         for endpoint: String, _ configure: (inout FlightClientConfiguration) -> Void
     ) -> FlightClient? {
@@ -66,7 +86,8 @@ final class PeerClients: @unchecked Sendable {
         let tasks = try? await eventLoop.submit { [self] () -> [Task<Void, Never>] in
             isStopped = true
             for client in shared.values { close(client) }
-            shared = [:]
+            for client in relays.values { close(client) }
+            (shared, relays) = ([:], [:])
             return Array(closing.values)
         }.get()
         for task in tasks ?? [] { await task.value }

@@ -25,6 +25,7 @@ final class PeerLink: FlightStreamDelegate, @unchecked Sendable {
     private var endpoints: [String]
     private let eventLoop: any EventLoop
     private weak let owner: (any PeerLinkOwner)?
+    private weak let router: PeerRouter?
     private let clusterID: String
     let clients: PeerClients
     private var bulk: BulkLane?
@@ -43,7 +44,7 @@ final class PeerLink: FlightStreamDelegate, @unchecked Sendable {
 
     init(
         peer: RaftNodeID, endpoint: String, eventLoop: any EventLoop, clusterID: String,
-        clients: PeerClients, owner: any PeerLinkOwner
+        clients: PeerClients, router: PeerRouter, owner: any PeerLinkOwner
     ) {
         self.peer = peer
         self.endpoint = endpoint
@@ -51,6 +52,7 @@ final class PeerLink: FlightStreamDelegate, @unchecked Sendable {
         self.eventLoop = eventLoop
         self.clusterID = clusterID
         self.clients = clients
+        self.router = router
         self.owner = owner
         if clients.supportsBulkLane { bulk = BulkLane(link: self, eventLoop: eventLoop) }
     }
@@ -71,6 +73,7 @@ final class PeerLink: FlightStreamDelegate, @unchecked Sendable {
         eventLoop.preconditionInEventLoop()
         if case .closed = phase { return }
         endStreams(then: .pausing)
+        pause.reset()
         owner?.linkLostMessages(self)
         dial(endpoint)
     }
@@ -173,6 +176,9 @@ final class PeerLink: FlightStreamDelegate, @unchecked Sendable {
     }
 
     func flightStream(_ stream: FlightStream, received messages: inout [FlightData]) {
+        if case .open(let current) = phase, current === stream, let last = messages.last {
+            router?.received(last, on: self)
+        }
         guard case .greeting(let current) = phase, current === stream, let first = messages.first
         else { return }
         guard let hello = try? first.raftEnvelope().hello else {
@@ -185,8 +191,10 @@ final class PeerLink: FlightStreamDelegate, @unchecked Sendable {
         guard owner?.linkOpened(self, hello) == true else {
             phase = .pausing
             stream.cancel()
+            router?.closed(self, isRejected: true)
             return scheduleRetry()
         }
+        router?.opened(self, answersPings: stream.metadata.first(RelayWire.supportHeader) != nil)
     }
 
     func flightStreamInputEnded(_ stream: FlightStream) {}
@@ -204,6 +212,7 @@ final class PeerLink: FlightStreamDelegate, @unchecked Sendable {
         }
         retry?.cancel()
         bulk?.close()
+        router?.closed(self, isRejected: error?.isAnswer == true)
         owner?.linkBroke(self, error ?? Self.closedByPeer)
         scheduleRetry()
     }

@@ -20,16 +20,24 @@ final class PeerLinks: @unchecked Sendable {
     private let eventLoop: any EventLoop
     private let totals: RaftMetrics
     private let clients: PeerClients
+    private let router: PeerRouter
+    private let electionTimeout: Duration
     private var links: [RaftNodeID: PeerLink] = [:]
     private let peerMetrics = NIOLockedValueBox<[RaftNodeID: RaftPeerMetrics]>([:])
     /// The last entries that were encoded: peers mostly get the same ones.
     private var encoded: (key: EncodedKey, header: ByteBuffer, body: ByteBuffer)?
 
-    init(clusterID: String, transport: ArrowFlightTransport, eventLoop: any EventLoop) {
-        self.clusterID = clusterID
+    init(
+        nodeID: RaftNodeID, config: RaftClusterConfig, transport: ArrowFlightTransport,
+        eventLoop: any EventLoop
+    ) {
+        (clusterID, electionTimeout) = (config.clusterID, config.electionTimeout)
         self.eventLoop = eventLoop
         totals = transport.metrics
         clients = PeerClients(transport: transport, eventLoop: eventLoop)
+        router = PeerRouter(
+            nodeID: nodeID, clusterID: clusterID, transport: transport, clients: clients,
+            eventLoop: eventLoop)
     }
 
     subscript(peer: RaftNodeID) -> PeerLink? { links[peer] }
@@ -48,14 +56,19 @@ final class PeerLinks: @unchecked Sendable {
         peerMetrics.withLockedValue { $0[peer] = $0[peer] ?? totals.peer(endpoint) }
         let link = PeerLink(
             peer: peer, endpoint: endpoint, eventLoop: eventLoop, clusterID: clusterID,
-            clients: clients, owner: owner)
+            clients: clients, router: router, owner: owner)
         links.updateValue(link, forKey: peer)?.close()
+        router.add(link, electionTimeout: electionTimeout)
         link.start()
     }
 
-    func disconnect(from peer: RaftNodeID) { links.removeValue(forKey: peer)?.close() }
+    func disconnect(from peer: RaftNodeID) {
+        links.removeValue(forKey: peer)?.close()
+        router.remove(peer)
+    }
 
     func closeStreams() {
+        router.stop()
         for link in links.values { link.close() }
     }
 

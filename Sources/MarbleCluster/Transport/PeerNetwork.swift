@@ -16,6 +16,7 @@ package final class PeerNetwork: FlightConnector {
         var rdma: PeerRDMA?
     }
 
+    let connections = RoutedConnections()
     private let links = FlightLinkRegistry()
     private let paths: PeerPaths
     private let state: NIOLockedValueBox<State>
@@ -84,6 +85,15 @@ package final class PeerNetwork: FlightConnector {
     }
 
     package func connect(_ request: FlightConnectRequest) -> EventLoopFuture<any Channel> {
+        connections.connect(request, mayRelay: true, directly: connectDirectly)
+    }
+
+    /// Whether connections may use TCP, as those of a relay do.
+    var allowsTCP: Bool { state.withLockedValue { $0.settings.rdma != .required } }
+
+    fileprivate func connectDirectly(_ request: FlightConnectRequest) -> EventLoopFuture<
+        any Channel
+    > {
         guard let rdma = state.withLockedValue({ $0.rdma }) else { return paths.connect(request) }
         return rdma.connect(request) { [paths] in paths.connect(request) }
     }
@@ -125,5 +135,17 @@ package final class PeerNetwork: FlightConnector {
     /// The round-trip time to a peer, without queueing; `nil` without a measured connection.
     package func roundTrip(to endpoint: String) -> Duration? {
         linkEstimate(to: endpoint)?.roundTrip
+    }
+}
+
+/// Connects without a relay, whatever the peer's route is.
+struct DirectConnector: FlightConnector {
+    let network: PeerNetwork
+    /// Receives whether each attempt has succeeded, on its event loop.
+    var observe: @Sendable (Bool) -> Void = { _ in }
+
+    func connect(_ request: FlightConnectRequest) -> EventLoopFuture<any Channel> {
+        network.connections.connect(request, mayRelay: false, directly: network.connectDirectly)
+            .always { observe((try? $0.get()) != nil) }
     }
 }

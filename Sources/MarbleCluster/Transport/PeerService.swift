@@ -13,7 +13,10 @@ struct PeerService: Sendable {
     }
 
     func streamDelegate(for call: FlightCall) -> (any FlightStreamDelegate)? {
-        transport.inboundStream(call.stream)
+        if call.metadata.bytes(RelayWire.targetHeader) != nil {
+            return transport.relay.accept(call)
+        }
+        return transport.inboundStream(call.stream)
     }
 
     // MARK: Actions

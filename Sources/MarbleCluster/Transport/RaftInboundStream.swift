@@ -59,6 +59,7 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
         case .greeting:
             early.append(data)
         case .open(let peer):
+            if RelayWire.isPing(data) { return answerPing() }
             let envelope = try data.raftEnvelope()
             receiver?.received(
                 try data.raftBatch(envelope), group: envelope.group, from: peer,
@@ -66,6 +67,12 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
         case .closed:
             break
         }
+    }
+
+    private func answerPing() {
+        // A peer waits for each answer, so only a faulty one lets them pile up.
+        guard stream.pendingByteCount < RelayWire.chunkByteCountMax else { return }
+        stream.send(RelayWire.answer(transport.relay.routes.reach))
     }
 
     private func greet(_ hello: RaftHello) {
@@ -94,6 +101,9 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
             refuse(error)
         case .success(let reply):
             phase = .open(peer: hello.nodeID)
+            if transport.supportsRelays {
+                stream.responseMetadata.add(RelayWire.supportHeader, "1")
+            }
             stream.acceptMessages(upTo: Self.messageByteCountMax)
             stream.send(FlightData(appMetadata: RaftEnvelope(hello: reply).encoded()))
             do throws(FlightError) {
