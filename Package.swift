@@ -158,7 +158,7 @@ let package = Package(
             name: "MarbleReplication",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleEnvironment", "MarbleLog", "MarbleProtobuf",
-                "MarbleRaft", collections, coreMetrics, locks, nioCore,
+                "MarbleRaft", collections, coreMetrics, locks, logging, nioCore,
             ],
             swiftSettings: settings),
         .target(name: "CMarbleRDMA"),

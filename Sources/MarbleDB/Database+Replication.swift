@@ -14,6 +14,7 @@ extension Database: RaftFileStateMachine {
 
     package func maintain() -> Bool {
         progress.betweenEntries { storage.releaseDeadRows(at: lastApplied) }
+        if !damagedFiles.isEmpty { progress.betweenEntries { storage.cancelAbandonedMerges() } }
         return storage.maintain(at: lastApplied, pins: pins)
     }
 
@@ -52,9 +53,7 @@ extension Database: RaftFileStateMachine {
     }
 
     package func whenDamaged(_ fetch: @escaping @Sendable (RaftStateFile) async -> Void) {
-        files?.directory.whenDamaged { name, byteCount in
-            await fetch(RaftStateFile(name: name, byteCount: byteCount))
-        }
+        files?.directory.damaged.setRepair { await fetch(RaftStateFile(name: $0, byteCount: 0)) }
     }
 
     package func snapshotsKept(_ indices: [RaftIndex]) { files?.keep(indices) }
@@ -65,6 +64,37 @@ extension Database: RaftFileStateMachine {
     }
 
     package var failure: (any Error)? { applier.failure }
+}
+
+extension Database: RaftRepairableStateMachine {
+    package var damagedFiles: Set<String> { files?.directory.damaged.names ?? [] }
+
+    package var hasFailedOfDamage: Bool { storage.damage != nil }
+
+    package var outline: StateOutline {
+        progress.betweenEntries { state.current(at: lastApplied) }.outline
+    }
+
+    package func outline(of snapshot: any RaftSnapshotSource) throws -> StateOutline {
+        try SnapshotReader.outline(of: snapshot)
+    }
+
+    package func setPeers(exist: @escaping @Sendable () -> Bool) {
+        files?.directory.damaged.setPeers(exist: exist)
+    }
+
+    package func verifyFiles() { files?.directory.verifyAll() }
+
+    package func reserve(_ named: [RaftStateFile]) throws -> [RaftStateFile] {
+        guard let files else { return [] }
+        files.reserve(named)
+        return try named.filter { try !files.directory.has($0.name, byteCount: $0.byteCount) }
+    }
+
+    package func abandon(_ shards: ShardSet, of shardCount: Int) {
+        guard lastApplied > 0 else { return storage.distribution.update { $0.abandoned = shards } }
+        localShards.drop(shards, of: ShardLayout(shardCount: shardCount))
+    }
 }
 
 extension Database: RaftShardedStateMachine {

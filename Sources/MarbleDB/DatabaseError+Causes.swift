@@ -40,7 +40,7 @@ extension DatabaseError {
         case .damaged:
             self.init(
                 .dataLoss, "table \"\(table)\": \(error.message); try again, or use another node",
-                cause: error)
+                reason: error.isTemporary ? .temporary : nil, cause: error)
         }
     }
 
@@ -65,6 +65,11 @@ extension DatabaseError {
         default: self.init(.internalError, "the JSON can't be parsed: \(error)", cause: error)
         }
     }
+}
+
+extension ErrorReason {
+    /// The general reason of `UNAVAILABLE`, for which `DatabaseError` has no code.
+    package static let temporary = ErrorReason(statusCode: 14)
 }
 
 /// Runs `body`, and reports the errors of Arrow and of the store as errors of the table `name`.

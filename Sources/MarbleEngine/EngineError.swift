@@ -3,6 +3,7 @@ package import MarbleDB
 package import MarbleEnvironment
 internal import MarbleJSON
 package import MarbleReplication
+internal import MarbleStore
 
 /// The failure of a request, as its client receives it.
 package struct EngineError: Error, Sendable, CustomStringConvertible {
@@ -75,6 +76,7 @@ extension EngineError {
             case .tooLarge: (.resourceExhausted, nil)
             case .invalidConfiguration: (.invalidArgument, nil)
             case .foreignData: (.failedPrecondition, nil)
+            case .storage where error.isRepairedByRestart: (.unavailable, nil)
             case .storage, .malformed: (.internal, nil)
             }
         self.init(code, error.message, reason: reason, cause: error)
@@ -87,7 +89,7 @@ extension EngineError {
         let code: Code =
             switch error.reason {
             case .conflict: .aborted
-            case .shardUnavailable: .unavailable
+            case .shardUnavailable, .temporary: .unavailable
             default: Code(rawValue: Int(error.code.rawValue)) ?? .unknown
             }
         self.init(code, error.message, reason: error.reason, cause: error)
@@ -111,6 +113,10 @@ extension EngineError {
         case let error as RaftError: self.init(error)
         case let error as DatabaseError: self.init(error)
         case let error as ArrowError: self.init(error)
+        case let error as StoreError where error.code == .noSpace:
+            self.init(.resourceExhausted, error.message, reason: .diskFull, cause: error)
+        case let error as StoreError where error.isTemporary:
+            self.init(.unavailable, error.message, cause: error)
         case let error as JSONError: self.init(.invalidArgument, error.message, cause: error)
         case let error as any EngineErrorConvertible: self = error.engineError
         case is CancellationError: self.init(.cancelled, "the call was cancelled", cause: error)
@@ -132,6 +138,9 @@ extension RaftError {
 
     /// Whether the request had no effect because the leadership is changing, so that it can be sent to the next leader.
     package var isLeaderChange: Bool { code == .notLeader || code == .superseded }
+
+    /// Whether a proposal was refused for a cause that passes, such as a file under repair.
+    var isTemporaryRefusal: Bool { refusal.map { EngineError($0).code } == .unavailable }
 
     /// Whether a proposal was refused because a disk is full.
     var isForLackOfSpace: Bool { code == .noSpace || (cause as? RaftError)?.code == .noSpace }

@@ -44,10 +44,12 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
     /// What of the data directory is damaged or missing, where that is the error. The message then doesn't say what to do,
     /// which depends on whether there are other members.
     package var damage: Damage?
+    /// Whether the node has stopped for damage that its next start repairs from other nodes.
+    package var isRepairedByRestart: Bool = false
 
     /// A part of a node's data directory.
     package enum Damage: Sendable {
-        case log, snapshot
+        case log, snapshot, identity
         /// No snapshot has the entries before the log.
         case missingSnapshot
         /// The state machine's own durable data.
@@ -81,7 +83,7 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
                 DurableRaftLog.isDamage(self)
                 ? """
                 ; restart this node: its log is then rebuilt from the other nodes, and it \
-                follows without a vote until it is replaced
+                regains its vote automatically
                 """
                 : """
                 ; remove this node's data directory, and add the node again: it then \
@@ -94,7 +96,7 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
             ; the cluster has no other node to recover the data from: create a new \
             cluster from a backup (marble restore)
             """
-        if damage == .log {
+        if damage == .log || damage == .identity {
             advised.message +=
                 """
                 , or remove identity.json and log to continue from the newest snapshot, \

@@ -213,6 +213,9 @@ package struct SQLScanRequest: Codable, Sendable {
 /// Rows of a table that lie in one of its files: the SQL process reads them there, as both are on one machine. In the metadata of
 /// a message without a batch.
 package struct SQLStoredRows: Codable, Sendable {
+    /// Has the node verify the file at a path that can't be opened. It fails if the node finds the file damaged too.
+    package static let verifyAction: String = "verify_file"
+
     /// Consecutive rows of a batch.
     package struct Stretch: Codable, Sendable {
         /// The number of the batch in the file.

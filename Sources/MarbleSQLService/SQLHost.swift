@@ -90,7 +90,7 @@ extension DatabaseError {
     /// The error as clients receive it.
     package var status: FlightError {
         let status =
-            reason == .shardUnavailable
+            reason == .shardUnavailable || reason == .temporary
             ? .unavailable : FlightStatusCode(rawValue: Int(code.rawValue)) ?? .unknown
         return FlightError(isConflict ? .aborted : status, message, reason: reason, cause: self)
     }

@@ -86,6 +86,9 @@ package final class SQLTables: FlightService {
         case SQLScanRequest.extentAction:
             let rowCount: Int = try extent(of: action.body.decoded(SQLScanRequest.self))
             try await writer.write(FlightResult(body: try ByteBuffer(json: rowCount)))
+        case SQLStoredRows.verifyAction:
+            let name = String(String(buffer: action.body).split(separator: "/").last ?? "")
+            try withStatus { () throws(DatabaseError) in try database.storage.verifyFile(name) }
         default: throw FlightError(.unimplemented, "there is no action \(action.type)")
         }
     }

@@ -26,6 +26,8 @@ package struct StoreError: Error, Sendable, CustomStringConvertible {
     package var code: Code
     package var message: String
     package var cause: (any Error)?
+    /// Whether the damage is being repaired from other nodes, so that a retry can succeed.
+    package var isTemporary: Bool = false
     /// The key that exists or repeats, as `shownKey` formats it.
     private var shownKey = ""
 

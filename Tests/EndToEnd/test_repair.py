@@ -98,7 +98,7 @@ def without_a_follower(make_cluster):
 
 
 @pytest.mark.parametrize("snapshot_too", [False, True])
-def test_a_damaged_log_is_set_aside_and_its_node_never_votes_again(make_cluster, snapshot_too):
+def test_a_damaged_log_is_set_aside_and_its_node_regains_its_vote(make_cluster, snapshot_too):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)
     node = cluster.followers()[0]
@@ -110,11 +110,12 @@ def test_a_damaged_log_is_set_aside_and_its_node_never_votes_again(make_cluster,
     assert "0001.segment is damaged" in node.process.output()
     assert list(node.data_directory.glob("log/*.segment.damaged"))
     wait_for_rows(node)
+    node.process.wait_for_line("doesn't vote")
+    node.process.wait_for_line("regained its vote", 60)
     node.kill()
     node.start()
-    node.process.wait_for_line("doesn't vote")
     wait_for_rows(node)
-    wait_until(lambda: kind(cluster, node) == "learner", 30, "it is a learner")
+    wait_until(lambda: kind(cluster, node) == "voter", 30, "it votes")
 
 
 def test_a_node_without_others_keeps_its_damaged_log(make_cluster):
@@ -248,13 +249,12 @@ def test_a_node_that_cannot_read_a_table_does_not_skip_its_new_columns(make_clus
             client.do_get(flight.Ticket('{"sql": "alter table rows alter column more type bigint"}')).read_all()
     else:
         write(leader, "rows", pa.table({"id": [0], "note": ["typed"]}))
-    assert "restart this node" in last_words(node)
-    node.start()
+    node.process.wait_for_line("restarting to repair")
     wait_for_rows(node)
     assert read(node, "rows").equals(read(leader, "rows"))
 
 
-def test_a_file_that_is_cut_short_under_a_node_ends_it_with_what_helps(make_cluster):
+def test_a_file_that_is_cut_short_under_a_node_is_fetched_again(make_cluster):
     cluster = make_cluster(flags=FLAGS)
     fill(cluster)
     node = cluster.followers()[0]
@@ -262,16 +262,16 @@ def test_a_file_that_is_cut_short_under_a_node_ends_it_with_what_helps(make_clus
     os.truncate(path, 4096)
     with pytest.raises(pa.ArrowException):
         read(node, "rows", consistency="stale")
-    assert "a table file is truncated" in last_words(node)
-    node.start()
+    node.process.wait_for_line("a table file is truncated")
     wait_for_rows(node)
 
 
-def test_a_node_whose_log_is_removed_under_it_ends(make_cluster):
+def test_a_node_whose_log_is_removed_under_it_restarts_and_regains_its_vote(make_cluster):
     node = make_cluster(flags=FLAGS).followers()[0]
     (path,) = node.data_directory.glob("log/*.segment")
     path.unlink()
-    assert f"{path} is damaged" in last_words(node)
+    node.process.wait_for_line(f"{path} is damaged", 60)
+    node.process.wait_for_line("regained its vote", 60)
 
 
 def test_recover_names_damage(make_cluster):

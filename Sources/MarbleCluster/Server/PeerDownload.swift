@@ -15,10 +15,6 @@ struct PeerDownload: Sendable {
     /// A part of 1 MiB may share a slow link with other files and with entries.
     private static let partTimeMin = Duration.seconds(60)
 
-    /// How long other nodes are asked, which may just be starting.
-    static let patience = Duration.seconds(30)
-    private static let retryPause = Duration.milliseconds(500)
-
     private var distances: PeerDistances { PeerDistances(zone: config.zone, transport: transport) }
 
     /// How long a peer may take to answer a call that transfers no data.
@@ -40,34 +36,6 @@ struct PeerDownload: Sendable {
     /// The peers in the order in which they should be asked.
     func nearestFirst(_ peers: [String]) async -> [String] {
         await distances.nearestFirst(peers, within: answerTime)
-    }
-
-    /// Asks peers in turn until `fetch` succeeds with one, which is returned. One that says `notFound` isn't asked again.
-    static func firstThatGives(
-        of peers: [String], until deadline: ContinuousClock.Instant = .now + patience,
-        _ fetch: (String) async throws -> Void
-    ) async throws(RaftError) -> String {
-        guard !peers.isEmpty else {
-            throw RaftError(.unavailable, "this cluster has no other node")
-        }
-        var asked = peers
-        var failures: [String: String] = [:]
-        while !asked.isEmpty {
-            for peer in asked {
-                do {
-                    try await fetch(peer)
-                    return peer
-                } catch let error as FlightError {
-                    failures[peer] = "\(peer): \(error.message)"
-                    if error.code == .notFound { asked.removeAll { $0 == peer } }
-                } catch {
-                    failures[peer] = "\(peer): \((error as? RaftError)?.message ?? "\(error)")"
-                }
-            }
-            guard ContinuousClock.now < deadline, (try? await Task.sleep(for: retryPause)) != nil
-            else { break }
-        }
-        throw RaftError(.unavailable, peers.compactMap { failures[$0] }.joined(separator: " / "))
     }
 
     /// Hands what a peer sends for a ticket to `take`, part by part, on the thread for files.
@@ -102,13 +70,14 @@ struct PeerDownload: Sendable {
         struct Complete: Error { var head: SnapshotHead }
         let bytes = NIOLockedValueBox(ByteBuffer())
         let ticket = SnapshotTicket(group: group, name: name, offset: 0).ticket
+        let wanted: SnapshotStore.Name = name == .fresh ? .newest : name
         do {
             try await receive(ticket, from: endpoint) { part in
                 let received = bytes.withLockedValue { bytes in
                     bytes.writeImmutableBuffer(part)
                     return bytes
                 }
-                if let head = try SnapshotHead(received, of: name) { throw Complete(head: head) }
+                if let head = try SnapshotHead(received, of: wanted) { throw Complete(head: head) }
             }
         } catch let complete as Complete {
             return complete.head
@@ -210,6 +179,43 @@ struct PeerDownload: Sendable {
                 .notFound, "the received copy of the file \(file.name) can't be used: \(error)",
                 cause: error)
         }
+    }
+}
+
+extension PeerDownload: RepairPort {
+    var rootGroupID: RaftGroupID { RaftServer.groupID }
+    var now: RaftInstant { RaftGroup.now() }
+
+    func sleep(for duration: Duration) async throws { try await Task.sleep(for: duration) }
+
+    func onDisk<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws
+        -> Value
+    {
+        try await thread.run(body)
+    }
+
+    func listen() async throws { if !transport.isListening { try await transport.start() } }
+
+    func shuffled(_ peers: [String]) -> [String] { peers.shuffled() }
+
+    func fetchSnapshot(
+        _ name: SnapshotStore.Name, into snapshots: SnapshotStore,
+        of stateMachine: (any RaftFileStateMachine)?, from endpoint: String
+    ) async throws {
+        try await fetchSnapshot(
+            name, into: snapshots, of: stateMachine, from: endpoint, replicas: [])
+    }
+
+    func fetch(
+        _ file: RaftStateFile, of stateMachine: any RaftFileStateMachine, from endpoint: String
+    ) async throws {
+        try await fetch(file, of: stateMachine, from: endpoint) { _ in }
+    }
+
+    func isNotFound(_ error: any Error) -> Bool { (error as? FlightError)?.code == .notFound }
+
+    func message(of error: any Error) -> String {
+        (error as? FlightError)?.message ?? (error as? RaftError)?.message ?? "\(error)"
     }
 }
 

@@ -14,8 +14,21 @@ struct PeerRequests {
         guard let group = peers.group(groupID) else {
             throw FlightError(.notFound, "this node has no group \(groupID)")
         }
+        if name == .fresh, offset == 0 {
+            guard !group.isShard, let shards = peers.shards,
+                (try? await RootSnapshots(shards).make(forgettingMissesOf: [])) != nil
+            else { throw FlightError(.notFound, "this node can't write a snapshot now") }
+        }
+        // From memory, a shard's snapshot is intact, and available at any index of the log.
+        if group.isShard,
+            var file = try await group.eventLoop.submit({ group.driver?.emptySnapshot(name) }).get()
+        {
+            file.moveReaderIndex(forwardBy: min(Int(clamping: offset), file.readableBytes))
+            return file
+        }
         let (found, part) = try await StateFileSource.read(
-            name, in: group.snapshots, at: offset, on: group.transferThread)
+            name == .fresh ? .newest : name, in: group.snapshots, at: offset,
+            on: group.transferThread)
         // The peer throws a damaged one away, and would be sent the same again.
         if offset == 0 { group.checkSnapshot(found) }
         return part

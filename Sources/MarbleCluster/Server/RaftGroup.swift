@@ -30,6 +30,9 @@ final class RaftGroup: @unchecked Sendable {
         var isSpaceLow = false
         /// Why the next entries can't be read from the log to be applied.
         var readFailure: RaftError?
+        /// Of the root: what the node's `StallDetector` has found.
+        var stall: NodeCondition.Stall?
+        var diskWait: Duration = .zero
         var isStopped = false
     }
 
@@ -61,6 +64,8 @@ final class RaftGroup: @unchecked Sendable {
     let shardedStateMachine: (any RaftShardedStateMachine)?
     private let durableStateMachine: (any RaftDurableStateMachine)?
     private let forwardingStateMachine: (any ForwardingStateMachine)?
+    /// Is told that an entry has read a damaged file, and returns whether it ends the node itself. Set before the start.
+    var repairDamage: @Sendable (RaftError) -> Bool = { _ in false }
     /// Jobs that the apply thread has in hand.
     var applyJobCount = 0
     static let promptEntryCountMax: Int = 128
@@ -492,11 +497,14 @@ final class RaftGroup: @unchecked Sendable {
             return true
         }
         guard let failure = fileStateMachine?.failure else { return false }
-        logFailed(
+        let error: RaftError =
             failure as? RaftError
-                ?? RaftError(
-                    .storage,
-                    "\(failure); a write needed that data, so restart this node"))
+            ?? RaftError(.storage, "\(failure); a write needed that data, so restart this node")
+        guard published.withLockedValue({ exchange(&$0.failure, with: error) }) == nil else {
+            return true
+        }
+        let repairable = fileStateMachine as? any RaftRepairableStateMachine
+        if repairable?.hasFailedOfDamage != true || !repairDamage(error) { logFailed(error) }
         return true
     }
 

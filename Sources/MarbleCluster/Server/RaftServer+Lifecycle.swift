@@ -50,7 +50,16 @@ extension RaftServer: Service {
         let hasPeers =
             identity?.hasOtherVoters(settings)
             ?? (config.nodeEndpoints.count > 1 || joinedEndpoint != nil)
-        return error.advising(hasPeers: hasPeers)
+        guard error.damage == .identity else { return error.advising(hasPeers: hasPeers) }
+        // The first node of a cluster that has grown still lists only itself.
+        let snapshot = try? SnapshotStore.latest(
+            in: FilePaths.join(dataDirectory, "snapshots"), fileSystem)
+        let members: RaftMembers? =
+            snapshot?.source.members ?? (joinedEndpoint == nil ? settings.founders : nil)
+        return ReplacementAdvice(
+            settings: settings, members: members, joinedEndpoint: joinedEndpoint,
+            isWitness: joinsAsWitness, dataDirectory: dataDirectory
+        ).added(to: error)
     }
 
     private func open() async throws {
@@ -68,9 +77,15 @@ extension RaftServer: Service {
         let stateMachine = identity.isWitness ? WitnessStateMachine() : stateMachine
         (stateMachine as? any RaftShardedStateMachine)?.setNodeID(identity.nodeID)
         let transferThread = BlockingThread(name: "marble-transfer")
+        let emptySnapshots = EmptySnapshotRepair(
+            download: PeerDownload(config: config, transport: transport, thread: transferThread),
+            identity: identity, fileSystem: fileSystem, dataDirectory: dataDirectory, logger: logger
+        )
         func repairAndOpen(loss: RaftError?) async throws -> OpenedNode {
             if !identity.isWitness {
                 try await repairState(identity, loss: loss, on: transferThread)
+            } else if loss != nil, logStoreOverride == nil {
+                try await emptySnapshots.repairWitness()
             }
             return try await NIOThreadPool.singleton.runIfActive { [self] in
                 try OpenedNode.open(
@@ -83,6 +98,8 @@ extension RaftServer: Service {
             opened = try await repairAndOpen(loss: nil)
         } catch let error as RaftError where error.damage == .missingSnapshot {
             // Only the log tells that there was one.
+            opened = try await repairAndOpen(loss: error)
+        } catch let error as RaftError where error.damage == .snapshot && identity.isWitness {
             opened = try await repairAndOpen(loss: error)
         }
         if let damage = opened.logDamage {
@@ -107,6 +124,9 @@ extension RaftServer: Service {
         let pool = opened.identity.membership?.shardPool
         let nodeID = opened.identity.nodeID
         let isAlone = opened.identity.membership?.membership.members.allSatisfy { $0 == nodeID }
+        if let pool, isAlone != true {
+            try await emptySnapshots.repairShards(of: pool, store: opened.store)
+        }
         let openedShards = try await NIOThreadPool.singleton.runIfActive { [self] in
             try pool.map {
                 try RaftShards.open(
@@ -122,8 +142,10 @@ extension RaftServer: Service {
                 files.unstoredByteCount
             }
         }
+        let watch: DiskWatch? = (fileSystem as? WatchedFileSystem)?.watch
         let writer = LogWriter(
-            store: opened.store, reserve: reserve, syncTimer: transport.metrics.logSync)
+            store: opened.store, reserve: reserve, watch: watch,
+            syncTimer: transport.metrics.logSync)
         let peers = RaftPeers(
             config: config, joinedEndpoint: joinedEndpoint,
             records: PeerRecords(opened, settings: settings), fileSystem: fileSystem,
@@ -139,6 +161,11 @@ extension RaftServer: Service {
         let shards = RaftShards(
             root: group, peers: peers, fileSystem: fileSystem, dataDirectory: dataDirectory)
         peers.attach(group, shards) { [weak self] error in self?.fail(error) }
+        group.repairDamage = { [weak self, weak peers] error in
+            guard let self, peers?.replicaEndpoints.isEmpty == false else { return false }
+            Task { await self.restartToRepairFiles(after: error) }
+            return true
+        }
         let configuration = driverConfiguration(opened)
         try await eventLoop.submit {
             group.start(configuration, recovered: opened.recovered)
@@ -155,11 +182,13 @@ extension RaftServer: Service {
             throw error
         }
         peers.connect()
+        StallCheck(root: group, watch: watch).run(
+            StallDetector(electionTimeout: config.electionTimeout))
         let check = LogCheck(
             groupID: Self.groupID, writer: writer, eventLoop: eventLoop,
             through: opened.uncheckedIndex, client: group)
         check.run()
-        check.watchFiles()
+        check.watchFiles { [weak peers] in peers?.checkIdentity() }
     }
 
     /// Gets from the other members what the disk has lost of the newest snapshot and its files, and from now on each file
@@ -187,21 +216,47 @@ extension RaftServer: Service {
             }
         }
         guard let stateMachine else { return }
-        let missing = MissingStateFiles(
-            download: download, peers: known, stateMachine: stateMachine, logger: logger)
-        let files = try await missing.list(for: snapshots)
-        if !files.isEmpty {
-            if !transport.isListening { try await transport.start() }
-            await missing.fetch(files)
+        let repair = StateFileRepair(
+            download: download, fileSystem: fileSystem, dataDirectory: dataDirectory, logger: logger
+        )
+        try await repair.prepare(snapshots, of: stateMachine, peers: known)
+        (stateMachine as? any RaftRepairableStateMachine)?.setPeers { [weak self] in
+            !(self?.peers?.replicaEndpoints ?? known).isEmpty
         }
-        stateMachine.whenDamaged { [weak self, weak stateMachine, logger] file in
-            guard let stateMachine else { return }
-            // The members may be others by then.
-            let peers = self?.peers?.replicaEndpoints ?? known
-            await MissingStateFiles(
-                download: download, peers: peers, stateMachine: stateMachine, logger: logger
-            ).fetch(file)
+        stateMachine.whenDamaged { [weak self, weak stateMachine] file in
+            // An attempt that fails is repeated.
+            guard let stateMachine, let peers = self?.peers?.replicaEndpoints,
+                (try? await repair.repair(file, of: stateMachine, peers: peers)) == true
+            else { return }
+            await self?.restartToRepairFiles(
+                after: RaftError(
+                    .storage,
+                    "the table file \(file.name) is damaged, and the other nodes have compacted it; restart this node"
+                ))
         }
+    }
+
+    private func restartToRepairFiles(after error: RaftError) async {
+        // Without the mark, the start repairs only the files that are known to be damaged.
+        try? await NIOThreadPool.singleton.runIfActive { [self] in
+            try fileSystem.open(StateFileRepair.markPath(in: dataDirectory), .create).close()
+        }
+        await restart(after: error)
+    }
+
+    /// Transfers all leaderships, and ends the node with damage that its next start repairs.
+    func restart(after error: RaftError) async {
+        // Replaying the log begins just before the node counts as running.
+        while state.withLockedValue({ if case .starting = $0.phase { true } else { false } }) {
+            guard (try? await Task.sleep(for: .milliseconds(10))) != nil else { return }
+        }
+        guard let running else { return }
+        async let shards: Void = running.shards.retire(waiting: config.electionTimeout)
+        await handOver()
+        await shards
+        var error: RaftError = error
+        error.isRepairedByRestart = true
+        running.group.logFailed(error)
     }
 
     /// Who this node is: as its data directory says, or by its place in the node list, or a new member of the cluster

@@ -24,6 +24,8 @@ final class DatabaseFiles: Sendable {
     private let received = Mutex<Set<String>>([])
     /// Those of a snapshot that isn't restored yet.
     private let expected = Mutex<Set<String>>([])
+    /// Those that are to take the place of damaged ones.
+    private let reserved = Mutex<Set<String>>([])
     /// The shards that this node is about to fetch, with the files that it has last been told they have.
     private let incoming = Mutex<[Int: Set<String>]>([:])
 
@@ -111,10 +113,15 @@ final class DatabaseFiles: Sendable {
     }
 
     func removeUnused() {
+        if directory.damagedFileCount == 0 { reserve([]) }
         // What stays though nobody needs it is removed the next time.
         try? directory.removeUnused {
-            namedFiles.union(received.withLock { $0 }).union(expected.withLock { $0 }).union(
-                incomingFiles)
+            // An interrupted repair must not retain a file that nothing else needs.
+            namedFiles.union(received.withLock { $0 }.subtracting(directory.damaged.names)).union(
+                expected.withLock { $0 }
+            ).union(
+                incomingFiles
+            ).union(reserved.withLock { $0 })
         }
     }
 
@@ -151,6 +158,8 @@ final class DatabaseFiles: Sendable {
     func expect(_ files: [RaftStateFile]?) {
         expected.withLock { $0 = Set((files ?? []).map(\.name)) }
     }
+
+    func reserve(_ files: [RaftStateFile]) { reserved.withLock { $0 = Set(files.map(\.name)) } }
 
     func finishReceiving(_ file: RaftStateFile) throws(StoreError) {
         try directory.finishReceiving(file.name, byteCount: file.byteCount)

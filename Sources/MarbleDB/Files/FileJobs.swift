@@ -40,8 +40,21 @@ final class FileJobs: Sendable {
 
     /// Gives up the jobs of the tables whose IDs are selected.
     func cancel(ofTables isSelected: (UInt64) -> Bool) {
-        sealer.cancel(ofTables: isSelected)
-        merger.cancel(ofTables: isSelected)
+        sealer.cancel { _, id in isSelected(id) }
+        merger.cancel { _, id in isSelected(id) }
+    }
+
+    /// Gives up the selected merges among those that damage has stopped, and the merges that wait for them.
+    func cancelDamaged(where isSelected: (RunJob, _ tableID: UInt64) -> Bool) {
+        var cancelled: [RunJob] = []
+        merger.cancel { job, id in
+            guard
+                cancelled.contains(where: job.waits(for:))
+                    || job.damage != nil && isSelected(job, id)
+            else { return false }
+            cancelled.append(job)
+            return true
+        }
     }
 
     /// Runs all jobs here, in the place of the threads. True if there were any.
@@ -174,11 +187,12 @@ private final class JobQueue: Sendable {
         worker.withLock { $0 }?.stop()
     }
 
-    func cancel(ofTables isSelected: (UInt64) -> Bool) {
-        let (cancelled, isEmpty) = jobs.withLock { jobs in
-            let cancelled = jobs.open.filter { isSelected($0.tableID) }
-            jobs.open.removeAll { isSelected($0.tableID) }
-            return (cancelled, jobs.open.isEmpty)
+    func cancel(where isSelected: (RunJob, _ tableID: UInt64) -> Bool) {
+        let cancelled: [Item] = jobs.withLock { $0.open }.filter { isSelected($0.job, $0.tableID) }
+        let identities = Set(cancelled.map { ObjectIdentifier($0.job) })
+        let isEmpty: Bool = jobs.withLock { jobs in
+            jobs.open.removeAll { identities.contains(ObjectIdentifier($0.job)) }
+            return jobs.open.isEmpty
         }
         for item in cancelled { item.job.cancel() }
         if isEmpty { noteState(nil) }

@@ -8,7 +8,7 @@ import MarbleStore
 package struct TableReader: Sendable {
     let configuration: DatabaseConfiguration
     let catalog: SharedCatalog
-    let files: DatabaseFiles?
+    let storage: TableStorage
     let pins: PinRegistry
     let progress: ApplyProgress
     let conditions: ConditionCache
@@ -20,6 +20,7 @@ package struct TableReader: Sendable {
     package func rows(
         withKeys keys: ArrowRecordBatch, of name: String, in state: DatabaseState
     ) throws(DatabaseError) -> (rows: ArrowRecordBatch, found: [Int]) {
+        try storage.checkUndamaged()
         let (table, capture) = try state.captured(name)
         if state.remote == nil, !capture.missingShards.isEmpty, let shards = capture.shards {
             let missing = ShardSet(shards: shards.shards(withKeys: keys))
@@ -36,6 +37,7 @@ package struct TableReader: Sendable {
     /// - Throws: `invalidArgument` if two tables whose names differ only in case are wanted at once.
     package func state(of names: [String]?) throws(DatabaseError) -> DatabaseState {
         try progress.betweenEntries { () throws(DatabaseError) in
+            try storage.checkUndamaged()
             let tables = try DatabaseState.tables(names, in: catalog.current)
             return DatabaseState(
                 index: progress.lastApplied, tables: tables.mapValues { ($0, $0.store.capture()) },
@@ -84,6 +86,7 @@ package struct TableReader: Sendable {
         -> TableScan
     {
         let source: Source = try source(of: request, in: state)
+        try storage.checkUndamaged()
         let table = source.table
         let columns = try table.positions(of: request.columns)
         let schema = columns.map { table.schema.select($0) } ?? table.schema
@@ -100,7 +103,7 @@ package struct TableReader: Sendable {
                 condition: condition,
                 isConditionLoose: request.isConditionLoose, part: request.part)
         }
-        files?.directory.counters.note(scan.extent)
+        storage.files?.directory.counters.note(scan.extent)
         return TableScan(
             schema: schema, index: source.index, table: table.name, scan: scan)
     }
@@ -183,6 +186,7 @@ package struct TableReader: Sendable {
     /// How many rows a request returns; nil where a condition decides it. Throws like `scan` if this node lacks a shard.
     package func rowCount(of request: ScanRequest) throws(DatabaseError) -> Int? {
         let source = try source(of: request)
+        try storage.checkUndamaged()
         guard request.isCountable else { return nil }
         return request.rowCount(outOf: try Self.rows(of: request, nil, in: source).rowCount)
     }

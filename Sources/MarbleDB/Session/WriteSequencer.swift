@@ -128,6 +128,7 @@ final class WriteSequencer: Sendable {
             let rowCount = try rows.write(command, entry.term, version: entry.index)
             return AppliedOutcome(index: entry.index, term: entry.term, rowCount: rowCount)
         } catch {
+            rows.storage.failIfDamaged(error)
             return AppliedOutcome(index: entry.index, term: entry.term, error: error)
         }
     }

@@ -202,6 +202,7 @@ package struct WriteChecker: Sendable {
                 verdicts.append(.refused(error))
             }
         }
+        try database.storage.checkUndamaged()
         return verdicts
     }
 

@@ -49,6 +49,7 @@ struct ReplicatedState: Sendable {
         var reader = SnapshotReader(
             configuration: configuration, storeConfiguration: storage.storeConfiguration,
             files: storage.files, nodeID: storage.distribution.current.nodeID)
+        reader.skippedShards = storage.distribution.current.abandoned
         try reader.read(snapshot, index: index)
         progress.betweenEntries { take(reader, index: index) }
     }
@@ -57,7 +58,7 @@ struct ReplicatedState: Sendable {
         let inherited = inheritCopies(for: reader.catalog)
         catalog.withLock { $0.replace(with: reader.catalog, at: index) }
         storage.distribution.update { state in
-            state.layout = reader.layout
+            (state.layout, state.abandoned) = (reader.layout, [])
             state.unsecured = inherited.isEmpty ? [] : .all(reader.layout?.shardCount ?? 0)
         }
         storage.distribution.noteCopies(in: reader.catalog)

@@ -13,6 +13,8 @@ struct SnapshotReader {
     let files: DatabaseFiles?
     /// The node that reads; it ignores the shards in the snapshot of another one.
     let nodeID: RaftNodeID
+    /// The shards that it ignores in its own snapshot too.
+    var skippedShards: ShardSet = []
     /// The last command in the snapshot.
     private(set) var capturedIndex: RaftIndex = 0
     private(set) var layout: ShardLayout?
@@ -138,6 +140,48 @@ struct SnapshotReader {
         return tables
     }
 
+    /// Describes a snapshot with the shards of the node that wrote it.
+    static func outline(of source: any RaftSnapshotSource) throws -> StateOutline {
+        var reader = SnapshotReader(
+            configuration: DatabaseConfiguration(), storeConfiguration: StoreConfiguration(),
+            files: nil)
+        var outline = StateOutline()
+        var (partitionedCount, sectionCounts): (Int, [Int: Int]) = (0, [:])
+        var shard: Int?
+        while var record = try reader.next(source) {
+            switch record.kind {
+            case .header:
+                // The magic number, the version and the number of tables.
+                _ = try record.slice(16)
+                outline.index = try record.integer(UInt64.self)
+            case .layout where reader.layout == nil:
+                _ = try reader.read(layout: record)
+                outline.shardFiles = Array(repeating: [], count: reader.layout?.shardCount ?? 0)
+            case .partitioning: partitionedCount += 1
+            case .shard:
+                let number: Int = try record.section().shard
+                guard number < outline.shardCount else {
+                    throw reader.damaged("a shard matches no table")
+                }
+                sectionCounts[number, default: 0] += 1
+                shard = number
+            case .runs:
+                _ = try record.changes()
+                var files: [RaftStateFile] = []
+                while record.byteCount > 0 { files += try record.run().parts.flatMap(\.files) }
+                if let shard {
+                    outline.shardFiles[shard] += files
+                } else {
+                    outline.commonFiles += files
+                }
+            default: break
+            }
+        }
+        outline.held = ShardSet(
+            shards: (0..<outline.shardCount).filter { sectionCounts[$0] ?? 0 == partitionedCount })
+        return outline
+    }
+
     // MARK: Shards
 
     /// Returns whether the snapshot's shards are for this node.
@@ -153,9 +197,9 @@ struct SnapshotReader {
     }
 
     private mutating func readShards(_ source: any RaftSnapshotSource, areOwn: Bool) throws {
-        let (catalog, shardCount) = (catalog, layout?.shardCount)
+        let (catalog, shardCount, skipped) = (catalog, layout?.shardCount, skippedShards)
         let sections = try readSections(source, hasRuns: hasRuns, isTerminated: true) { section in
-            guard areOwn else { return nil }
+            guard areOwn, !skipped[section.shard] else { return nil }
             guard let table = catalog.byID[section.writeID], let copies = table.partitioned?.copies,
                 section.shardCount == shardCount, section.stepCount == copies.ledger?.stepCount
             else { throw SnapshotRecord.damaged("a shard matches no table") }

@@ -43,6 +43,21 @@ struct DatabaseCapture: RaftSnapshotCapture {
     /// The shards that some table lacks.
     var missingShards: ShardSet { tables.reduce([]) { $0.union($1.rows.missingShards) } }
 
+    /// The files that rows are read from, and those that unfinished merges read.
+    var outline: StateOutline {
+        func files(_ rows: TableCapture) -> [RaftStateFile] {
+            rows.neededFiles.map { RaftStateFile(name: $0.name, byteCount: UInt64($0.byteCount)) }
+        }
+        var outline = StateOutline()
+        outline.index = index
+        outline.commonFiles = tables.flatMap(\.stores).flatMap { files($0.rows) }
+        outline.shardFiles = (0..<(layout?.shardCount ?? 0)).map { shard in
+            tables.compactMap { $0.rows.shards?.captures.dropFirst(shard).first }.flatMap(files)
+        }
+        outline.held = ShardSet.all(outline.shardCount).subtracting(missingShards)
+        return outline
+    }
+
     func write(to sink: (ByteBuffer) throws -> Void) throws { try write(to: sink) { _ in false } }
 
     /// - Parameter isSupplied: returns whether the caller inserts another node's sections of a missing shard at this point.

@@ -26,6 +26,12 @@ struct NodeTables: Sendable {
             FlightAction(type: SQLStateRequest.closeAction, body: body))
     }
 
+    /// Has the node check a table file and start its repair. Throws the node's error if the file is damaged.
+    func verify(_ path: String) async throws(FlightError) {
+        _ = try await client.doAction(
+            FlightAction(type: SQLStoredRows.verifyAction, body: ByteBuffer(string: path)))
+    }
+
     func source(
         _ table: SQLState.Table, of state: SQLState, comparisons: [ScanComparison]
     ) throws(FlightError) -> NodeTable {
@@ -152,6 +158,8 @@ private struct ChainedBatches: SQLBatchSource {
         second.cancel()
         first.cancel()
     }
+
+    func fail(_ error: FlightError) { first.fail(error) }
 }
 
 /// The batches of a scan: a task reads them ahead, and DuckDB's threads wait for them.
@@ -212,7 +220,12 @@ final class NodeBatches: SQLBatchSource {
         for try await data in try await client.doGet(ticket) {
             var batches: [SQLBatch] = []
             if readsFiles, data.dataHeader.readableBytes == 0, data.appMetadata.readableBytes > 0 {
-                batches = try Self.stored(data.appMetadata.decoded(SQLStoredRows.self), &files)
+                let rows: SQLStoredRows = try data.appMetadata.decoded(SQLStoredRows.self)
+                do throws(FlightError) { batches = try Self.stored(rows, &files) } catch {
+                    // The node reads through its own mapping, and wouldn't notice. It may also have just repaired the file.
+                    try await NodeTables(client: client).verify(rows.path)
+                    batches = try Self.stored(rows, &files)
+                }
             } else if let rows = try decoder.decode(data), rows.rowCount > 0 {
                 batches = [.rows(rows)]
             }
@@ -285,6 +298,12 @@ final class NodeBatches: SQLBatchSource {
         available.signal()
         if let failure { throw failure }
         return nil
+    }
+
+    func fail(_ error: FlightError) {
+        end(error)
+        // The node may have sent its last batch already.
+        state.withLockedValue { $0.failure = error }
     }
 
     func cancel() {

@@ -22,29 +22,34 @@ final class FileBatch: Sendable {
         let keyPrefixes: ClosedRange<UInt64>?
         let schema: ArrowSchema
         let round: CheckRound
+        private let damaged: DamagedFiles?
         /// Called when the file is found to be damaged.
         let markDamaged: @Sendable () -> Void
 
         init(
             name: String, keyPrefixes: ClosedRange<UInt64>?,
-            schema: ArrowSchema, round: CheckRound, markDamaged: @escaping @Sendable () -> Void
+            schema: ArrowSchema, round: CheckRound, damaged: DamagedFiles?,
+            markDamaged: @escaping @Sendable () -> Void
         ) {
             self.name = name
             self.keyPrefixes = keyPrefixes
             self.schema = schema
             self.round = round
+            self.damaged = damaged
             self.markDamaged = markDamaged
         }
 
         /// Has the file fetched anew, and says which part of it is the reason.
         func damage(in part: String) -> StoreError {
             markDamaged()
-            return StoreError(
+            var error = StoreError(
                 .damaged,
                 """
                 \(part) in the table file \(name) is damaged; this node fetches the file \
                 from another node, if the cluster has one
                 """)
+            error.isTemporary = damaged?.isRepairable ?? false
+            return error
         }
     }
 

@@ -33,17 +33,19 @@ package final class TableFile: Sendable {
     convenience init(
         name: String, mapping: FileMapping, schema: ArrowSchema, keyColumns: [Int],
         round: CheckRound = CheckRound(), isIndexChecked: Bool = false,
+        damaged: DamagedFiles? = nil,
         markDamaged: @escaping @Sendable () -> Void
     ) throws(StoreError) {
         try self.init(
             name: name, content: TableFileContent(mapping, name: name), schema: schema,
-            keyColumns: keyColumns, round: round, isIndexChecked: isIndexChecked,
+            keyColumns: keyColumns, round: round, isIndexChecked: isIndexChecked, damaged: damaged,
             markDamaged: markDamaged)
     }
 
     private init(
         name: String, content: TableFileContent, schema: ArrowSchema, keyColumns: [Int],
-        round: CheckRound, isIndexChecked: Bool, markDamaged: @escaping @Sendable () -> Void
+        round: CheckRound, isIndexChecked: Bool, damaged: DamagedFiles? = nil,
+        markDamaged: @escaping @Sendable () -> Void
     ) throws(StoreError) {
         guard content.schema.hasSameTypes(as: schema), isIndexChecked || content.hasIntactIndex
         else { throw TableFileIndex.damaged(name) }
@@ -51,7 +53,7 @@ package final class TableFile: Sendable {
         let prefixes =
             keyColumns.isEmpty ? nil : try FileKeys.prefixes(index[.keyRange], file: name)
         let shared = FileBatch.File(
-            name: name, keyPrefixes: prefixes, schema: schema, round: round,
+            name: name, keyPrefixes: prefixes, schema: schema, round: round, damaged: damaged,
             markDamaged: markDamaged)
         let chunks = try Self.chunks(
             content, index[.batches], index[.statistics], keyColumns, file: shared)

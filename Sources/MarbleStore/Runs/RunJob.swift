@@ -4,7 +4,8 @@ import Synchronization
 
 /// How long to wait for files that are being written.
 package enum FilePatience: Sendable {
-    /// Until they are there: what keeps them from being written, such as a full disk, will pass.
+    /// Until they are there: what keeps them from being written, such as a full disk, will pass. Damage is thrown,
+    /// because its repair may need the waiting thread.
     case unlimited
     /// Until something keeps them from being written; that error is thrown.
     case untilFailure
@@ -85,6 +86,24 @@ package final class RunJob: Sendable {
     package func build(_ indexes: [[Int]], of schema: ArrowSchema) {
         guard !indexes.isEmpty, schema.fields == target.schema.fields else { return }
         self.indexes.withLock { $0 = indexes }
+    }
+
+    /// The damage that has stopped its last attempt, or a job that it waits for.
+    package var damage: StoreError? {
+        if isFinished { return nil }
+        if let own = failure.withLock({ $0 }), own.code == .damaged { return own }
+        return inputs.compactMap { $0.job?.damage }.first
+    }
+
+    /// Whether a table waits for its files.
+    package func isAwaited(by table: TableCapture) -> Bool {
+        table.runs.contains { $0.job === self || $0.job?.waits(for: self) == true }
+    }
+
+    /// The files that it has written, or else those that it reads.
+    var neededFiles: [TableFile] {
+        takeFollowed()?.rows.files ?? capture.runs.flatMap(\.parts).flatMap { $0.files ?? [] }
+            + inputs.flatMap { $0.job?.neededFiles ?? [] }
     }
 
     var isKeyed: Bool { !target.keyColumns.isEmpty }
@@ -206,12 +225,9 @@ package final class RunJob: Sendable {
 
     /// Waits for the files. Throws once the job was given up, and as the patience says.
     func wait(_ patience: FilePatience) throws(StoreError) -> RunOutput {
-        switch patience {
-        case .unlimited: ended.wait()
-        case .untilFailure:
-            while ended.wait(timeout: .now() + Self.lookInterval) == .timedOut {
-                if let failure = failure.withLock({ $0 }) { throw failure }
-            }
+        while ended.wait(timeout: .now() + Self.lookInterval) == .timedOut {
+            guard let failure = damage ?? failure.withLock({ $0 }) else { continue }
+            if patience == .untilFailure || failure.code == .damaged { throw failure }
         }
         ended.signal()
         guard case .finished(let output) = state.withLock({ $0 }) else {

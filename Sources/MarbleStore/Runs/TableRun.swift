@@ -26,6 +26,12 @@ struct RunPart: Sendable {
 }
 
 extension TableCapture {
+    /// The files of its rows and of its jobs. A file may occur several times.
+    package var neededFiles: [TableFile] {
+        runs.flatMap(\.parts).flatMap { $0.files ?? [] }
+            + runs.flatMap { $0.job?.neededFiles ?? [] }
+    }
+
     /// All parts of all runs.
     private func part(_ runID: UInt64, isStored: Bool) -> RunPart? {
         for run in runs {

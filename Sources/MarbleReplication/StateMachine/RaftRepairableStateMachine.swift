@@ -1,0 +1,26 @@
+/// A state machine whose damaged files can be replaced by a peer's newer state, when no peer has those files any more.
+package protocol RaftRepairableStateMachine: RaftFileStateMachine {
+    /// The names of the files that are known to be damaged. Cheap, from any thread.
+    var damagedFiles: Set<String> { get }
+
+    /// Whether the cause of `failure` is a damaged file.
+    var hasFailedOfDamage: Bool { get }
+
+    /// Describes the current state. From any thread.
+    var outline: StateOutline { get }
+
+    /// Describes a snapshot of any node, with that node's shards.
+    func outline(of snapshot: any RaftSnapshotSource) throws -> StateOutline
+
+    /// Sets what reports whether other nodes have a state. If so, reads fail with a retryable error on damage.
+    func setPeers(exist: @escaping @Sendable () -> Bool)
+
+    /// Reads all files, so that the damaged ones count as missing. Only before the first restore.
+    func verifyFiles()
+
+    /// Retains the files of a replacement until no file is damaged, and returns those that aren't here.
+    func reserve(_ files: [RaftStateFile]) throws -> [RaftStateFile]
+
+    /// Drops this node's copies of shards, unless these have been split. Before the first restore, has that skip them.
+    func abandon(_ shards: ShardSet, of shardCount: Int)
+}
