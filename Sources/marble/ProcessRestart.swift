@@ -28,6 +28,8 @@ struct ProcessRestart {
 
     /// Also handles SIGBUS, which a truncated or unreadable page of a mapped file raises.
     static func prepare(program: String, dataDirectory: String) {
+        // The SQL process of the previous run is still a child.
+        while waitpid(-1, nil, WNOHANG) > 0 {}
         var variables: [String: String] = ProcessInfo.processInfo.environment
         let count: Int = variables.removeValue(forKey: countVariable).flatMap { Int($0) } ?? 0
         let environment: [String] = variables.map { "\($0)=\($1)" }
