@@ -24,14 +24,6 @@ def kind_at_the_leader(cluster, node):
     return next(each["kind"] for each in members if each["node_id"] == node.number)
 
 
-def wait_for_learner(cluster, node, count):
-    assert ids(node) == list(range(count))
-    wait_until(
-        lambda: kind_at_the_leader(cluster, node) == "learner", 30, "it is a learner"
-    )
-    assert "doesn't vote" in node.process.output()
-
-
 def test_a_cluster_moves_to_other_hosts_and_ports(make_cluster):
     cluster = make_cluster(flags=FAST)
     fill(cluster.nodes[0], 0, 20)
@@ -67,7 +59,7 @@ def test_a_node_with_a_list_of_its_own_alone_does_not_start(make_cluster):
 
 @pytest.mark.parametrize("lost", ["log", "everything after a copy"])
 @pytest.mark.parametrize("lone_starts", [0, 2])
-def test_a_node_that_has_forgotten_follows_and_is_filled_again(
+def test_a_node_that_has_forgotten_is_filled_again_and_regains_its_vote(
     make_cluster, tmp_path, lost, lone_starts
 ):
     cluster = make_cluster(flags=FAST)
@@ -94,7 +86,10 @@ def test_a_node_that_has_forgotten_follows_and_is_filled_again(
         for other in others:
             other.start()
     node.start()
-    wait_for_learner(cluster, node, 12)
+    node.process.wait_for_line("doesn't vote")
+    node.process.wait_for_line("regained its vote", 60)
+    assert ids(node) == list(range(12))
+    wait_until(lambda: kind_at_the_leader(cluster, node) == "voter", 30, "it votes")
 
 
 def test_a_copy_that_is_started_beside_its_node_takes_nothing_from_it(make_cluster, tmp_path):

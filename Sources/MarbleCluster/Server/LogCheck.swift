@@ -28,13 +28,16 @@ struct LogCheck: Sendable {
     }
 
     /// Looks again and again whether the log's files are still there, until the node stops.
-    func watchFiles() {
+    ///
+    /// - Parameter checkOthers: called each time, on the log's thread.
+    func watchFiles(_ checkOthers: @escaping @Sendable () -> Void) {
         eventLoop.scheduleTask(in: Self.delay) {
             writer?.submit(
                 .call { store in
                     do throws(RaftError) {
                         try (store as? DurableRaftLog)?.checkFiles()
-                        watchFiles()
+                        checkOthers()
+                        watchFiles(checkOthers)
                     } catch {
                         if DurableRaftLog.isDamage(error) { client?.logFailed(error) }
                     }

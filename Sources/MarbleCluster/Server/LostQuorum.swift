@@ -100,6 +100,7 @@ public struct LostQuorum: Sendable {
             identity.peerRecords = identity.peerRecords.filter { kept.contains($0.key) }
             identity.isProven = true
             identity.hasForgotten = false
+            identity.forgottenShards = nil
             identity.divergence = nil
             identity.claimant = nil
             try identity.save(fileSystem: opened.fileSystem, directory: dataDirectory)

@@ -27,6 +27,8 @@ final class RaftPeers: @unchecked Sendable {
     private var isStopped = false
     private var upkeep: RepeatedTask?
     private var areLeasesOn = false
+    /// As of the last `regainVote`, which has then scheduled the next.
+    private var wasRegainingVote: Bool = false
     private static let upkeepInterval = TimeAmount.seconds(1)
     private let leaderUpkeep: LeaderUpkeep
     private let greeter: PeerGreeter
@@ -51,7 +53,8 @@ final class RaftPeers: @unchecked Sendable {
         self.logger = logger
         nodeID = records.identity.nodeID
         state = NIOLockedValueBox(records)
-        links = PeerLinks(clusterID: config.clusterID, transport: transport, eventLoop: eventLoop)
+        links = PeerLinks(
+            nodeID: nodeID, config: config, transport: transport, eventLoop: eventLoop)
         leaderUpkeep = LeaderUpkeep(
             records: state, links: links, electionTimeout: config.electionTimeout, logger: logger)
         greeter = PeerGreeter(
@@ -97,6 +100,7 @@ final class RaftPeers: @unchecked Sendable {
             initialDelay: .zero, delay: Self.upkeepInterval
         ) { _ in
             self.update { $0.retrySaving() }
+            if !self.wasRegainingVote { self.regainVote() }
             self.updateLeases()
             self.updateLinks()
             self.leaveDrainedConnections()
@@ -104,6 +108,44 @@ final class RaftPeers: @unchecked Sendable {
             self.greeter.greetMoved { self.update { $0.wasRemoved() } }
             self.greeter.informPeers()
             self.shards?.startIfDue()
+        }
+    }
+
+    /// Takes a step of `VoteRecovery`, and repeats that with every heartbeat while a vote is missing.
+    private func regainVote() {
+        guard !isStopped, !group.isStopped, let root = group.driver else { return }
+        if state.withLockedValue({ $0.identity.hasForgotten }) {
+            update { VoteRecovery.step(&$0, root: root, now: RaftGroup.now()) }
+            inputToAllGroups { _ in }
+        }
+        if wasRegainingVote, !isRegainingVote, learnerReason == nil {
+            logger.notice("this node has caught up and regained its vote")
+        }
+        wasRegainingVote = isRegainingVote
+        guard wasRegainingVote else { return }
+        eventLoop.scheduleTask(in: TimeAmount(config.heartbeatInterval)) { self.regainVote() }
+    }
+
+    var isRegainingVote: Bool { state.withLockedValue { $0.isRegainingVote } }
+
+    /// Writes `identity.json` again if it is damaged or missing. Blocking.
+    func checkIdentity() {
+        do throws(RaftError) {
+            _ = try NodeIdentity.read(fileSystem: fileSystem, directory: dataDirectory)
+        } catch {
+            guard error.damage != nil else { return }
+            logger.error(
+                "the node's identity file is damaged; writing it again",
+                metadata: ["error": "\(error.message)"])
+            eventLoop.execute { self.update { $0.fileWasLost() } }
+        }
+    }
+
+    /// Whether the peers in reach are a quorum of every group that this node takes part in. On the loop.
+    var isDispensable: Bool {
+        let records: PeerRecords = state.withLockedValue { $0 }
+        return ([group] + (shards?.groupsOnLoop ?? [])).allSatisfy { (group: RaftGroup) in
+            group.driver.isDormant || group.driver.core.hasQuorumOfPeers(where: records.reaches)
         }
     }
 
@@ -243,6 +285,7 @@ final class RaftPeers: @unchecked Sendable {
         switch action {
         case .save(let identity): save(identity)
         case .allowVoting:
+            group.driver?.forgottenShards = state.withLockedValue { $0.forgottenShards }
             group.input { $0.allowVoting(now: RaftGroup.now()) }
             shards?.coordinator?.allowVoting(now: RaftGroup.now())
             inputToAllGroups { _ in }
@@ -274,6 +317,7 @@ final class RaftPeers: @unchecked Sendable {
         case .connect(let peer, let endpoint):
             guard !isStopped else { return }
             links.connect(to: peer, at: endpoint, owner: self)
+        case .reconnect(let peer): links[peer]?.reconnect()
         case .peerIsUp(let peer, let endpoint): links[peer]?.peerIsUp(at: endpoint)
         case .peerMoved(let peer, let endpoint): links[peer]?.peerMoved(to: endpoint)
         case .disconnect(let peer):

@@ -13,6 +13,9 @@ public struct RaftMessage: Equatable, Sendable {
     /// Whether the sender should lead only if no other member can, because its disk is full or
     /// unreadable. Set only in heartbeat responses.
     public var isImpaired: Bool
+    /// Makes a read index request ask for a new entry, after which its sender may vote again, and marks the response. Drivers
+    /// handle these messages themselves.
+    package var isRejoin: Bool = false
     /// The index through which enough full replicas have the log that a witness may discard it. Set
     /// only in heartbeats to witnesses.
     public var releasedIndex: RaftIndex

@@ -1,5 +1,5 @@
 package import MarbleRaft
-internal import NIOCore
+package import NIOCore
 
 /// An entry of the log that says who belongs to the group from there on; 0 for the group's foundation.
 package struct MembersEntry: Sendable, Equatable {
@@ -18,6 +18,19 @@ extension RaftDriver {
     /// The same for the index of a snapshot that the driver has asked for.
     package func members(at index: RaftIndex) -> RaftMembers? {
         memberEntries.last { $0.index <= index && $0.index > 0 }?.members
+    }
+
+    /// The file of a snapshot without content, at an entry of this log; nil if the members by then aren't known.
+    package func emptySnapshot(_ wanted: SnapshotStore.Name) -> ByteBuffer? {
+        let name: SnapshotStore.Name =
+            wanted == .newest ? .init(index: core.snapshotIndex, term: core.snapshotTerm) : wanted
+        guard name.index >= max(memberEntries[0].index, 1), core.term(at: name.index) == name.term
+        else { return nil }
+        var encoder = SnapshotFileEncoder(
+            name, members: members(at: name.index)?.payload ?? ByteBuffer())
+        var file: ByteBuffer = encoder.header
+        file.writeImmutableBuffer(encoder.end())
+        return file
     }
 
     /// The members by the last entry that is known to be committed.

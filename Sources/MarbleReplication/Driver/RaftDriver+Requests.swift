@@ -191,6 +191,7 @@ extension RaftDriver {
     /// This node has lost promises that it had made: it follows and stores, and takes no part in decisions.
     package func forbidVoting(now: RaftInstant) {
         self.now = now
+        rejoin = nil
         core.forbidVoting(now: now)
     }
 

@@ -147,6 +147,10 @@ package final class RaftDriver {
 
     /// Whether one of them has waited too long.
     var isStalled = false
+    /// What the node's `StallDetector` has found.
+    var nodeStalledSince: RaftInstant?
+    var isDiskHung: Bool = false
+    var stalledLeadership: StalledLeadership = StalledLeadership()
     /// Since when the log's writes, and what is being applied, have come no further.
     var writeWaitsSince: RaftInstant?
     var applyWaitsSince: RaftInstant?
@@ -188,11 +192,18 @@ package final class RaftDriver {
     /// Whether `installing` is a snapshot that this node has asked for, and that its log covers.
     var isSkippingToSnapshot = false
 
+    /// While this node is regaining its vote.
+    var rejoin: RejoinBarrier?
+    /// The last barrier that this node has appended for each member.
+    var barriers: [RaftNodeID: RejoinBarrier.Entry] = [:]
+
     // Of a root with shards.
     var shards: [RaftDriver] = []
     var links = LinkResolver()
     var floors = ShardFloors()
     var custody = ShardCustody()
+    /// The shards in which this node doesn't vote, even if it does in the root.
+    package var forgottenShards: ForgottenShards = ForgottenShards()
 
     // Of a shard.
     var linkedEntries = LinkedEntryCache()
@@ -265,9 +276,13 @@ package final class RaftDriver {
         }
         let isProgressing =
             applying != nil || isReceivingEntries(now: now) || isReceivingLinkedEntry
-        reads.expire(now: now, isProgressing: isProgressing, core: &core)
+        reads.expire(now: now, isProgressing: isProgressing && !isDiskHung, core: &core)
         if let retryAt = readRetryAt, retryAt <= now { readRetryAt = nil }
         noteStall()
+        if core.role == .leader, waitsSince != nil || nodeStalledSince != nil {
+            stalledLeadership.observe(peers, in: core, now: now)
+            if isStalled || nodeStalledSince != nil { updateImpairment() }
+        }
         noteCommitWait()
     }
 
@@ -282,7 +297,7 @@ package final class RaftDriver {
             return
         }
         guard wait.since.advanced(by: configuration.core.electionTimeout * 8) <= now,
-            !core.hasWritingQuorum
+            isDiskHung || !core.hasWritingQuorum
         else { return }
         commitWait = nil
         let impaired = peers.filter { core.progress(of: $0)?.isImpaired == true }
@@ -322,7 +337,9 @@ package final class RaftDriver {
             }
             open(message.from)
             // What isn't taken the leader sends again, and no faster than it is taken.
-            if entryCount == 0 || isDiskKeepingUp,
+            if message.isRejoin {
+                receiveRejoin(message)
+            } else if entryCount == 0 || isDiskKeepingUp,
                 let accepted = core.step(message, now: now)
             {
                 store(batch.entries[offset..<offset + entryCount], accepted: accepted)
@@ -403,6 +420,7 @@ package final class RaftDriver {
         // Read failures need nothing: every read is asked again until it is answered or too late.
         if let change = output.roleChange {
             if change.role != .leader { proposals.leadershipLost(deadline: graceDeadline) }
+            if isStalled || nodeStalledSince != nil { updateImpairment() }
             if change.leader != nil { reads.leaderChanged(now: now, core: &core) }
             ports.roleChanged(role: change.role, term: change.term, leader: change.leader)
         }
@@ -467,6 +485,9 @@ package final class RaftDriver {
             through: min(core.persistedIndex, appliedIndex, core.leastMatchIndex(of: peers)),
             byteCountMax: keptByteCount)
     }
+
+    package static let diskHung: RaftError = RaftError(
+        .unavailable, "this node's disk doesn't respond; try again at another node")
 
     static let lostLeadership = RaftError(
         .outcomeUnknown,

@@ -38,8 +38,10 @@ package struct NodeIdentity: Sendable, Equatable {
     package var incarnation: UInt64
     /// Every other member, or the first majority, has said that it knows this node by this incarnation, or not at all.
     package var isProven: Bool
-    /// This node has forgotten what it had promised: it must never vote again under this identity.
+    /// This node has forgotten what it had promised, and has yet to regain its vote in some group (`VoteRecovery`).
     package var hasForgotten = false
+    /// With `hasForgotten`, the groups that remain; nil for all of them, including the root.
+    package var forgottenShards: ForgottenShards?
     /// Whether a leader may have relied on this node's silence after a start. Once it may, it stays so.
     var honorsLeases = false
     /// The other members have said that this node was removed.
@@ -65,6 +67,27 @@ package struct NodeIdentity: Sendable, Equatable {
     var peerAddresses: [String: PeerAddresses] = [:]
 
     static let fileName = "identity.json"
+    /// So many of its starts a node remembers.
+    private static let startCountMax = 32
+
+    var hasForgottenAll: Bool { hasForgotten && forgottenShards == nil }
+
+    /// Gives up the vote in every group.
+    mutating func forget() { (hasForgotten, forgottenShards) = (true, nil) }
+
+    mutating func add(_ start: RaftStart) {
+        starts.insert(start, at: starts.firstIndex { $0.number > start.number } ?? starts.count)
+        starts = starts.suffix(Self.startCountMax)
+    }
+
+    /// Adopts a start of another copy of this directory, and follows it with a new one. Peers then record the new start,
+    /// which exposes the other copy should it run again.
+    mutating func supersede(_ other: RaftStart) {
+        guard other.number < UInt64(Int64.max) else { return }
+        var random = SplitMix64(seed: starts.reduce(other.id) { $0 &* 31 &+ $1.id })
+        add(other)
+        add(RaftStart(number: (starts.last?.number ?? 0) + 1, id: random.next() >> 1 | 1))
+    }
 
     /// Reads the directory's identity, or gives it that of a founding member, and checks that it is this node's and
     /// that the node list has the members that the cluster was founded with. Their addresses may change. Once the
@@ -184,8 +207,7 @@ package struct NodeIdentity: Sendable, Equatable {
                 let log = OpenedNode.logDirectory(directory)
                 if try fileSystem.exists(log), try fileSystem.list(log).contains(where: isSegment) {
                     throw RaftError(
-                        damaged: .log,
-                        "\(path) is missing, though the directory has a log; restore the file before starting the node"
+                        damaged: .identity, "\(path) is missing, though the directory has a log"
                     )
                 }
                 return nil
@@ -198,11 +220,11 @@ package struct NodeIdentity: Sendable, Equatable {
         } catch {
             throw RaftError(.storage, "\(path) can't be read", cause: error)
         }
-        guard let identity = try? JSONDecoder().decode(NodeIdentity.self, from: Data(bytes)) else {
+        guard JSONChecksum.isIntact(bytes),
+            let identity = try? JSONDecoder().decode(NodeIdentity.self, from: Data(bytes))
+        else {
             throw RaftError(
-                .storage,
-                "\(path) isn't readable as a node's identity; restore it, or give the node an empty data directory"
-            )
+                damaged: .identity, "\(path) is damaged, and isn't readable as a node's identity")
         }
         return identity
     }
@@ -312,7 +334,7 @@ package struct NodeIdentity: Sendable, Equatable {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
         do {
-            let bytes = [UInt8](try encoder.encode(self))
+            let bytes = JSONChecksum.added(to: [UInt8](try encoder.encode(self)))
             try fileSystem.writeFileAtomically(
                 FilePaths.join(directory, Self.fileName), bytes)
         } catch {
@@ -352,6 +374,7 @@ extension NodeIdentity: Codable {
         case incarnation
         case isProven = "proven"
         case hasForgotten = "has_forgotten"
+        case forgottenShards = "forgotten_shards"
         case honorsLeases = "honors_leases"
         case isRemoved = "removed"
         case divergence
@@ -377,6 +400,7 @@ extension NodeIdentity: Codable {
         membership = try values.decodeIfPresent(RaftMembers.self, forKey: .membership)
         firstMajority = try values.decodeIfPresent(FirstMajority.self, forKey: .firstMajority)
         hasForgotten = try values.decodeIfPresent(Bool.self, forKey: .hasForgotten) ?? false
+        forgottenShards = try values.decodeIfPresent(ForgottenShards.self, forKey: .forgottenShards)
         divergence = try values.decodeIfPresent(String.self, forKey: .divergence)
         claimant = try values.decodeIfPresent(String.self, forKey: .claimant)
         mustCheckLog = try values.decodeIfPresent(Bool.self, forKey: .mustCheckLog) ?? false

@@ -8,6 +8,7 @@ package struct PeerRecords: Sendable {
     package enum Action: Sendable {
         /// Write this to the disk, then call `saveEnded`.
         case save(NodeIdentity)
+        /// In every group but `forgottenShards`. It is repeated when these change.
         case allowVoting
         case forbidVoting(VotingEligibility.Loss)
         /// Answer the greeting that has this token. A leader adds what the caller has acknowledged.
@@ -18,6 +19,8 @@ package struct PeerRecords: Sendable {
         case began(with: [RaftNodeID])
         /// Keep a link to this peer from now on.
         case connect(RaftNodeID, endpoint: String)
+        /// Open the link to this peer anew, so that it gets the current greeting.
+        case reconnect(RaftNodeID)
         /// A peer has called from there, so there is nothing to pause for.
         case peerIsUp(RaftNodeID, endpoint: String)
         /// The members' list has a peer somewhere else now.
@@ -89,9 +92,14 @@ package struct PeerRecords: Sendable {
     private var toldStarts: [RaftNodeID: [RaftStart]] = [:]
 
     private var eligibility: VotingEligibility
-    /// Once decided, it changes only from voter to learner.
     private var verdict = VotingEligibility.Verdict.undecided
     private var isVotingAllowed = false
+    /// As of the last `Action.allowVoting`.
+    package private(set) var forgottenShards: ForgottenShards = ForgottenShards()
+    /// Whether this process has called `NodeIdentity.supersede`.
+    private var hasSuperseded: Bool = false
+    /// The start of this node that each peer had on record before its last answer.
+    private var knownStarts: [RaftNodeID: RaftStart] = [:]
 
     private var actions: [Action] = []
     /// The identity as the disk has it.
@@ -101,6 +109,7 @@ package struct PeerRecords: Sendable {
     /// What is being written, and what waits for that.
     private var saving: (identity: NodeIdentity, waiting: [Action])?
     private var hasSaveFailed = false
+    private var isFileLost: Bool = false
 
     private static let notConnected = "not connected yet"
 
@@ -129,7 +138,7 @@ package struct PeerRecords: Sendable {
     package mutating func takeActions() -> [Action] {
         decideOnVoting()
         memberFeatures = commonFeatures()
-        if saving == nil, identity == saved {
+        if saving == nil, identity == saved, !isFileLost {
             actions += waiting
             waiting = []
         } else if saving == nil, !hasSaveFailed || !waiting.isEmpty {
@@ -148,7 +157,7 @@ package struct PeerRecords: Sendable {
         guard let ended = saving else { return }
         saving = nil
         hasSaveFailed = !isSaved
-        if isSaved { saved = ended.identity }
+        if isSaved { (saved, isFileLost) = (ended.identity, false) }
         actions += ended.waiting.map { action in
             // Who is answered makes promises, and must be recognised should it lose them.
             guard case .answer(let token, let caller, .success) = action,
@@ -162,6 +171,9 @@ package struct PeerRecords: Sendable {
             return .answer(token: token, caller: caller, .failure(refusal))
         }
     }
+
+    /// The identity's file is damaged or missing: writes it again.
+    package mutating func fileWasLost() { isFileLost = true }
 
     /// Time has passed: a disk that had no space may have some.
     package mutating func retrySaving() { hasSaveFailed = false }
@@ -215,14 +227,53 @@ package struct PeerRecords: Sendable {
             verdict = found
             identity.isProven = found == .voter
             if case .learner(let loss) = found {
-                if loss != .directory { identity.hasForgotten = true }
+                if loss != .directory { identity.forget() }
+                isVotingAllowed = false
                 actions.append(.forbidVoting(loss))
             }
         }
         // A node that has voted before may, whatever else a full disk doesn't take.
-        guard verdict == .voter, saved.isProven, !isVotingAllowed else { return }
-        isVotingAllowed = true
+        guard verdict == .voter, saved.isProven, !saved.hasForgottenAll else { return }
+        let forgotten: ForgottenShards = saved.forgottenShards ?? ForgottenShards()
+        guard !isVotingAllowed || forgotten != forgottenShards else { return }
+        (isVotingAllowed, forgottenShards) = (true, forgotten)
         actions.append(.allowVoting)
+    }
+
+    // MARK: Regaining the vote
+
+    /// Whether this node lacks a vote that `VoteRecovery` restores. A new directory's node has to be replaced instead.
+    package var isRegainingVote: Bool {
+        guard verdict != .learner(.directory) else { return false }
+        return identity.hasForgottenAll || saved.hasForgottenAll
+            || saved.forgottenShards?.hasReplica(
+                on: identity.nodeID, in: identity.membership?.shardPool) == true
+    }
+
+    /// The loss must be durable first, or the disk would show the shards as unaffected.
+    var mayRegainVote: Bool { isRegainingVote && identity == saved && saving == nil }
+
+    mutating func regainVote(except shards: ForgottenShards) {
+        if identity.hasForgottenAll { eligibility.rejoined() }
+        identity.hasForgotten = !shards.shards.isEmpty
+        identity.forgottenShards = identity.hasForgotten ? shards : nil
+    }
+
+    /// Peers hear only of starts that this node will remember.
+    private var announcedStart: RaftStart { hasSuperseded ? saved.starts.last ?? start : start }
+
+    /// Whether a peer has accepted this process, and recorded its latest start.
+    func knowsStart(_ peer: RaftNodeID) -> Bool {
+        guard reaches(peer), let known = knownStarts[peer] else { return false }
+        return !hasSuperseded || !known.isKnown || known == identity.starts.last
+    }
+
+    /// Greets the peers again that still have the start of another copy on record.
+    mutating func announceStart() {
+        guard hasSuperseded, saved.starts == identity.starts else { return }
+        for peer in endpoints.keys.sorted() where reaches(peer) && !knowsStart(peer) {
+            if knownStarts.removeValue(forKey: peer) != nil { actions.append(.reconnect(peer)) }
+        }
     }
 
     // MARK: Stopping
@@ -244,6 +295,8 @@ package struct PeerRecords: Sendable {
     /// An entry of the log is damaged.
     package mutating func logDamaged(_ error: RaftError) {
         identity.mustCheckLog = true
+        var error: RaftError = error
+        error.isRepairedByRestart = identity.hasOtherVoters(settings)
         waiting.append(.stop(error))
     }
 
@@ -310,7 +363,7 @@ package struct PeerRecords: Sendable {
         var incarnations = identity.peers.filter {
             RaftNodeID($0.key).flatMap { endpoints[$0] } != nil
         }
-        records[String(identity.nodeID)] = .init(start: start, features: ownFeatures)
+        records[String(identity.nodeID)] = .init(start: announcedStart, features: ownFeatures)
         incarnations[String(identity.nodeID)] = identity.incarnation
         return incarnations.reduce(into: [:]) { all, peer in
             let record = records[peer.key] ?? .init()
@@ -371,8 +424,8 @@ package struct PeerRecords: Sendable {
         hello.members = identity.members
         hello.firstMajority = identity.firstMajority
         hello.hasTakenPart = hasTakenPart
-        hello.start = start
-        hello.earlierStarts = identity.starts.filter { $0 != start }
+        hello.start = announcedStart
+        hello.earlierStarts = saved.starts.filter { $0 != announcedStart }
         hello.clientEndpoint = settings.clientEndpoint
         hello.zone = settings.zone
         hello.leaderZone = settings.leaderZone
@@ -430,8 +483,16 @@ package struct PeerRecords: Sendable {
         preferences[peer] = LeaderPreference(answer)
         identity.peerRecords[String(peer), default: .init()].features = answer.features
         identity.peerAddresses[String(peer)] = PeerAddresses(answer)
-        let own = VotingEligibility.Own(hello: hello, term: core.term, lastIndex: core.lastIndex)
+        var own = VotingEligibility.Own(hello: hello, term: core.term, lastIndex: core.lastIndex)
+        own.hello.earlierStarts = identity.starts
         eligibility.answered(by: peer, answer, own: own)
+        knownStarts[peer] = answer.knownStart
+        if own.hello.lacks(answer.knownStart) {
+            // In one write, because nothing else shows the loss afterward.
+            identity.forget()
+            identity.supersede(answer.knownStart)
+            hasSuperseded = true
+        }
         return .open
     }
 
@@ -492,6 +553,8 @@ package struct PeerRecords: Sendable {
         let peer = caller.nodeID
         let known = identity.incarnation(of: peer)
         var reply = hello
+        // Callers match the connections of one process by this.
+        reply.start = start
         reply.knownIncarnation = known ?? 0
         if known == nil { identity.peers[String(peer)] = caller.incarnation }
         var record = identity.peerRecords[String(peer)] ?? NodeIdentity.PeerRecord()

@@ -3,7 +3,7 @@ internal import MarbleRaft
 /// Whether this node may vote, decided from what its disk holds and what its peers know of it.
 ///
 /// A node that has lost a vote that it gave, or entries that it acknowledged, would break promises by
-/// voting. It follows as a learner instead. Its own disk can't always tell: one that was put back from an
+/// voting. It follows as a learner until `VoteRecovery` ends. Its own disk can't always tell: one that was put back from an
 /// old copy looks complete. So all peers that can be reached are asked first.
 package struct VotingEligibility: Sendable {
     enum Verdict: Sendable, Equatable {
@@ -41,7 +41,7 @@ package struct VotingEligibility: Sendable {
     /// The other members by the last list that is known to be committed, and by the last one in the log.
     private var lists: (settled: Set<RaftNodeID>, latest: Set<RaftNodeID>)
     /// Whether this directory has voted before; a new one needs an answer from every peer, unless it is of the first majority.
-    private let isProven: Bool
+    private var isProven: Bool
     /// Whether the cluster has begun with this directory, so that a majority's answers will do.
     var isOfFirstMajority = false
     /// With the incarnation of each.
@@ -104,10 +104,11 @@ package struct VotingEligibility: Sendable {
     /// A peer has answered this node's greeting.
     mutating func answered(by peer: RaftNodeID, _ hello: RaftHello, own: Own) {
         answered[peer] = hello.incarnation
-        guard loss == nil else { return }
         if !isProven, hello.knownIncarnation != 0, hello.knownIncarnation != own.hello.incarnation {
             loss = .directory
-        } else if own.hello.lacks(hello.knownStart) {
+        }
+        guard loss == nil else { return }
+        if own.hello.lacks(hello.knownStart) {
             loss = .laterStarts
         } else if hello.acknowledged.term >= own.term, hello.acknowledged.index > own.lastIndex {
             loss = .entries
@@ -116,8 +117,11 @@ package struct VotingEligibility: Sendable {
 
     /// The members' list, or the first majority, has this node with another incarnation.
     mutating func foundOtherIncarnation() {
-        if !isProven, loss == nil { loss = .directory }
+        if !isProven { loss = .directory }
     }
+
+    /// The node has made up for its loss.
+    mutating func rejoined() { (loss, isProven, hasWaited) = (nil, true, true) }
 
     /// There is no connection to a peer.
     mutating func failedToReach(_ peer: RaftNodeID) { unreachable.insert(peer) }

@@ -16,17 +16,17 @@ package struct OpenedShard: Sendable {
     /// Opens a shard, or creates it empty. Blocking.
     ///
     /// - Parameter soleMember: this node, if it is the cluster's only member. A snapshot that is corrupt or missing is then
-    ///   written again. With other members, only the snapshot says who belonged to the shard at its index.
+    ///   written again. With other members, only they know who belonged to the shard at its index.
     package init(
         _ shard: Int, store: any RaftLogStore, fileSystem: any FileSystem, dataDirectory: String,
         soleMember: RaftNodeID? = nil
     ) throws(RaftError) {
         let groupID = ShardPool.groupID(ofShard: shard)
-        snapshots = try SnapshotStore(
-            fileSystem: fileSystem,
-            directory: FilePaths.join(Self.directory(in: dataDirectory), String(shard)))
+        snapshots = try Self.snapshots(
+            of: shard, fileSystem: fileSystem, dataDirectory: dataDirectory)
         if let soleMember {
-            try Self.repair(snapshots, log: store.recovery(group: groupID), member: soleMember)
+            try LostEmptySnapshot(in: snapshots, log: store.recovery(group: groupID))?
+                .rewrite(members: RaftMembers(RaftMembership(voters: [soleMember])))
         }
         var recovered = try RaftDriver.Recovered.recover(
             store: store, snapshots: snapshots, stateMachine: stateMachine, groupID: groupID)
@@ -35,26 +35,12 @@ package struct OpenedShard: Sendable {
         self.recovered = recovered
     }
 
-    private static func repair(_ snapshots: SnapshotStore, log: RaftLogRecovery, member: RaftNodeID)
-        throws(RaftError)
+    package static func snapshots(of shard: Int, fileSystem: any FileSystem, dataDirectory: String)
+        throws(RaftError) -> SnapshotStore
     {
-        if let newest = try snapshots.newest(), newest.index >= log.baseIndex,
-            snapshots.damage(in: newest) == nil
-        {
-            return
-        }
-        let name = SnapshotStore.Name(index: log.baseIndex, term: log.baseTerm)
-        if name.index > 0 {
-            do {
-                try snapshots.write(
-                    name, EmptySnapshot(), members: RaftMembers(RaftMembership(voters: [member])))
-            } catch {
-                throw RaftError(
-                    .storage, "the snapshot in \(snapshots.directory) can't be rewritten: \(error)",
-                    cause: error)
-            }
-        }
-        try snapshots.removeAll(but: name)
+        try SnapshotStore(
+            fileSystem: fileSystem,
+            directory: FilePaths.join(directory(in: dataDirectory), String(shard)))
     }
 
     /// Reads the newest snapshot of each shard, without changing anything. A node may be running.

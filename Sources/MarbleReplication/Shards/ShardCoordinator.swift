@@ -47,12 +47,13 @@ package final class ShardCoordinator {
         }
     }
 
-    /// The groups share one log, so a node votes in all of them or in none.
+    /// The groups share one log, so a node votes in all of them, except for `RaftDriver.forgottenShards`.
     package func allowVoting(now: RaftInstant) {
         for number in shards.indices { allowVoting(in: number, now: now) }
     }
 
     private func allowVoting(in number: Int, now: RaftInstant) {
+        guard !root.forgottenShards.shards[number] else { return }
         let core = shards[number].core
         // A new shard starts with the leader that it would be given later.
         let home =
@@ -187,6 +188,7 @@ package final class ShardCoordinator {
             guard !shard.core.membership.voters.contains(voter), voter != shard.core.nodeID
             else { return false }
             return shard.core.hears(voter, now: now)
+                && shard.core.progress(of: voter)?.isImpaired != true
                 && shard.core.progress(of: voter)?.matchIndex ?? 0 < knownCommitIndex ?? .max
         }
         guard !isCatchingUp else { return }

@@ -81,6 +81,8 @@ package struct ShardDuties {
             (report.firstIndex, report.commitIndex) = (
                 shard.core.firstIndex, shard.core.commitIndex
             )
+            // A learner hasn't caught up before it could vote.
+            if root.forgottenShards.shards[number], !shard.core.isElector { report.commitIndex = 0 }
             if shard.areMembersSettled { report.voters = shard.members.membership.voters }
             return report
         }

@@ -45,11 +45,8 @@ package struct OpenedNode: Sendable {
         // Who decides alone needn't ask: nobody else could know of promises that it has lost.
         driver.core.mayVote =
             members.membership.voters == [identity.nodeID] && !members.membership.isJoint
-            && identity.isProven && loss == nil
+            && identity.isProven && !identity.hasForgotten
     }
-
-    /// So many of its starts a node remembers.
-    private static let startCountMax = 32
 
     /// A witness's log is small, and so are its files.
     package static let witnessSegmentByteCount = 16 << 20
@@ -116,7 +113,7 @@ package struct OpenedNode: Sendable {
                 throw error
             }
             // First, so that the node doesn't vote with what a crash leaves of the log.
-            identity.hasForgotten = true
+            identity.forget()
             try identity.save(fileSystem: fileSystem, directory: dataDirectory)
             try DurableRaftLog.setAside(fileSystem: fileSystem, directory: logDirectory)
             logDamage = error
@@ -135,9 +132,9 @@ package struct OpenedNode: Sendable {
                 """
             )
         }
-        if hasLostLog, !identity.hasForgotten {
+        if hasLostLog, !identity.hasForgottenAll {
             // First, since nothing shows the loss any more once this start is counted in the log.
-            identity.hasForgotten = true
+            identity.forget()
             try identity.save(fileSystem: fileSystem, directory: dataDirectory)
         }
         let recovered: RaftDriver.Recovered
@@ -169,7 +166,7 @@ package struct OpenedNode: Sendable {
             cutByteCount: (store as? DurableRaftLog)?.cutByteCount ?? 0, logDamage: logDamage,
             start: start,
             loss: logDamage != nil
-                ? .damagedLog : hasLostLog ? .log : identity.hasForgotten ? .earlier : nil)
+                ? .damagedLog : hasLostLog ? .log : identity.hasForgottenAll ? .earlier : nil)
     }
 
     /// Whether the log is another one than the directory's last start left: missing, or an older copy.
@@ -189,7 +186,8 @@ package struct OpenedNode: Sendable {
     private static func countStart(
         _ store: any RaftLogStore, _ identity: inout NodeIdentity, id: UInt64
     ) throws(RaftError) -> RaftStart {
-        let number = max(try store.recovery(group: startGroupID).term, identity.startNumber) + 1
+        let last: UInt64 = max(identity.startNumber, identity.starts.last?.number ?? 0)
+        let number = max(try store.recovery(group: startGroupID).term, last) + 1
         do {
             try store.setHardState(
                 group: startGroupID, RaftHardState(term: number, votedFor: nil))
@@ -200,7 +198,7 @@ package struct OpenedNode: Sendable {
         }
         identity.startNumber = number
         let start = RaftStart(number: number, id: id)
-        identity.starts = identity.starts.suffix(startCountMax - 1) + [start]
+        identity.add(start)
         return start
     }
 }

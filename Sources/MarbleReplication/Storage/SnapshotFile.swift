@@ -139,7 +139,7 @@ final class SnapshotWriter {
         partPath = store.path(SnapshotStore.fileName(name) + SnapshotStore.partSuffix)
         encoder = SnapshotFileEncoder(name, members: members)
         do {
-            file = try store.fileSystem.open(partPath, .create)
+            file = try store.create(partPath)
             try file.truncate(byteCount: 0)
         } catch { throw SnapshotStore.failure(error) }
         try write(encoder.header)
@@ -315,7 +315,7 @@ package final class SnapshotReceiver {
         self.name = name
         partPath = store.path(SnapshotStore.fileName(name) + ".received" + SnapshotStore.partSuffix)
         do {
-            file = try store.fileSystem.open(partPath, .create)
+            file = try store.create(partPath)
             byteCount = try file.byteCount()
         } catch { throw SnapshotStore.failure(error) }
     }

@@ -108,6 +108,7 @@ package struct RaftEnvelope: Sendable {
         writer.unsigned(18, message.readEvidence.isCounted ? 1 : 0)
         writer.unsigned(19, message.readEvidence.isPoll ? 1 : 0)
         writer.unsigned(20, message.readEvidence.commitIndex)
+        if message.isRejoin { writer.unsigned(21, 1) }
     }
 
     // MARK: Decoding
@@ -232,6 +233,7 @@ package struct RaftEnvelope: Sendable {
             case 18: message.readEvidence.isCounted = try reader.unsigned(type) != 0
             case 19: message.readEvidence.isPoll = try reader.unsigned(type) != 0
             case 20: message.readEvidence.commitIndex = try reader.unsigned(type)
+            case 21: message.isRejoin = try reader.unsigned(type) != 0
             default: try reader.skip(type)
             }
         }

@@ -171,6 +171,40 @@ struct PeerRecordsTests {
         #expect(one.records.learnerReason?.contains("old copy") == true)
     }
 
+    @Test mutating func `an old copy that has regained its vote exposes the other copy`() throws {
+        try greetBoth()
+        try one.settle()
+        let copy: VirtualFileSystem = one.disk.copy()
+        for _ in 0..<3 { try one.start() }
+        try greetBoth()
+        let other: VirtualFileSystem = exchange(&one.disk, with: copy)
+        try one.start()
+        for _ in 0..<3 {
+            #expect(!one.records.knowsStart(2))
+            try greetBoth()
+            #expect(try !one.settle().allowsVoting)
+        }
+        #expect(one.records.knowsStart(2) && one.records.mayRegainVote)
+        one.records.regainVote(except: ForgottenShards())
+        #expect(try one.settle().allowsVoting)
+        for (disk, votes) in [(one.disk, true), (other, false)] {
+            one.disk = disk
+            try one.start()
+            try greetBoth()
+            #expect(try one.settle().allowsVoting == votes)
+        }
+    }
+
+    @Test func `no flipped bit changes an identity unnoticed`() throws {
+        let path: String = "/node/identity.json"
+        for offset in try one.disk.readAll(path).indices {
+            try one.disk.flip(path, at: offset, mask: 1)
+            let read: NodeIdentity? = try? .read(fileSystem: one.disk, directory: "/node")
+            #expect(read == nil || read == one.records.identity)
+            try one.disk.flip(path, at: offset, mask: 1)
+        }
+    }
+
     @Test mutating func `a node that was started very often without its peers keeps its vote`()
         throws
     {

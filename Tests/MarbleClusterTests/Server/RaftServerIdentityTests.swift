@@ -15,15 +15,14 @@ struct RaftServerIdentityTests {
         return cluster
     }
 
-    private func expectLearner(_ node: Int, of cluster: TestCluster, count: Int) async throws {
+    private func expectRejoined(_ node: Int, of cluster: TestCluster, count: Int) async throws {
         _ = try await eventually("node \(node) has everything again") {
             cluster.tallies[node].commands.count == count ? true : nil
         }
-        let kind = try await eventually("the leader knows what the node is") {
-            try await cluster.leader().status.members[node].kind == .learner ? true : nil
+        _ = try await eventually("the node votes again") {
+            let kind = try await cluster.leader().status.members[node].kind
+            return kind == .voter && cluster.servers[node]?.learnerReason == nil ? true : nil
         }
-        #expect(kind)
-        #expect(cluster.servers[node]?.learnerReason != nil)
     }
 
     @Test func `a cluster moves to other addresses`() async throws {
@@ -71,21 +70,20 @@ struct RaftServerIdentityTests {
         await cluster.stopAll()
     }
 
-    @Test func `a node without its log is filled again and doesn't vote`() async throws {
+    @Test func `a node without its log is filled again and rejoins`() async throws {
         let cluster = try await filledCluster(10)
         let follower = try #require(cluster.servers.firstIndex { $0?.isLeader == false })
         await cluster.stop(follower)
         try FileManager.default.removeItem(atPath: cluster.directory(follower) + "/log")
         try await cluster.start(follower)
-        try await expectLearner(follower, of: cluster, count: 10)
-        // It doesn't forget that it has forgotten.
+        try await expectRejoined(follower, of: cluster, count: 10)
         await cluster.stop(follower)
         try await cluster.start(follower)
-        try await expectLearner(follower, of: cluster, count: 10)
+        try await expectRejoined(follower, of: cluster, count: 10)
         await cluster.stopAll()
     }
 
-    @Test func `a directory that was put back from a copy is filled again and doesn't vote`()
+    @Test func `a directory that was put back from a copy is filled again and rejoins`()
         async throws
     {
         let cluster = try await filledCluster(3)
@@ -102,11 +100,11 @@ struct RaftServerIdentityTests {
         try FileManager.default.removeItem(atPath: directory)
         try FileManager.default.moveItem(atPath: copy, toPath: directory)
         try await cluster.start(follower)
-        try await expectLearner(follower, of: cluster, count: 12)
+        try await expectRejoined(follower, of: cluster, count: 12)
         await cluster.stopAll()
     }
 
-    @Test func `a memory log that starts anew makes a learner`() async throws {
+    @Test func `a memory log that starts anew is filled again`() async throws {
         let cluster = try TestCluster(count: 3)
         for node in 0..<3 { try await cluster.start(node, logStore: MemoryRaftLog()) }
         try await cluster.write("one")
@@ -114,7 +112,7 @@ struct RaftServerIdentityTests {
         let follower = try #require(cluster.servers.firstIndex { $0?.isLeader == false })
         await cluster.stop(follower)
         try await cluster.start(follower, logStore: MemoryRaftLog())
-        try await expectLearner(follower, of: cluster, count: 1)
+        try await expectRejoined(follower, of: cluster, count: 1)
         await cluster.stopAll()
     }
 }

@@ -1,0 +1,138 @@
+"""A node repairs its Raft files and regains its vote without an operator."""
+
+import os
+import re
+import shlex
+import shutil
+
+import pyarrow as pa
+import pytest
+from rig import placement
+from rig.client import create_table, read, write
+from rig.placement import CALL_ERRORS
+from rig.processes import Process, binary, wait_until
+from rig.shards import partitioned
+from test_repair import SCHEMA, damage, ids, kind, last_words, marble
+
+FLAGS = [*placement.FLAGS, "--snapshot-distance", "5"]
+REGAINED = "regained its vote"
+SHARD_SNAPSHOTS = "shards/*/*[0-9]"
+
+
+def eventually(call, what):
+    def succeeds():
+        try:
+            return call()
+        except CALL_ERRORS:
+            return False
+
+    wait_until(succeeds, 90, what)
+
+
+def put(node, first, end):
+    eventually(lambda: [write(node, "rows", ids(first, end))], "a write")
+
+
+def fill(cluster, node, shard_count=3):
+    """Writes 200 rows, again and again, until a node has trimmed the logs of some shards."""
+    wait_until(lambda: all(kind(cluster, each) == "voter" for each in cluster.nodes[:3]), 60, "voters")
+    create_table(cluster.leader(), "rows", partitioned(SCHEMA, "id"), ["id"])
+
+    def is_trimmed():
+        put(cluster.nodes[0], 0, 200)
+        return len({path.parent for path in node.data_directory.glob(SHARD_SNAPSHOTS)}) >= shard_count
+
+    wait_until(is_trimmed, 90, "snapshots of shards")
+
+
+def check_without(gone, node):
+    """The groups of the stopped node have a quorum only if all their other members vote."""
+    gone.kill()
+    put(node, 200, 400)
+    eventually(lambda: read(node, "rows").sort_by("id")["id"].equals(pa.chunked_array([range(400)])), "all rows")
+
+
+def test_shard_snapshots_and_small_files_cost_no_vote(make_cluster):
+    cluster = make_cluster(flags=FLAGS)
+    gone, _, node = cluster.nodes
+    fill(cluster, node)
+    node.terminate()
+    damage(node, SHARD_SNAPSHOTS)
+    removed, truncated, *_ = {path.parent for path in node.data_directory.glob(SHARD_SNAPSHOTS)}
+    shutil.rmtree(removed)
+    for path in truncated.iterdir():
+        os.truncate(path, 7)
+    for name in ("LOCK", "reserve", "effective-entries", "last-backup", "archive-leases.json", "log/LOCK", "log/spare"):
+        (node.data_directory / name).write_bytes(b"\xff" * 100)
+    node.start()
+    check_without(gone, node)
+    assert "doesn't vote" not in node.process.output()
+
+
+@pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.slow)])
+def test_nodes_that_lose_their_logs_in_turn_vote_again_in_all_groups(make_cluster, size):
+    cluster = make_cluster(flags=FLAGS)
+    gone, first, second = cluster.nodes
+    if size > 3:
+        placement.distribute(cluster, size)
+    fill(cluster, first)
+    first.kill()
+    shutil.rmtree(first.data_directory / "log")
+    first.start().process.wait_for_line(REGAINED, 90)
+    second.kill()
+    damage(second, "log/*.segment", 5000)
+    second.start().process.wait_for_line(REGAINED, 90)
+    if size > 3:
+        # The nodes get shards that they had no part in when they lost their logs.
+        placement.remove(cluster, *cluster.nodes[3:])
+        placement.wait_settled(cluster)
+    second.kill()
+    second.start()
+    check_without(gone, second)
+
+
+@pytest.mark.parametrize(
+    "lost", ["flipped", *(pytest.param(each, marks=pytest.mark.slow) for each in ("snapshots", "log"))]
+)
+def test_a_witness_repairs_itself(make_cluster, lost):
+    cluster = make_cluster(size=2, flags=FLAGS)
+    witness = cluster.add(flags=["--witness"])
+    promotion = ["members", "promote", "3", "--endpoint", cluster.nodes[0].endpoint]
+    wait_until(lambda: marble(*promotion).returncode == 0, 60, "the promotion")
+    fill(cluster, witness)
+    wait_until(lambda: list(witness.data_directory.glob("snapshots/*[0-9]")), 60, "a snapshot")
+    witness.terminate()
+    damage(witness, SHARD_SNAPSHOTS)
+    damage(witness, "snapshots/*[0-9]")
+    if lost != "flipped":
+        shutil.rmtree(witness.data_directory / lost)
+    witness.start()
+    if lost == "log":
+        witness.process.wait_for_line(REGAINED, 90)
+    check_without(*cluster.nodes[:2])
+
+
+def test_a_node_with_a_corrupt_identity_names_the_commands_that_replace_it(make_cluster, tmp_path):
+    cluster = make_cluster(flags=FLAGS)
+    wait_until(lambda: all(kind(cluster, each) == "voter" for each in cluster.nodes), 60, "voters")
+    node = cluster.nodes[2]
+    node.terminate()
+    # The file stays valid JSON.
+    text = (node.data_directory / "identity.json").read_text()
+    damage(node, "identity.json", re.search(r'"start_number" : ', text).end())
+    node.start(wait=False)
+    serve, replace = re.findall(r'"marble ([^"]+)"', last_words(node))[-2:]
+    node.wipe()
+    node.process = Process([binary("marble"), *shlex.split(serve), *FLAGS], tmp_path / "successor.log")
+    node.wait_ready()
+    wait_until(lambda: marble(*replace.replace("NEW-ID", "4").split()).returncode == 0, 60, "the replacement")
+
+
+@pytest.mark.slow
+def test_a_running_node_writes_its_identity_again(make_cluster):
+    (node,) = make_cluster(size=1).nodes
+    path = node.data_directory / "identity.json"
+    path.unlink()
+    wait_until(path.exists, 60, "the identity")
+    node.kill()
+    node.start()
