@@ -24,6 +24,8 @@ class Node:
         self.process = None
         #: For this node's `marble serve` alone.
         self.flags = []
+        #: Like the cluster's `launcher`, for this node alone.
+        self.wrapper = []
         #: The node's `marble`, where that isn't the build that is tested.
         self.program = None
 
@@ -41,7 +43,7 @@ class Node:
 
     def arguments(self):
         return [
-            *self.cluster.launcher, self.program or binary("marble"), "serve",
+            *self.cluster.launcher, *self.wrapper, self.program or binary("marble"), "serve",
             "--endpoint", self.endpoint,
             *(
                 ["--nodes", self.cluster.endpoints]

@@ -23,6 +23,12 @@ struct GroupHealth {
             return .unhealthy(
                 reason: "committed entries can't be read from \(storageName): \(failure.message)")
         }
+        if let cause = published.stall?.cause, cause == .hungDisk || cause == .slowDisk {
+            return .unhealthy(
+                reason:
+                    "the node is stalled, because \(cause.summary); check the device of \(storageName)"
+            )
+        }
         guard published.isSpaceLow else { return .healthy }
         return .unhealthy(
             reason:

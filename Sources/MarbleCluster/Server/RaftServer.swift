@@ -160,6 +160,9 @@ public final class RaftServer: Sendable {
     /// Why this node follows as a learner; nil where it votes, or may come to. Cheap, from any thread.
     package var learnerReason: String? { peers?.learnerReason }
 
+    /// Whether this node has lost Raft state, and is catching up in order to vote again.
+    package var isRegainingVote: Bool { peers?.isRegainingVote ?? false }
+
     /// Where the peers are that this node waits for before it votes, if the cluster has begun without it.
     package var endpointsAwaitedLate: [String] {
         guard let peers, peers.isLate else { return [] }
@@ -279,11 +282,7 @@ public final class RaftServer: Sendable {
         _ body: @escaping @Sendable (any RaftLogStore) throws -> Value
     ) async throws -> Value {
         guard let group else { throw RaftGroup.notRunning }
-        return try await withCheckedThrowingContinuation { continuation in
-            let isTaken = group.logWriter.submit(
-                .call { store in continuation.resume(with: Result { try body(store) }) })
-            if !isTaken { continuation.resume(throwing: RaftGroup.notRunning) }
-        }
+        return try await group.log.read(body)
     }
 
     private func naming(_ error: RaftError) -> RaftError {
@@ -335,6 +334,20 @@ public final class RaftServer: Sendable {
 
     /// The data directory and the node that it belongs to, for messages.
     var storageName: String { "\(dataDirectory) on node \(transport.localEndpoint)" }
+
+    /// What Raft knows to be wrong with this node. It waits neither for the disk nor for the event loop.
+    package var condition: NodeCondition {
+        var condition: NodeCondition = NodeCondition()
+        condition.damagedFileCount =
+            (stateMachine as? any RaftRepairableStateMachine)?.damagedFiles.count ?? 0
+        condition.unreachablePeers = brokenLinks.map(\.peer)
+        condition.isRegainingVote = isRegainingVote
+        guard let running else { return condition }
+        (condition.stall, condition.diskWait) = running.group.published.withLockedValue {
+            ($0.stall, $0.diskWait)
+        }
+        return condition
+    }
 
     /// The health of the node's components.
     public var health: [HealthComponent: HealthStatus] {

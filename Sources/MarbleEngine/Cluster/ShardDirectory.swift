@@ -8,7 +8,7 @@ package final class ShardDirectory: Sendable {
     private struct Received {
         var view: ClusterView
         var time: Instant
-        /// `ClusterView.holders`, by shard.
+        /// `ClusterView.sources`, by shard.
         var holders: [[RaftNodeID]]
     }
 
@@ -26,7 +26,7 @@ package final class ShardDirectory: Sendable {
     package func update(_ view: ClusterView) {
         let reports = view.liveReports
         let holders = (0..<ShardPool.countMax).map { shard in
-            reports.filter { $0.held[shard] }.map(\.nodeID)
+            view.preferringWorking(reports.filter { $0.held[shard] }.map(\.nodeID))
         }
         received.withLockedValue { $0 = Received(view: view, time: runtime.now, holders: holders) }
     }
@@ -45,8 +45,10 @@ package final class ShardDirectory: Sendable {
         let replicas = replicas(of: shard).filter { replica in
             !holders.contains(replica) && latest?.view.nodes[replica]?.isLive != false
         }
+        let stalled: [RaftNodeID] = replicas.filter { latest?.view.nodes[$0]?.isStalled == true }
+        let others: [RaftNodeID] = nearestFirst(replicas.filter { !stalled.contains($0) }) + stalled
         let members = shards?.members
-        return (nearestFirst(runtime.shuffled(holders)) + nearestFirst(replicas)).filter {
+        return (nearestFirst(runtime.shuffled(holders)) + others).filter {
             $0 != raft.nodeID && members?[$0]?.isWitness == false
         }
     }
@@ -56,7 +58,7 @@ package final class ShardDirectory: Sendable {
         let likely = likelyHolders(of: shard)
         let (view, replicas) = (view, replicas(of: shard))
         func rank(_ node: RaftNodeID) -> Int {
-            view?.nodes[node]?.isLive != false ? 0 : replicas.contains(node) ? 1 : 2
+            view?.nodes[node]?.isWorking != false ? 0 : replicas.contains(node) ? 1 : 2
         }
         let others = (shards?.members?.members ?? []).filter { !$0.isWitness }.map(\.nodeID)
             .filter { $0 != raft.nodeID && !likely.contains($0) }

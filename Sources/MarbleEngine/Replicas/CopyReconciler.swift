@@ -34,10 +34,11 @@ final class CopyReconciler: Sendable {
         fetches.cancel(except: own)
         try await drop(inventory.present.subtracting(own), of: layout, inventory.staleIndexes, host)
         guard let view = node.directory.view, !lacking.isEmpty else { return }
+        fetches.leaveStalledSources(in: view)
         let following: [Int] = try await host.duties { duties in
             lacking.shards.filter { duties.isFollowing($0, commitIndex: view.commitIndex(of: $0)) }
         }
-        for shard in following { fetches.begin(shard, holders: view.holders(of: shard)) }
+        for shard in following { fetches.begin(shard, holders: view.sources(of: shard)) }
     }
 
     private func drop(

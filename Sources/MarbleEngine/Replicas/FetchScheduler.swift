@@ -31,6 +31,18 @@ final class FetchScheduler: Sendable {
         for shard in running.keys.sorted() where !kept[shard] { running[shard]?.task.cancel() }
     }
 
+    /// Cancels the fetches from stalled nodes that another holder can serve.
+    func leaveStalledSources(in view: ClusterView) {
+        for (shard, (fetch, task)) in state.withLockedValue({ $0.running }).sorted(by: {
+            $0.key < $1.key
+        })
+        where view.nodes[fetch.source]?.isStalled == true
+            && !view.sources(of: shard).contains(fetch.source)
+        {
+            task.cancel()
+        }
+    }
+
     /// Does nothing if the shard is being fetched, or has to wait.
     func begin(_ shard: Int, holders: [RaftNodeID]) {
         // A leader has more to do than a follower.

@@ -39,7 +39,7 @@ final class NodeReporter: Sendable {
         else { return }
         (report.zone, report.replicaCount) = (node.replicas.zone, node.replicas.replicaCount)
         (report.isEligible, report.shards) = try await host.withDrivers { root, coordinator, _ in
-            (root.core.mayVote && !host.isSpaceLow, coordinator?.duties.reports ?? [])
+            (root.votesInAllGroups && !host.isSpaceLow, coordinator?.duties.reports ?? [])
         }
         report.condition = node.condition
         add(inventory, fetches, to: &report)

@@ -33,8 +33,31 @@ extension RaftDriver {
         updateImpairment()
     }
 
-    private func updateImpairment() {
-        core.setImpaired(isSpaceLow || isLogUnreadable || isStalled || isRetiring, now: now)
+    /// A stall concerns all groups of a node, including those that have nothing to write.
+    func setNodeStalled(_ isStalled: Bool, isHung: Bool, now: RaftInstant) {
+        isDiskHung = isHung
+        guard isStalled != (nodeStalledSince != nil) else { return }
+        self.now = now
+        nodeStalledSince = isStalled ? now : nil
+        updateImpairment()
+    }
+
+    func updateImpairment() {
+        core.setImpaired(isSpaceLow || isLogUnreadable || isRetiring || isImpairedByStall, now: now)
+    }
+
+    /// A leader first gives its followers the time to report the same stall.
+    private var isImpairedByStall: Bool {
+        guard core.role == .leader else { return isStalled || nodeStalledSince != nil }
+        let timeout: Duration = configuration.core.electionTimeout
+        let patience: Duration =
+            stallLimit + max(timeout / 2, configuration.core.heartbeatInterval * 2)
+        let deadlines: [RaftInstant?] = [
+            waitsSince?.advanced(by: patience),
+            nodeStalledSince?.advanced(by: max(timeout, .seconds(1))),
+        ]
+        return deadlines.contains { $0.map { $0 <= now } ?? false }
+            && stalledLeadership.hasSuccessor(in: core, healthyFor: patience, now: now)
     }
 
     /// A disk that hangs, or a state machine that doesn't get on, is noticed after two election timeouts.
@@ -45,7 +68,7 @@ extension RaftDriver {
         isStalled ? nil : waitsSince?.advanced(by: stallLimit)
     }
 
-    private var waitsSince: RaftInstant? {
+    var waitsSince: RaftInstant? {
         guard let writeWaitsSince, let applyWaitsSince else {
             return writeWaitsSince ?? applyWaitsSince
         }

@@ -50,7 +50,9 @@ struct BalancedAssignment {
             guard !keepsOriginals else { continue }
             while nodes.count > size { remove(shard, from: &nodes) }
             var spread = zoneCount == zones.count ? nodes.count : self.spread(of: nodes)
-            while spread < min(nodes.count, zoneCount), add(shard, to: &nodes) {
+            while spread < min(nodes.count, zoneCount), spread < possibleSpread(of: shard),
+                add(shard, to: &nodes)
+            {
                 remove(shard, from: &nodes)
                 spread += 1
             }
@@ -63,6 +65,10 @@ struct BalancedAssignment {
     private func load(_ node: Int) -> Int { assigned[node].nonzeroBitCount }
 
     private func spread(of nodes: [Int]) -> Int { Set(nodes.map { zones[$0] }).count }
+
+    private func possibleSpread(of shard: Int) -> Int {
+        spread(of: zones.indices.filter { ShardSet(rawValue: allowed[$0])[shard] })
+    }
 
     /// Adds the least loaded node, from another zone if possible. Returns false if there is no node to add.
     private mutating func add(_ shard: Int, to nodes: inout [Int]) -> Bool {

@@ -14,7 +14,7 @@ package struct LostShard: Sendable, Equatable {
     package var survivor: RaftNodeID
     package var copy: Copy
 
-    /// Omits a shard while one of its remaining nodes is down, because that node may have the best copy.
+    /// Omits a shard while one of its remaining nodes is down or stalled, because that node may have the best copy.
     static func find(in placements: [ShardPlacement], roster: NodeRoster, evidence: ShardEvidence)
         -> [LostShard]
     {
@@ -22,7 +22,7 @@ package struct LostShard: Sendable, Equatable {
         for (shard, placement) in placements.enumerated() {
             guard isLost(shard, placement, roster: roster, evidence: evidence),
                 !(placement.replicas + placement.outgoing).contains(where: {
-                    roster[$0].health == .down && !roster[$0].isWitness
+                    (roster[$0].health == .down || roster[$0].isStalled) && !roster[$0].isWitness
                 })
             else { continue }
             let candidates = evidence.reports.filter {

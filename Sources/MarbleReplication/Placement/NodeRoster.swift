@@ -11,6 +11,8 @@ struct NodeRoster {
         var isDraining = false
         /// Empty for none.
         var zone = ""
+        /// It runs and has its copies, but makes no progress.
+        var isStalled: Bool = false
 
         /// Whether the node is expected to keep replicas.
         var isStaying: Bool { health != .dead && !isDraining }
@@ -43,17 +45,32 @@ struct NodeRoster {
             var health = Health.down
             if let seen, seen.isLive, let report = seen.report {
                 health = report.isEligible ? .live : report.held.isEmpty ? .dead : .down
+                // A cluster that is full everywhere loses no node, not even one without copies.
+                if seen.isStalled || health == .dead && report.condition.stall != nil {
+                    health = .down
+                }
                 replicaCount = max(replicaCount ?? 1, report.replicaCount)
             } else if let seen, seen.silence >= repairDelay {
                 health = .dead
             }
             nodes[member.nodeID] = Node(
                 health: health, isMember: true, isWitness: member.isWitness,
-                isDraining: draining.contains(member.nodeID), zone: seen?.report?.zone ?? "")
+                isDraining: draining.contains(member.nodeID), zone: seen?.report?.zone ?? "",
+                isStalled: seen?.isStalled == true && health != .dead)
+        }
+        let count: Int = replicaCount ?? members.shardPool?.placements?.first?.replicas.count ?? 3
+        for id in members.members.map(\.nodeID) where nodes[id]?.isStalled == true {
+            // Its copies are better than none, and better than a witness.
+            let otherCount: Int = nodes.count {
+                $0.key != id && $0.value.isStaying && !$0.value.isWitness
+            }
+            if otherCount >= count, view.nodes[id]?.stalledTime ?? .zero >= repairDelay {
+                nodes[id]?.health = .dead
+            }
         }
         self.init(
             nodes, voters: members.members.filter { $0.kind == .voter }.map(\.nodeID),
-            replicaCount: replicaCount ?? members.shardPool?.placements?.first?.replicas.count ?? 3)
+            replicaCount: count)
     }
 
     /// A node that isn't a member is dead.

@@ -6,7 +6,7 @@ package import MarbleRaft
 package struct PlacementPlanner {
     package enum NodeState: String, Sendable {
         case live
-        /// Silent or unable to vote, but expected back.
+        /// Silent, stalled or unable to vote, but expected back.
         case down
         /// Its replicas are rebuilt on other nodes.
         case dead
@@ -38,7 +38,10 @@ package struct PlacementPlanner {
         self.view = view
         roster = NodeRoster(members: members, view: view, repairDelay: repairDelay)
         evidence = ShardEvidence(view: view, roster: roster, shardCount: pool.count)
-        layout = TargetLayout(roster: roster, leaderZone: leaderZone)
+        let sizes: [UInt64] = (0..<pool.count).map { [evidence] in evidence.byteCount(of: $0) ?? 0 }
+        layout = TargetLayout(
+            roster: roster, leaderZone: leaderZone,
+            room: NodeRoom(view: view, roster: roster, sizes: sizes, repairDelay: repairDelay))
     }
 
     /// A balanced layout for a new pool.
@@ -74,6 +77,11 @@ package struct PlacementPlanner {
         }
     }
 
+    /// False for a node that isn't live, is nearly full, or has just recovered from a long stall.
+    package func acceptsReplicas(_ node: RaftNodeID) -> Bool {
+        state(of: node) == .live && !layout.room.avoids(node)
+    }
+
     /// The running moves, and then the remaining ones by priority. Pausing doesn't change them.
     package var plannedMoves: [PlannedMove] {
         let placements = pool.placements ?? []
@@ -99,7 +107,7 @@ package struct PlacementPlanner {
         guard let placements = pool.placements else {
             return pool.count == 0 || roster.hosts.count <= roster.replicaCount
         }
-        return !roster.isAnyHostDown && !isSplitDue
+        return !roster.isAnyHostDown && !layout.room.isAnyRecovering && !isSplitDue
             && placements.allSatisfy {
                 $0.isSettled && $0.replicas.allSatisfy { roster[$0].isStaying }
             }
@@ -182,8 +190,10 @@ package struct PlacementPlanner {
     /// Whether a node can be expected to finish a copy.
     private func isExpected(_ node: RaftNodeID) -> Bool {
         roster[node].isStaying && evidence.reports[node]?.isEligible != false
+            && !layout.room.exhausted.contains(node)
             && (roster[node].health == .live
-                || view.nodes[node]?.silence ?? .zero < Self.cancelDelay)
+                || view.nodes[node].map { max($0.silence, $0.stalledTime) } ?? .zero
+                    < Self.cancelDelay)
     }
 
     private func startMoves(_ placements: inout [ShardPlacement]) {

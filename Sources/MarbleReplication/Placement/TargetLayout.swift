@@ -5,15 +5,17 @@ struct TargetLayout {
     let roster: NodeRoster
     /// The zone whose replicas are preferred as leaders; empty for none.
     var leaderZone: String = ""
+    var room: NodeRoom = NodeRoom()
 
     /// The data replicas of each shard in the balanced layout that is nearest to `replicas`.
     func hosts(startingFrom replicas: [[RaftNodeID]]) -> [[RaftNodeID]] {
         let original = Self.shardsByNode(replicas)
+        let allowed: [RaftNodeID: ShardSet] = room.allowedShards(in: roster, replicas: replicas)
         var assignment = BalancedAssignment(
             zip(roster.hosts, roster.hostZones).map { id, zone in
                 BalancedAssignment.Node(
                     zone: zone, original: original[id] ?? [],
-                    allowed: roster[id].health == .live ? .all(replicas.count) : [])
+                    allowed: allowed[id] ?? [])
             })
         assignment.solve(
             shardCount: replicas.count, size: roster.dataReplicaCount,

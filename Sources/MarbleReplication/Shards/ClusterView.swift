@@ -10,6 +10,15 @@ package struct ClusterView: Sendable, Equatable {
         package var silence: Duration
         /// Whether the report is recent.
         package var isLive: Bool
+        /// Whether the leader considers the node stalled: it reports a stall that is not common to the cluster.
+        package var isStalled: Bool = false
+        /// The time that counts toward the repair of a stalled node. Short recoveries don't reset it.
+        package var stalledTime: Duration = .zero
+        /// How long the node has worked since then.
+        package var recoveredTime: Duration = .zero
+
+        /// Whether the node reports and makes progress.
+        package var isWorking: Bool { isLive && !isStalled }
 
         package init(report: NodeReport?, silence: Duration = .zero, isLive: Bool = true) {
             self.report = report
@@ -32,6 +41,15 @@ package struct ClusterView: Sendable, Equatable {
     /// The live nodes that have a current copy of a shard.
     package func holders(of shard: Int) -> [RaftNodeID] {
         liveReports.filter { $0.held[shard] }.map(\.nodeID)
+    }
+
+    /// The holders to read a shard from. A stalled one is the last resort.
+    package func sources(of shard: Int) -> [RaftNodeID] { preferringWorking(holders(of: shard)) }
+
+    /// The nodes that aren't stalled, or all if there is no such node.
+    package func preferringWorking(_ ids: [RaftNodeID]) -> [RaftNodeID] {
+        let working: [RaftNodeID] = ids.filter { nodes[$0]?.isStalled != true }
+        return working.isEmpty ? ids : working
     }
 
     /// The live node that leads a shard in the highest term that any live node knows, and its report of the shard.
@@ -62,13 +80,22 @@ package struct ClusterView: Sendable, Equatable {
 
     // MARK: Bytes
 
-    package var encoded: ByteBuffer {
+    package var encoded: ByteBuffer { encoded(withConditions: true) }
+
+    /// - Parameter withConditions: false for a node that sent no condition, which can't read any.
+    package func encoded(withConditions: Bool) -> ByteBuffer {
         var buffer = ByteBuffer()
         buffer.writeVarints([UInt64(securedIndexes.count)] + securedIndexes)
         for (id, node) in nodes.sorted(by: { $0.key < $1.key }) {
-            let milliseconds = UInt64(max(node.silence / .milliseconds(1), 0))
-            buffer.writeVarints([id, milliseconds, node.isLive ? 1 : 0, node.report == nil ? 0 : 1])
+            let form: UInt64 = node.report == nil ? 0 : withConditions ? 2 : 1
+            buffer.writeVarints([id, node.silence.wireMilliseconds, node.isLive ? 1 : 0, form])
             node.report?.write(to: &buffer)
+            guard form == 2 else { continue }
+            node.report?.condition.write(to: &buffer)
+            buffer.writeVarints([
+                node.isStalled ? 1 : 0, node.stalledTime.wireMilliseconds,
+                node.recoveredTime.wireMilliseconds,
+            ])
         }
         return buffer
     }
@@ -82,11 +109,21 @@ package struct ClusterView: Sendable, Equatable {
         (nodes, securedIndexes) = ([:], secured)
         while buffer.readableBytes > 0 {
             guard let head = buffer.readVarints(4) else { return nil }
-            let report = head[3] == 1 ? NodeReport(reading: &buffer) : nil
+            let report = (1...2).contains(head[3]) ? NodeReport(reading: &buffer) : nil
             guard report != nil || head[3] == 0 else { return nil }
-            nodes[head[0]] = Node(
+            var node: Node = Node(
                 report: report, silence: .milliseconds(UInt32(clamping: head[1])),
                 isLive: head[2] == 1)
+            if head[3] == 2 {
+                guard let condition = NodeCondition(reading: &buffer),
+                    let stall = buffer.readVarints(3)
+                else { return nil }
+                node.report?.condition = condition
+                node.isStalled = stall[0] == 1
+                node.stalledTime = Duration(wireMilliseconds: stall[1])
+                node.recoveredTime = Duration(wireMilliseconds: stall[2])
+            }
+            nodes[head[0]] = node
         }
     }
 }

@@ -42,6 +42,8 @@ package struct NodeReport: Sendable, Equatable {
     package var diskFreeByteCount: UInt64 = 0
     package var diskByteCount: UInt64 = 0
     package var shards: [Shard] = []
+    /// It follows the report's bytes, where version 0.3 ignores it. Empty for a node of that version.
+    package var condition: NodeCondition = NodeCondition()
 
     package init(nodeID: RaftNodeID) { self.nodeID = nodeID }
 

@@ -13,6 +13,8 @@ package struct ReportCollector: Sendable {
 
     private var entries: [RaftNodeID: Entry] = [:]
     private var securedIndexes: [RaftIndex]
+    /// The nodes in the previous view, which carry the time that they have been stalled.
+    private var previous: (nodes: [RaftNodeID: ClusterView.Node], time: RaftInstant)
     private let liveness: Duration
 
     /// How often a node reports.
@@ -28,6 +30,7 @@ package struct ReportCollector: Sendable {
     ) {
         liveness = max(electionTimeout * 3, .seconds(2))
         securedIndexes = view?.securedIndexes ?? []
+        previous = (view?.nodes ?? [:], now)
         entries = (view?.nodes ?? [:]).mapValues {
             Entry(report: $0.report, time: now, silence: $0.silence, age: age)
         }
@@ -38,7 +41,9 @@ package struct ReportCollector: Sendable {
     }
 
     /// - Parameter members: the root's latest.
-    package mutating func view(of members: RaftMembers, now: RaftInstant) -> ClusterView {
+    package mutating func view(
+        of members: RaftMembers, repairDelay: Duration = .zero, now: RaftInstant
+    ) -> ClusterView {
         entries = entries.filter { members[$0.key] != nil }
         var view = ClusterView()
         for id in members.members.map(\.nodeID) {
@@ -51,6 +56,7 @@ package struct ReportCollector: Sendable {
                 isLive: entry.report != nil && silence + entry.age < liveness)
         }
         let witnesses = members.membership.witnesses
+        judgeStalls(in: &view, witnesses: witnesses, repairDelay: repairDelay, now: now)
         for (shard, placement) in (members.shardPool?.placements ?? []).enumerated() {
             if shard == securedIndexes.count { securedIndexes.append(0) }
             securedIndexes[shard] = max(
@@ -59,5 +65,31 @@ package struct ReportCollector: Sendable {
         }
         view.securedIndexes = securedIndexes
         return view
+    }
+
+    private mutating func judgeStalls(
+        in view: inout ClusterView, witnesses: [RaftNodeID], repairDelay: Duration, now: RaftInstant
+    ) {
+        let time: RaftInstant = max(now, previous.time)
+        let elapsed: Duration = min(
+            .nanoseconds(time.nanoseconds - previous.time.nanoseconds), liveness)
+        for (id, var node) in view.nodes {
+            if let known = previous.nodes[id] {
+                (node.stalledTime, node.recoveredTime) = (known.stalledTime, known.recoveredTime)
+                node.isStalled = known.isStalled
+                node.accrue(elapsed, repairDelay: repairDelay)
+            }
+            // A node that falls silent keeps its verdict, so that its repair doesn't start over.
+            if node.isLive, let condition = node.report?.condition {
+                node.isStalled =
+                    condition.stall != nil
+                    && condition.isStalled(
+                        among: view.liveReports.filter {
+                            $0.nodeID != id && !witnesses.contains($0.nodeID)
+                        }.map(\.condition))
+            }
+            view.nodes[id] = node
+        }
+        previous = (view.nodes, time)
     }
 }

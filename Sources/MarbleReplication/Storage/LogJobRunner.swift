@@ -53,6 +53,8 @@ package final class LogJobRunner: @unchecked Sendable {
 
     private let store: any RaftLogStore
     private let meter: SyncMeter?
+    /// For reads and calls. The drivers time their writes.
+    private let watch: DiskWatch
     private var reserve: DiskReserve?
     /// Payload bytes that were appended since the reserve was last updated.
     private var unreservedByteCount = 0
@@ -68,7 +70,11 @@ package final class LogJobRunner: @unchecked Sendable {
     private var wasReportedLow = false
     private var isClosed = false
 
-    init(store: any RaftLogStore, meter: SyncMeter?, reserve: DiskReserve? = nil) {
+    init(
+        store: any RaftLogStore, meter: SyncMeter?, reserve: DiskReserve? = nil,
+        watch: DiskWatch? = nil
+    ) {
+        self.watch = watch ?? DiskWatch()
         self.reserve = reserve
         self.store = store
         self.meter = meter
@@ -105,16 +111,18 @@ package final class LogJobRunner: @unchecked Sendable {
             do throws(RaftError) { try carryOut(write, group) } catch { fail(error) }
         case .read(let number, let read, let client):
             _ = position(of: client, number)
-            let result = Result { () throws(RaftError) in
-                try store.entries(
-                    group: number, from: read.first, through: read.last,
-                    byteCountMax: read.byteCountMax)
+            let result: Result<[RaftEntry], RaftError> = watch.run {
+                Result { () throws(RaftError) in
+                    try store.entries(
+                        group: number, from: read.first, through: read.last,
+                        byteCountMax: read.byteCountMax)
+                }
             }
             // A node whose durable entries have changed must not lead, vote, or serve any of them.
             if case .failure(let error) = result, DurableRaftLog.isDamage(error) { fail(error) }
             client.logRead(read, result)
         case .call(let body):
-            body(store)
+            watch.run { body(store) }
         case .releaseReserve(let isReleased):
             reserve?.setReleased(isReleased)
         case .freeSegments:

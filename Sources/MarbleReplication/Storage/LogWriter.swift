@@ -18,7 +18,7 @@ package final class LogWriter: Sendable {
 
     /// - Parameter syncTimer: is told how long each sync took.
     package init(
-        store: any RaftLogStore, reserve: DiskReserve? = nil,
+        store: any RaftLogStore, reserve: DiskReserve? = nil, watch: DiskWatch? = nil,
         clock: any MonotonicClock = SystemMonotonicClock(),
         syncTimer: CoreMetrics.Timer = CoreMetrics.Timer(
             label: "log_sync_duration", dimensions: [], factory: NOOPMetricsHandler.instance)
@@ -26,7 +26,8 @@ package final class LogWriter: Sendable {
         let pace = NIOLockedValueBox(SyncPace())
         let runner = LogJobRunner(
             store: store,
-            meter: SyncMeter(clock: clock, pace: pace, duration: syncTimer), reserve: reserve)
+            meter: SyncMeter(clock: clock, pace: pace, duration: syncTimer), reserve: reserve,
+            watch: watch)
         worker = SerialWorker(name: "marble-log") { runner.run($0) }
         self.store = store
         self.pace = pace

@@ -60,8 +60,10 @@ public final class MarbleNode: Service {
             configuration.dataDirectory, "effective-entries")
         limits.entryByteCountMax =
             min(configuration.messageByteCountMax, Self.entryByteCountMax) - Self.entryOverhead
+        let files: WatchedFileSystem = WatchedFileSystem(
+            PosixFileSystem(), dataDirectory: configuration.dataDirectory)
         let database = Database(
-            configuration: limits,
+            configuration: limits, fileSystem: files,
             directory: FilePaths.join(configuration.dataDirectory, "tables"))
         let group = MultiThreadedEventLoopGroup.singleton
         let network = PeerNetwork(
@@ -114,9 +116,10 @@ public final class MarbleNode: Service {
             eventLoopGroup: group, logger: logging.logger(.flightServer))
         raft = RaftServer(
             config: configuration.clusterConfig, transport: transport, stateMachine: database,
+            fileSystem: files,
             dataDirectory: configuration.dataDirectory,
             joining: configuration.joinedEndpoint?.description,
-            isWitness: configuration.isWitness, logger: logging.logger(.raft),
+            isWitness: configuration.isWitness, logStore: nil, logger: logging.logger(.raft),
             logLogger: logging.logger(.log))
         services.router.peers.raft.attach(raft)
         database.setMemberFeatures { [weak raft] in raft?.memberFeatures ?? RaftFeatures() }

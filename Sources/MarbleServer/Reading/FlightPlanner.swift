@@ -106,7 +106,7 @@ struct FlightPlanner: Sendable {
         let (view, pool) = (router.directory.view, router.directory.pool)
         let everywhere = locations(for: context)
         func holders(of shard: Int) -> [RaftNodeID] {
-            let holders = view?.holders(of: shard) ?? []
+            let holders = view?.sources(of: shard) ?? []
             guard holders.isEmpty, let placements = pool?.placements else { return holders }
             return placements[shard % placements.count].replicas
         }
@@ -182,7 +182,10 @@ struct FlightPlanner: Sendable {
     /// The locations of the data nodes in groups of equal distance, beginning with this node's.
     private func locationTiers() -> [[FlightLocation]] {
         let others = (try? router.raft())?.otherReplicas ?? []
-        return tiers(of: [router.nodeID] + others).map { $0.compactMap(location(of:)) }
+        let all: [RaftNodeID] = [router.nodeID] + others
+        return tiers(of: router.directory.view?.preferringWorking(all) ?? all).map {
+            $0.compactMap(location(of:))
+        }
     }
 
     /// Groups nodes by their distance from this node, which stands in for the client that chose it.

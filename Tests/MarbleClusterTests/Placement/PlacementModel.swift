@@ -11,6 +11,10 @@ struct PlacementModel {
         var silence: Duration?
         var isEligible = true
         var copies: ShardSet = []
+        /// Nil while the node makes progress.
+        var stalledTime: Duration?
+        /// Of a disk of 100 GiB.
+        var freeGibibytes: UInt64 = 50
     }
 
     static let repairDelay: Duration = .seconds(60)
@@ -77,6 +81,7 @@ struct PlacementModel {
             var report = NodeReport(nodeID: id)
             (report.zone, report.replicaCount) = (node.zone, replicaCount)
             report.isEligible = node.isEligible
+            (report.diskByteCount, report.diskFreeByteCount) = (100 << 30, node.freeGibibytes << 30)
             if !isWitness(id) {
                 (report.shardCount, report.held, report.secured) = (
                     pool.count, node.copies, node.copies
@@ -90,6 +95,8 @@ struct PlacementModel {
             }
             view.nodes[id] = ClusterView.Node(
                 report: report, silence: node.silence ?? .zero, isLive: node.silence == nil)
+            view.nodes[id]?.isStalled = node.stalledTime != nil
+            view.nodes[id]?.stalledTime = node.stalledTime ?? .zero
         }
         return view
     }
@@ -97,7 +104,7 @@ struct PlacementModel {
     func isWitness(_ id: RaftNodeID) -> Bool { members[id]?.isWitness == true }
 
     private func isRunning(_ id: RaftNodeID) -> Bool {
-        nodes[id].map { $0.silence == nil && $0.isEligible } ?? false
+        nodes[id].map { $0.silence == nil && $0.isEligible && $0.stalledTime == nil } ?? false
     }
 
     private func leader(of shard: Int) -> RaftNodeID? {

@@ -1,0 +1,122 @@
+package import MarbleRaft
+
+/// Decides from regular samples whether a node makes progress.
+///
+/// It counts the scheduled intervals between samples instead of reading a clock, so a process that was suspended or starved of CPU
+/// doesn't blame its disk.
+package struct StallDetector: Sendable {
+    struct Sample: Sendable {
+        /// Of the root.
+        var lastIndex: RaftIndex = 0
+        var commitIndex: RaftIndex = 0
+        var persistedIndex: RaftIndex = 0
+        var appliedIndex: RaftIndex = 0
+        /// Of all groups: changes whenever the log completes a write.
+        var persistedSequence: UInt64 = 0
+        var isLogWaiting: Bool = false
+        var unpersistedByteCount: Int = 0
+        /// Whether a snapshot or a piece is in transit, which may take any time.
+        var isReceiving: Bool = false
+        var isLogUnreadable: Bool = false
+        var isSpaceLow: Bool = false
+        /// `DiskWatch.isWaiting()`.
+        var isFileWaiting: Bool = false
+    }
+
+    package private(set) var stall: NodeCondition.Stall?
+    /// `NodeCondition.diskWait`.
+    package private(set) var diskWait: Duration = .zero
+
+    /// How long the log may complete no write.
+    private let limit: Duration
+    private var pace: SlowDiskDetector
+    private var previous: Sample = Sample()
+    private var logWait: Duration = .zero
+    private var fileWait: Duration = .zero
+    private var applyWait: Duration = .zero
+    private var diskWaitAge: Duration = .zero
+    private var recoveredTime: Duration = .zero
+
+    package init(electionTimeout: Duration) {
+        limit = max(electionTimeout * 2, .seconds(3))
+        pace = SlowDiskDetector(limit: max(electionTimeout / 2, .milliseconds(500)))
+    }
+
+    /// The time until the next sample.
+    package var interval: Duration { pace.limit / (pace.isSuspicious ? 10 : 2) }
+
+    /// Whether a disk operation is overdue right now.
+    package var isHung: Bool {
+        // An operation on a table file or snapshot can be much larger than a write to the log.
+        logWait >= limit || fileWait >= limit * 2
+    }
+
+    /// Samples a node's drivers, and tells them the result. To be called after each `interval`.
+    package mutating func step(_ root: RaftDriver, isFileWaiting: Bool, now: RaftInstant) {
+        var sample: Sample = Sample(root)
+        sample.isFileWaiting = isFileWaiting
+        observe(sample)
+        // The log itself tells the drivers about a full disk.
+        let isStalled: Bool = stall != nil && stall?.cause != .fullDisk
+        root.setNodeStalled(isStalled, isHung: isHung, now: now)
+        for shard in root.shards { shard.setNodeStalled(isStalled, isHung: isHung, now: now) }
+    }
+
+    mutating func observe(_ sample: Sample) {
+        let elapsed: Duration = interval
+        measure(sample, after: elapsed)
+        stall?.duration += elapsed
+        if let cause = cause(in: sample) {
+            stall = NodeCondition.Stall(cause, for: stall?.duration ?? .zero)
+            recoveredTime = .zero
+        } else {
+            recoveredTime += elapsed
+            // Long enough to notice that the next write hangs too.
+            if stall?.cause != .hungDisk || recoveredTime > limit + pace.limit { stall = nil }
+        }
+    }
+
+    private mutating func measure(_ sample: Sample, after elapsed: Duration) {
+        let isLogStuck: Bool =
+            previous.isLogWaiting && sample.persistedSequence == previous.persistedSequence
+        let isApplyStuck: Bool =
+            previous.commitIndex > sample.appliedIndex
+            && sample.appliedIndex == previous.appliedIndex
+        logWait = isLogStuck && !sample.isSpaceLow ? logWait + elapsed : .zero
+        fileWait = sample.isFileWaiting ? fileWait + elapsed : .zero
+        applyWait = isApplyStuck && !sample.isReceiving ? applyWait + elapsed : .zero
+        pace.observe(sample, after: elapsed)
+        previous = sample
+        diskWaitAge += elapsed
+        if max(logWait, fileWait) >= diskWait || diskWaitAge > limit * 4 {
+            (diskWait, diskWaitAge) = (max(logWait, fileWait), .zero)
+        }
+    }
+
+    private func cause(in sample: Sample) -> NodeCondition.Stall.Cause? {
+        if isHung { return .hungDisk }
+        if sample.isSpaceLow { return .fullDisk }
+        if applyWait >= (sample.isLogUnreadable ? limit : limit * 10) { return .notApplying }
+        return pace.isSlow ? .slowDisk : nil
+    }
+}
+
+extension StallDetector.Sample {
+    fileprivate init(_ root: RaftDriver) {
+        self.init()
+        (lastIndex, commitIndex) = (root.core.lastIndex, root.core.commitIndex)
+        (persistedIndex, appliedIndex) = (root.core.persistedIndex, root.appliedIndex)
+        isReceiving = root.installing != nil || root.isReceivingLinkedEntry
+        isLogUnreadable = root.isLogUnreadable
+        add(root)
+        for shard in root.shards { add(shard) }
+    }
+
+    private mutating func add(_ driver: RaftDriver) {
+        persistedSequence &+= driver.persistedSequence
+        isSpaceLow = isSpaceLow || driver.isSpaceLow
+        guard driver.persistedSequence < driver.lastWriteSequence else { return }
+        isLogWaiting = true
+        unpersistedByteCount += driver.tail.byteCount(after: driver.core.persistedIndex)
+    }
+}
