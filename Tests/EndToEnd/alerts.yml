@@ -194,3 +194,25 @@ tests:
       - expr: 'count by (instance) (ALERTS{alertname="MarbleNotVoting", alertstate="firing"})'
         eval_time: 16m
         exp_samples: [{labels: '{instance="wiped:1"}', value: 1}]
+  # Partial failures. A single node is not expected to tolerate a failure.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="three", instance="a:1"}', values: "1x70"}
+      - {series: 'up{job="three", instance="b:1"}', values: "1x70"}
+      - {series: 'up{job="three", instance="c:1"}', values: "1x70"}
+      - {series: 'up{job="one", instance="a:1"}', values: "1x70"}
+      - {series: 'cluster_failures_tolerated{job="three", instance="a:1"}', values: "0x70"}
+      - {series: 'cluster_healthy{job="three", instance="a:1"}', values: "1x70"}
+      - {series: 'cluster_failures_tolerated{job="one", instance="a:1"}', values: "0x70"}
+      - {series: 'cluster_healthy{job="one", instance="a:1"}', values: "1x70"}
+      - {series: 'node_stalled_seconds{job="three", instance="b:1"}', values: "90x70"}
+      - {series: 'node_broken_links{job="three", instance="b:1"}', values: "1x70"}
+      - {series: 'scrub_age_seconds{job="three", instance="b:1"}', values: "700000x70"}
+    promql_expr_test:
+      - expr: 'count by (job, alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{job="three", alertname="MarbleNoFailureTolerated"}', value: 1}
+          - {labels: '{job="three", alertname="MarbleNodeStalled"}', value: 1}
+          - {labels: '{job="three", alertname="MarbleLinkBroken"}', value: 1}
+          - {labels: '{job="three", alertname="MarbleScrubOld"}', value: 1}

@@ -59,6 +59,7 @@ def test_every_flag_of_a_node_is_a_documented_setting():
 # What a node measures in some cases only: with TLS, with files of credentials, with backups, once tables have files,
 # with several network paths, and with RDMA.
 RARE_METRICS = {
+    "scrub_age_seconds",
     "flight_server_certificate_expiry_timestamp_seconds",
     "credentials_reload_failures_total",
     "backup_last_success_timestamp_seconds",
@@ -85,6 +86,7 @@ def test_nodes_have_the_metrics_in_the_tables(cluster):
     found = set()
     for node in cluster.nodes + cluster.nodes[:1]:
         get(node, "/metrics")
+        act(node.location, "balance")
         for metric in act(node.location, "metrics")["metrics"]:
             name, labels = metric["name"], set(metric["labels"])
             # A client's metrics of calls are the server's, by another name and with the peer.

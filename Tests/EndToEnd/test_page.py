@@ -307,7 +307,7 @@ def test_shards_and_partition_keys_are_shown(make_cluster, open_page):
         [str(each["shard"]), f"node {each['leader']}", str(each["rows"]), "healthy"]
         for each in read_system(node, "shards").to_pylist()
     ]
-    assert [[*row[:3], row[4]] for row in shards()] == expected
+    page.wait(lambda: [[*row[:3], row[4]] for row in shards()] == expected, "the shards")
     assert sum(int(row[2]) for row in shards()) == 600
     assert all(re.fullmatch(r"[1-9][\d.]* (B|KiB)", row[3]) for row in shards())
 
@@ -315,7 +315,11 @@ def test_shards_and_partition_keys_are_shown(make_cluster, open_page):
         other.kill()
     page.wait(lambda: page.text("#shards-note") == "0 of 12 shards have a leader.", "no leaders")
     assert {(row[1], row[4]) for row in shards()} == {("none", "no leader")}
-    assert "Shards 0–11 have no known leader" in page.text("#problems")
+    assert "No shard has a leader" in page.text("#problems")
+
+
+def names_as_down(page, *ids):
+    return all(f"Node {each} is down or unreachable." in page.text("#problems") for each in ids)
 
 
 def test_the_loss_of_a_leader_and_then_of_the_quorum_is_explained(make_cluster, open_page):
@@ -328,13 +332,12 @@ def test_the_loss_of_a_leader_and_then_of_the_quorum_is_explained(make_cluster, 
     page = open_page(leader)
     lags = {killed.number: "unknown", leader.number: "0", follower.number: "0"}
     page.wait(lambda: page.nodes("Lag") == lags, "that the former leader's lag is unknown")
-    assert re.search(f"Node {killed.number} is (unreachable|down)", page.text("#problems"))
+    page.wait(lambda: names_as_down(page, killed.number), "the former leader")
 
     follower.kill()
-    page.wait(lambda: page.nodes("State")[leader.number] == "no quorum", "that its node has no quorum")
-    assert page.texts("#problems strong")[0] == "No quorum: this node reaches 1 of 3 voters, and needs 2."
-    low, high = sorted((killed.number, follower.number))
-    assert f"Nodes {low}, {high} are unreachable" in page.text("#problems")
+    page.wait(lambda: page.nodes("State")[leader.number] == "no leader", "that its node has no quorum")
+    assert page.texts("#problems strong")[0].startswith("No leader: a majority")
+    page.wait(lambda: names_as_down(page, killed.number, follower.number), "the failed nodes")
     assert "leader" not in page.nodes("Role").values()
     page.wait(lambda: page.rates()["commits/s in the cluster"] == "unknown", "that commits are unknown")
 
@@ -380,7 +383,7 @@ def test_a_distributed_cluster_and_its_failed_shard_are_shown(make_cluster, open
     )
     for id in (voter, learner):
         placement.node_with_id(cluster, id).kill()
-    page.wait(lambda: f"Nodes {voter}, {learner} are down." in page.text("#problems"), "the failed nodes")
+    page.wait(lambda: names_as_down(page, voter, learner), "the failed nodes")
     page.wait(lambda: f"--lost {voter},{learner}" in page.text("#problems .critical"), "the remedy")
     failed = {str(each["shard"]) for each in balance["shards"] if {voter, learner} <= set(each["replicas"])}
     page.wait(lambda: set(page.texts("#shard-map thead .critical")) == failed, "the failed shards")
@@ -412,10 +415,13 @@ def large_cluster(node, down=()):
         shards.append({
             "shard": shard, "leader": holders[0] if len(holders) > 1 else None, "replicas": replicas,
             "learners": [], "holders": holders, "rows": 1000, "bytes": 1 << 29, "healthy": len(holders) > 1,
+            "missing": sorted(set(replicas) & set(down)),
         })  # fmt: skip
+    states = [{"node_id": each["node_id"], "state": each["state"]} for each in nodes]
     balance = {
         "distributed": True, "paused": False, "balanced": not down, "view_age_ms": 100, "view_current": True,
         "nodes": nodes, "shards": shards, "moves": [], "problems": [],
+        "assessment": {"leader": 2, "summary": "current copies: 3", "nodes": states, "findings": []},
     }  # fmt: skip
     return {"status": {**status, "node_id": 1, "groups": [root]}, "balance": balance}
 
@@ -424,6 +430,7 @@ def test_the_placement_of_a_large_cluster_is_shown(cluster, open_page):
     responses = large_cluster(cluster.nodes[0])
     balance = responses["balance"]
     balance["nodes"][8] |= {"zone": HOSTILE, "state": "draining", "disk_free_bytes": 1 << 30}
+    balance["assessment"]["findings"] = [{"severity": "problem", "subject": "node 9", "text": HOSTILE}]
     balance["shards"][8]["learners"] = [20]
     move = {"shard": 8, "from": 9, "to": 20, "reason": "drain"}
     balance["moves"] = [
@@ -438,7 +445,7 @@ def test_the_placement_of_a_large_cluster_is_shown(cluster, open_page):
         "Node": "9 localhost:5009", "State": "live", "Role": "learner, draining", "Zone": HOSTILE,
         "Replicas": "6", "Leaders": "2", "Shard data": "3.0 GiB", "Disk free": "1.0 GiB of 100 GiB",
     }  # fmt: skip
-    assert re.search(r"Disk space is low on nodes? (1, )?9\.", page.text("#problems"))
+    assert page.texts("#problems .critical strong") == [f"Node 9: {HOSTILE}."]
     marks = {int(row[""].split()[1]): row["8"] for row in page.table("#shard-map") if row["8"]}
     assert marks == {9: "●", 10: "○", 11: "○", 20: "+"}
     frame = page.element("#shards [role=region]")
@@ -453,22 +460,27 @@ def test_the_placement_of_a_large_cluster_is_shown(cluster, open_page):
 
 def test_failed_shards_are_named_and_old_reports_are_not_trusted(cluster, open_page):
     responses = large_cluster(cluster.nodes[0], down=(10, 11))
+    responses["balance"]["problems"] = [
+        {"condition": "no_quorum", "shards": [8, 9, 38, 39]},
+        {"condition": "under_replicated", "shards": [7, 10, 37, 40]},
+    ]
+    finding = {"severity": "problem", "subject": "shards", "text": "shards have no quorum", "remedy": "start node 10"}
+    responses["balance"]["assessment"]["findings"] = [finding]
     page = open_page(cluster.nodes[0])
     page.mock(**responses)
-    page.wait(lambda: "Nodes 10, 11 are down." in page.text("#problems"), "the failed nodes")
-    problems = page.texts("#problems p")
-    offline = "Replicas are offline on nodes 10, 11."
-    assert problems[0] == f"Shards 8, 9, 38, 39 have no known leader. Writes to these shards fail. {offline}"
-    assert f"Shards 7, 10, 37, 40 have reduced redundancy. {offline}" in problems
+    page.wait(lambda: page.nodes("State").get(10) == "down", "the failed nodes")
+    assert page.texts("#problems p") == ["Shards have no quorum. Start node 10."]
+    assert page.texts("#shard-map thead .critical") == ["8", "9", "38", "39"]
+    assert page.texts("#shard-map thead .warning") == ["7", "10", "37", "40"]
     assert page.nodes("Disk free")[10] == "was 60 GiB of 100 GiB"
 
     responses["balance"] |= {"view_age_ms": 300_000, "view_current": False}
     page.mock(**responses)
     page.wait(lambda: "reports of the other nodes are 5 min" in page.text("#age"), "the age of the reports")
     assert page.text("#shards-note") == "The current state of the 64 shards is unknown."
-    assert "no known leader" not in page.text("#problems")
+    assert "no quorum" not in page.text("#problems")
     assert page.nodes("Leaders")[5] == "was 2"
-    assert (page.nodes("State")[9], page.nodes("State")[10]) == ("reachable", "unreachable")
+    assert (page.nodes("State")[9], page.nodes("State")[10]) == ("reachable", "down")
 
 
 def test_a_token_opens_the_page(make_cluster, open_page, tmp_path):

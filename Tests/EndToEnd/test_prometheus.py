@@ -228,8 +228,8 @@ def test_prometheus_scrapes_a_cluster(cluster, table, tmp_path):
         for panel in panels.values():
             for target in panel["targets"]:
                 expression = target["expr"].replace("$__rate_interval", "5s")
-                # Nothing has failed, and a cluster may elect its leader at once.
-                if "status!=" not in expression:
+                # Nothing has failed, and a cluster may elect its leader at once. No scrub is due yet.
+                if "status!=" not in expression and "scrub_age" not in expression:
                     wait_until(lambda text=expression: query(text), 30, panel["title"])
     finally:
         prometheus.kill()

@@ -42,6 +42,38 @@ groups:
         annotations:
           summary: "{{ $value }} of the shards have too few replicas"
           description: "The missing replicas have not been rebuilt yet. Run marble balance, and start or add nodes."
+      # A cluster of fewer than three nodes never tolerates a failure.
+      - alert: MarbleNoFailureTolerated
+        expr: |
+          max by (job) (max_over_time(cluster_failures_tolerated[1m])) == 0
+          and on (job) count by (job) (up) >= 3
+          and on (job) max by (job) (cluster_healthy offset 5m) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "One more node failure can make data unavailable"
+          description: "Run marble doctor, which reports whether the cluster repairs this by itself."
+      - alert: MarbleNodeStalled
+        expr: node_stalled_seconds > 30
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has made no progress for {{ $value | humanizeDuration }}"
+          description: "The node's disk hangs, is full or is too slow, or the node cannot apply its log. Run marble doctor."
+      - alert: MarbleLinkBroken
+        expr: node_broken_links > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $value }} running nodes directly"
+          description: "Their traffic depends on a relay. Run marble doctor, which names the links."
+      - alert: MarbleScrubOld
+        expr: scrub_age_seconds > 7 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The last complete scrub of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
+          description: "Damaged files may go unnoticed. Check scrub_bytes_per_second and scrub_interval_ms."
       - alert: MarbleBalancePaused
         expr: max by (job) (shard_balance_paused) == 1
         for: 6h
@@ -76,7 +108,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not voting"
-          description: "The node has lost its data or was never promoted, so the cluster tolerates fewer failures. Run marble doctor, and promote or replace the node."
+          description: "The node has lost its data or was never promoted, so the cluster tolerates fewer failures. Run marble doctor, which reports whether the node regains its vote by itself."
       - alert: MarblePeerUnreachable
         expr: raft_peer_connected == 0
         for: 5m

@@ -15,7 +15,7 @@ struct BalanceActions: Sendable {
     /// `balance`: `{}` → `BalanceReport`.
     func balance(_ reader: JSONObjectReader) async throws -> ByteBuffer {
         try reader.finish()
-        return try ByteBuffer(json: await observations.shardReport().balance)
+        return try ByteBuffer(json: await observations.surveyedReport().balance)
     }
 
     /// `pause_balance` and `resume_balance`: `{}` → `{"paused"}`.
@@ -58,7 +58,9 @@ struct BalanceActions: Sendable {
     private func waitUntilAvailable(_ shards: [Int]) async throws {
         let deadline = ContinuousClock.now + Self.recoveryTimeout
         while true {
-            let all = try PlacementState(router).diagnosis.shards
+            let all = try ClusterAssessment(
+                ClusterFacts(PlacementState(router), router, own: HealthReport(router))
+            ).shards
             let waiting = all.filter {
                 shards.contains($0.number) && !($0.isAvailable && $0.leader != nil)
             }

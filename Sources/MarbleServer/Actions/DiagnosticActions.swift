@@ -79,16 +79,11 @@ struct DiagnosticActions: Sendable {
         }
     }
 
-    /// `health`: `{"healthy", "ready", "components": {name: {"healthy", "reason"}}}`.
-    func health(_ reader: JSONObjectReader) async throws -> ByteBuffer {
+    /// `health`: `HealthReport`.
+    func health(_ reader: JSONObjectReader, for access: TableAccess) async throws -> ByteBuffer {
         try reader.finish()
-        let health = readiness.nodeHealth
-        return JSONWriter.object { writer in
-            writer.member("healthy", health.isHealthy)
-            writer.member("ready", health.isReady)
-            if router.isWitness { writer.member("witness", true) }
-            health.write(to: &writer)
-        }
+        let health: HealthReport = readiness.health
+        return try ByteBuffer(json: access.isUnrestricted ? health : health.redacted)
     }
 
     /// `metrics`: `{"counters": {name: count}, "metrics": [{"name", "kind", "labels", "value"}]}`.

@@ -6,21 +6,21 @@ extension BalanceReport {
     ///   - settings: this node's, which stand in for the leader's.
     ///   - clientEndpoint: where clients reach a member, if that is known.
     init(
-        _ state: PlacementState, shards: [Shard], settings: NodeConfiguration,
+        _ state: PlacementState, _ planner: PlacementPlanner, _ assessment: ClusterAssessment,
+        shards: [Shard], settings: NodeConfiguration,
         clientEndpoint: (RaftNodeID) -> Endpoint?
     ) {
-        let planner = PlacementPlanner(
-            members: state.members, view: state.view, repairDelay: settings.repairDelay,
-            leaderZone: settings.leaderZone)
         let nodes = state.members.members.map { member in
             let id = member.nodeID
             let seen = state.view.nodes[id]
             let isLive = seen?.isLive == true
             let report = seen?.report
+            let isWorking: Bool = ![.down, .stalled, .isolated].contains(assessment.state(of: id))
             // The planner counts a node as down until it has a report.
             let known: Node.State =
                 switch planner.state(of: id) {
                 case .draining: .draining
+                case .live where !isWorking, .down where !isWorking: .down
                 case _ where isLive && report == nil, .live: .live
                 case .down: .down
                 case .dead: .dead
@@ -35,7 +35,9 @@ extension BalanceReport {
                 leaderCount: shards.count { $0.leader == id },
                 rowCount: report?.shards.reduce(0) { $0 &+ $1.rowCount },
                 byteCount: report?.shards.reduce(0) { $0 &+ $1.byteCount },
-                diskFreeByteCount: report?.diskFreeByteCount, diskByteCount: report?.diskByteCount)
+                diskFreeByteCount: report?.diskFreeByteCount, diskByteCount: report?.diskByteCount,
+                repairMilliseconds: assessment.facts[id]?.repairMilliseconds,
+                acceptsReplicas: assessment.facts[id]?.acceptsReplicas)
         }
         let areLeadersPlaced = state.pool?.placements.map {
             $0.map(\.leader) == shards.map(\.leader)
@@ -48,7 +50,9 @@ extension BalanceReport {
             replicaCount: state.replicaCount ?? settings.shardReplicaCount,
             viewAgeMilliseconds: state.viewAge.map { Int64($0 / .milliseconds(1)) },
             isViewCurrent: state.isViewCurrent, nodes: nodes, shards: shards,
-            moves: planner.plannedMoves.map { Move($0, state) }, problems: state.diagnosis.problems)
+            moves: planner.plannedMoves.map { Move($0, state) },
+            problems: ShardFindings(assessment: assessment).problems,
+            assessment: AssessmentReport(assessment))
     }
 }
 

@@ -27,6 +27,9 @@ package struct BalanceReport: Codable, Sendable {
         @Nullable package var byteCount: UInt64?
         @Nullable package var diskFreeByteCount: UInt64?
         @Nullable package var diskByteCount: UInt64?
+        /// The time until its replicas are rebuilt elsewhere; nil if that is not scheduled.
+        package var repairMilliseconds: Int64?
+        package var acceptsReplicas: Bool?
 
         private enum CodingKeys: String, CodingKey {
             case endpoint, zone, state
@@ -41,6 +44,8 @@ package struct BalanceReport: Codable, Sendable {
             case byteCount = "bytes"
             case diskFreeByteCount = "disk_free_bytes"
             case diskByteCount = "disk_total_bytes"
+            case repairMilliseconds = "repair_in_ms"
+            case acceptsReplicas = "accepts_replicas"
         }
     }
 
@@ -61,9 +66,15 @@ package struct BalanceReport: Codable, Sendable {
         /// Whether a majority of the replicas is live and has the rows on disk. Otherwise, all nodes retain their logs.
         package var isSecured = true
         @Nullable package var reason: String?
+        /// The replicas that don't vote, or lack an intact, current copy. Like the counts, nil before version 0.4.
+        package var missing: [UInt64]?
+        package var copyCount: Int?
+        package var spareCount: Int?
 
         private enum CodingKeys: String, CodingKey {
-            case shard, leader, replicas, learners, holders, stale, reason
+            case shard, leader, replicas, learners, holders, stale, reason, missing
+            case copyCount = "copies"
+            case spareCount = "failures_tolerated"
             case rowCount = "rows"
             case byteCount = "bytes"
             case isHealthy = "healthy"
@@ -105,9 +116,11 @@ package struct BalanceReport: Codable, Sendable {
     package var shards: [Shard]
     package var moves: [Move]
     package var problems: [ShardProblem]
+    /// Nil before version 0.4.
+    package var assessment: AssessmentReport?
 
     private enum CodingKeys: String, CodingKey {
-        case nodes, shards, moves, problems
+        case nodes, shards, moves, problems, assessment
         case isDistributed = "distributed"
         case isPaused = "paused"
         case isBalanced = "balanced"

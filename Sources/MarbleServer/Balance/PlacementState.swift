@@ -52,9 +52,35 @@ struct PlacementState {
     /// The cluster's `shard_replicas`; nil without reports.
     var replicaCount: Int? { view.liveReports.map(\.replicaCount).max() }
 
-    /// Has no shards unless the cluster is distributed.
-    var diagnosis: ShardDiagnosis {
-        ShardDiagnosis(members: members, view: view, replicaCount: replicaCount ?? 1)
+    /// The reachable members whose state only a `PeerSurvey` can show.
+    var unreportedPeers: Set<RaftNodeID> { isViewCurrent ? [] : reachable.subtracting([nodeID]) }
+
+    /// What is wrong with this node's own part in a distributed cluster.
+    var localFaults: [String] {
+        guard isDistributed else { return [] }
+        let orphaned: [Int] = staleShards.filter { view.holders(of: $0).isEmpty }
+        let outlooks: [([Int], String)] = [
+            (
+                orphaned,
+                "no live node has a current one; restart this node once the other replicas are back"
+            ),
+            (staleShards.filter { !orphaned.contains($0) }, "is being replaced from another node"),
+        ]
+        let faults: [String] = outlooks.filter { !$0.0.isEmpty }.map {
+            "this node's copy of \($0.listed(as: "shard")) is stale, and \($1)"
+        }
+        return isViewCurrent
+            ? faults : ["this node has no recent view of the cluster from a leader"] + faults
+    }
+
+    /// Whether a majority of a shard's replicas is live and has the rows on disk.
+    func isSecured(_ shard: Int) -> Bool {
+        guard let replicas = pool?.placements?[shard].replicas else { return true }
+        let count: Int = replicas.count { id in
+            guard let node = view.nodes[id], node.isLive else { return false }
+            return members[id]?.isWitness == true || node.report?.secured[shard] != false
+        }
+        return count > replicas.count / 2
     }
 
     /// The shards whose copy on this node is stale.

@@ -1,10 +1,13 @@
 internal import MarbleArrow
 internal import MarbleCluster
 internal import MarbleDB
+internal import MarbleEngine
+internal import MarbleEnvironment
 internal import MarbleMetrics
 internal import MarbleRaft
+internal import NIOPosix
 
-/// A node's view of the shards, for the action `balance`, the system flight `shards`, health and metrics.
+/// A node's view of the shards, for the action `balance`, the system flight `shards` and metrics.
 ///
 /// In a distributed cluster it comes from the reports of all nodes, and otherwise from the node's own replicas.
 struct ShardReport {
@@ -15,6 +18,9 @@ struct ShardReport {
     /// Of this node's copies, by shard.
     private let sizes: [(rowCount: Int, byteCount: Int)]
     private let hasLeaderZone: Bool
+    private let health: HealthReport
+    /// False while nothing but an open connection is known of some peer.
+    private let knowsPeers: Bool
 
     static let schema = ArrowSchema([
         ArrowField("shard", .uint32, nullable: false),
@@ -32,90 +38,78 @@ struct ShardReport {
         ArrowField("holders", .list(ArrowField("item", .uint64)), nullable: false),
     ])
 
-    private static let remedy = "check that a majority of the nodes is up and reachable"
-
-    init(_ router: LeaderRouter, _ database: Database, settings: NodeConfiguration) async throws {
+    /// - Parameter isHung: whether to do without all that may wait for the disk.
+    init(
+        _ router: LeaderRouter, own: HealthReport, answers: [RaftNodeID: HealthReport?],
+        isHung: Bool,
+        settings: NodeConfiguration
+    ) async throws {
         let raft = try router.raft()
-        statuses = try await raft.shards?.statuses ?? []
-        state = try PlacementState(router)
+        statuses = isHung ? [] : try await raft.shards?.statuses ?? []
+        let state: PlacementState = try PlacementState(router)
         var sizes = statuses.map { _ in (rowCount: 0, byteCount: 0) }
-        for (shard, size) in database.catalog.shardSizes.enumerated() where !sizes.isEmpty {
-            sizes[shard % sizes.count].rowCount += size.rowCount
-            sizes[shard % sizes.count].byteCount += size.byteCount
+        if !sizes.isEmpty {
+            for (shard, size) in router.node.database.catalog.shardSizes.enumerated() {
+                sizes[shard % sizes.count].rowCount += size.rowCount
+                sizes[shard % sizes.count].byteCount += size.byteCount
+            }
         }
-        self.sizes = sizes
+        (self.state, self.sizes, health) = (state, sizes, own)
         hasLeaderZone = !settings.leaderZone.isEmpty
-        let shards =
-            state.isDistributed
-            ? Self.distributedShards(state) : Self.localShards(statuses, sizes, state)
-        balance = BalanceReport(state, shards: shards, settings: settings) {
+        knowsPeers = state.unreportedPeers.isSubset(of: answers.keys)
+        let planner: PlacementPlanner = PlacementPlanner(
+            members: state.members, view: state.view, repairDelay: settings.repairDelay,
+            leaderZone: settings.leaderZone)
+        var facts: ClusterFacts = ClusterFacts(state, router, own: own, answers: answers)
+        facts.read(planner, state, repairDelay: settings.repairDelay)
+        if !isHung,
+            let position = facts.nodes.firstIndex(where: { $0.id == state.nodeID && $0.disk == nil }
+            )
+        {
+            let disk = try? await NIOThreadPool.singleton.runIfActive {
+                try DiskUse.disk(of: settings.dataDirectory)
+            }
+            facts.nodes[position].disk = disk.map { ($0.freeByteCount, $0.byteCount) }
+        }
+        let assessment: ClusterAssessment = ClusterAssessment(facts)
+        balance = BalanceReport(
+            state, planner, assessment, shards: Self.shards(assessment, state, sizes),
+            settings: settings
+        ) {
             $0 == router.nodeID ? settings.advertisedEndpoint : raft.clientEndpoint(of: $0)
         }
     }
 
-    private static func distributedShards(_ state: PlacementState) -> [BalanceReport.Shard] {
-        let diagnosis = state.diagnosis
-        return zip(diagnosis.shards, state.pool?.placements ?? []).map { shard, placement in
-            let size = state.size(of: shard.number)
-            return BalanceReport.Shard(
-                shard: shard.number, leader: shard.leader, replicas: placement.replicas,
-                learners: placement.learners, holders: shard.holders, stale: shard.nodes(.stale),
-                rowCount: size?.rowCount, byteCount: size?.byteCount,
-                isHealthy: shard.conditions.isEmpty, isAvailable: shard.isAvailable,
-                isSecured: shard.isSecured, reason: diagnosis.reason(for: shard))
-        }
-    }
-
-    /// Every member is a replica of every shard, even if it doesn't vote.
-    private static func localShards(
-        _ statuses: [RaftStatus], _ sizes: [(rowCount: Int, byteCount: Int)],
-        _ state: PlacementState
+    private static func shards(
+        _ assessment: ClusterAssessment, _ state: PlacementState,
+        _ sizes: [(rowCount: Int, byteCount: Int)]
     ) -> [BalanceReport.Shard] {
-        statuses.enumerated().map { shard, status in
-            let holders = status.members.filter {
-                !$0.isWitness && state.view.nodes[$0.nodeID]?.isLive == true
-            }
+        let nodes: [ClusterFacts.Node] = assessment.facts.nodes
+        // Until shards are placed, every member is a replica of every shard, even if it doesn't vote.
+        let learners: [RaftNodeID] = state.members.members.filter { $0.kind == .learner }.map(
+            \.nodeID)
+        let running: [RaftNodeID] = nodes.filter { !$0.isWitness && $0.presence == .running }.map(
+            \.id)
+        return zip(assessment.shards, assessment.facts.shards).map { shard, facts in
+            let placement: ShardPlacement? = state.pool?.placements?[shard.number]
+            let size: (UInt64, UInt64)? =
+                state.isDistributed
+                ? state.size(of: shard.number).map { ($0.rowCount, $0.byteCount) }
+                : sizes.dropFirst(shard.number).first.map {
+                    (UInt64($0.rowCount), UInt64($0.byteCount))
+                }
             return BalanceReport.Shard(
-                shard: shard, leader: status.leader?.nodeID, replicas: status.members.map(\.nodeID),
-                learners: status.members.filter { $0.membership == .learner }.map(\.nodeID),
-                holders: holders.map(\.nodeID), rowCount: UInt64(sizes[shard].rowCount),
-                byteCount: UInt64(sizes[shard].byteCount), isHealthy: status.leader != nil,
-                isAvailable: status.leader != nil,
-                reason: status.leader == nil ? "no leader is known; \(remedy)" : nil)
+                shard: shard.number, leader: facts.leader,
+                replicas: placement?.replicas ?? nodes.map(\.id),
+                learners: placement?.learners ?? learners,
+                holders: facts.placement?.holders ?? running,
+                stale: shard.stale, rowCount: size?.0, byteCount: size?.1,
+                isHealthy: shard.conditions.isEmpty, isAvailable: shard.isAvailable,
+                isSecured: state.isSecured(shard.number),
+                reason: ShardFindings(assessment: assessment).reason(for: shard),
+                missing: shard.missing,
+                copyCount: shard.redundancy.copyCount, spareCount: shard.redundancy.spareCount)
         }
-    }
-
-    // MARK: Health
-
-    /// Nil without shards.
-    static func health(_ router: LeaderRouter) -> HealthStatus? {
-        if let state = try? PlacementState(router), state.isDistributed { return health(state) }
-        guard let leaders = try? router.raft().shards?.leaders, !leaders.isEmpty else { return nil }
-        let leaderless = leaders.indices.filter { leaders[$0] == nil }
-        guard !leaderless.isEmpty else { return .healthy }
-        return .unhealthy(
-            reason: "no leader is known for \(leaderless.listed(as: "shard")); \(remedy)")
-    }
-
-    private static func health(_ state: PlacementState) -> HealthStatus {
-        var reasons = state.diagnosis.problems.map(\.text)
-        if !state.isViewCurrent {
-            reasons.insert("this node has no recent view of the cluster from a leader", at: 0)
-        }
-        let stale = state.staleShards
-        let orphaned = stale.filter { state.view.holders(of: $0).isEmpty }
-        if !orphaned.isEmpty {
-            reasons.append(
-                "this node's copy of \(orphaned.listed(as: "shard")) is stale, and no live node has a current one; restart this node once the other replicas are back"
-            )
-        }
-        let copied = stale.filter { !orphaned.contains($0) }
-        if !copied.isEmpty {
-            reasons.append(
-                "this node's copy of \(copied.listed(as: "shard")) is stale, and is being replaced from another node"
-            )
-        }
-        return reasons.isEmpty ? .healthy : .unhealthy(reason: reasons.joined(separator: "; "))
     }
 
     // MARK: The system flight
@@ -142,7 +136,7 @@ struct ShardReport {
     private func log(of shard: Int) -> (
         term: RaftTerm, firstIndex: RaftIndex, commitIndex: RaftIndex
     ) {
-        guard state.isDistributed else {
+        if !state.isDistributed, statuses.indices.contains(shard) {
             return (statuses[shard].term, statuses[shard].firstIndex, statuses[shard].commitIndex)
         }
         let reports = state.view.nodes.values.compactMap { $0.report?[shard: shard] }
@@ -181,6 +175,24 @@ struct ShardReport {
             observations.add("shard_rows", size.rowCount, by: ("shard", String(shard)))
             observations.add("shard_bytes", size.byteCount, by: ("shard", String(shard)))
         }
+        return observations + healthObservations
+    }
+
+    private var healthObservations: [MetricObservation] {
+        var observations: [MetricObservation] = []
+        observations.add("node_ready", health.isReady ? 1 : 0)
+        if let symptoms = health.condition {
+            observations.append(
+                MetricObservation(
+                    "node_stalled_seconds", Double(symptoms.stalledMilliseconds) / 1000))
+            observations.add("node_broken_links", symptoms.brokenLinks.count)
+            observations.add("node_regaining_vote", symptoms.isRegainingVote ? 1 : 0)
+            observations.add("scrub_age_seconds", symptoms.scrubAgeMilliseconds.map { $0 / 1000 })
+        }
+        guard knowsPeers, let assessment = balance.assessment else { return observations }
+        observations.add("cluster_copies", assessment.copyCount)
+        observations.add("cluster_failures_tolerated", assessment.spareCount)
+        observations.add("cluster_healthy", assessment.healthy ? 1 : 0)
         return observations
     }
 }

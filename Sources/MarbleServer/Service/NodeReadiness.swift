@@ -13,7 +13,7 @@ enum NodeStage {
     case stopping
 }
 
-/// Tracks a node's stage, and judges its health.
+/// Tracks a node's stage, and reports its health.
 final class NodeReadiness: Sendable {
     private static let pollInterval = Duration.milliseconds(20)
 
@@ -24,13 +24,30 @@ final class NodeReadiness: Sendable {
 
     init(_ router: LeaderRouter) { self.router = router }
 
-    /// The health of the node now.
-    var nodeHealth: NodeHealth {
+    var isReady: Bool { ownHealth.isReady }
+
+    /// The health of the node itself.
+    var ownHealth: HealthReport {
         stage.withLockedValue { $0 == .stopping }
-            ? .stopping
-            : NodeHealth(
-                try? router.raft(), filesFailure: database.storage.filesFailure,
-                shards: ShardReport.health(router))
+            ? HealthReport(notServing: "the node is stopping; use another node")
+            : HealthReport(router)
+    }
+
+    /// The same with the component `shards`, which doesn't affect readiness.
+    var health: HealthReport {
+        var health: HealthReport = ownHealth
+        guard health.condition != nil, let state = try? PlacementState(router) else {
+            return health
+        }
+        let assessment: ClusterAssessment = ClusterAssessment(
+            ClusterFacts(state, router, own: health))
+        guard !assessment.shards.isEmpty else { return health }
+        let reasons: [String] =
+            ShardFindings(assessment: assessment).findings.filter { $0.subject == "shards" }.map(
+                \.text)
+            + state.localFaults
+        health.add("shards", failure: reasons.isEmpty ? nil : reasons.joined(separator: "; "))
+        return health
     }
 
     /// Tries linearizable reads until one works: from then on the node is ready.
@@ -74,10 +91,7 @@ final class NodeReadiness: Sendable {
     }
 
     private var obstacles: String {
-        nodeHealth.components.compactMap { component in
-            guard case .unhealthy(let reason) = component.status else { return nil }
-            return "\(component.name): \(reason)"
-        }.joined(separator: "; ")
+        health.failures.map { "\($0.name): \($0.reason)" }.joined(separator: "; ")
     }
 
     /// The node isn't ready from now on.

@@ -8,6 +8,8 @@ internal import NIOCore
 /// The handlers hold it weakly: the Raft transport keeps them, and the router keeps the Raft server.
 final class NodeResources: Sendable {
     private static let stopped = FlightHTTPResponse(status: 503, body: ByteBuffer())
+    /// A peer that hangs must not make this node's scrape time out.
+    private static let scrapePatience: Duration = .milliseconds(100)
 
     private let readiness: NodeReadiness
     private let observations: NodeObservations
@@ -27,12 +29,13 @@ final class NodeResources: Sendable {
                 self?.readinessResponse() ?? Self.stopped
             },
             FlightHTTPResource(path: "/balance", requiredRole: .reader) { [weak self] in
-                guard let report = try? await self?.observations.shardReport(),
+                guard let report = try? await self?.observations.surveyedReport(),
                     let body = try? ByteBuffer(json: report.balance)
                 else { return Self.stopped }
                 return FlightHTTPResponse(body: body)
             },
             FlightHTTPResource(path: "/metrics", requiredRole: .reader) { [weak self] in
+                await self?.observations.survey(patience: Self.scrapePatience)
                 guard let families = await self?.observations.metricFamilies() else {
                     return Self.stopped
                 }
@@ -46,18 +49,15 @@ final class NodeResources: Sendable {
     /// What the gRPC health service tells: serving while the node is ready.
     var flightHealth: FlightHealth {
         FlightHealth { [weak self] in
-            self?.readiness.nodeHealth.isReady == true ? .serving : .notServing
+            self?.readiness.isReady == true ? .serving : .notServing
         }
     }
 
-    /// `{"ready", "witness", "components": {name: {"healthy", "reason"}}}`; status 503 unless it is ready.
+    /// The result of `health`, for a caller without credentials; status 503 unless it is ready.
     private func readinessResponse() -> FlightHTTPResponse {
-        let health = readiness.nodeHealth
-        let body = JSONWriter.object { writer in
-            writer.member("ready", health.isReady)
-            if observations.router.isWitness { writer.member("witness", true) }
-            health.write(to: &writer)
-        }
+        var health: HealthReport = readiness.health
+        if observations.router.configuration.security.needsCredentials { health = health.redacted }
+        guard let body = try? ByteBuffer(json: health) else { return Self.stopped }
         return FlightHTTPResponse(status: health.isReady ? 200 : 503, body: body)
     }
 }

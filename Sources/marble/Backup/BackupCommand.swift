@@ -1,6 +1,7 @@
 import ArgumentParser
 import MarbleBackup
 import MarbleEnvironment
+import MarbleServer
 import NIOConcurrencyHelpers
 
 /// Creates, lists and removes backups.

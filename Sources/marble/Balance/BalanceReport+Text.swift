@@ -53,11 +53,17 @@ extension BalanceReport {
 
     /// The report for people.
     func lines(listingShards: Bool) -> [String] {
-        guard shardCount > 0 else { return [summary] }
-        var sections = [[summary] + [viewWarning].compactMap(\.self), nodeTable]
+        let head: [String] = [summary, assessment?.summary, viewWarning].compactMap(\.self)
+        let faults: [String] =
+            assessment?.findings.flatMap {
+                ["\($0.subject): \($0.text)", $0.remedy.map { "-> \($0)" }].compactMap(\.self)
+            }
+            ?? problems.flatMap { [$0.text, "-> \($0.remedy)"] }
+        guard shardCount > 0 else { return head + faults }
+        var sections = [head, nodeTable]
         if listingShards { sections.append(shardTable) }
         if !moves.isEmpty { sections.append(moveTable) }
-        if !problems.isEmpty { sections.append(problems.flatMap { [$0.text, "-> \($0.remedy)"] }) }
+        if !faults.isEmpty { sections.append(faults) }
         return Array(sections.joined(separator: [""]))
     }
 

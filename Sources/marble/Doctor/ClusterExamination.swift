@@ -3,9 +3,10 @@ import MarbleFlight
 import MarbleServer
 import NIOCore
 
-/// Looks for what is wrong with a cluster in what its nodes say of themselves.
+/// Lists the findings of a cluster's assessment, and adds advice on its settings and machines.
 struct ClusterExamination: Sendable {
     private static let voterCountMax = 7
+    private static let metricsTimeLimit: Duration = .seconds(15)
 
     var overview: ClusterOverview
     /// By node ID; of the nodes that answer.
@@ -23,7 +24,8 @@ struct ClusterExamination: Sendable {
             for member in endpoints {
                 tasks.addTask {
                     let metrics = try? await NodeStatus.act(
-                        "metrics", .init(), at: member.endpoint, configuration)
+                        "metrics", .init(), at: member.endpoint, configuration,
+                        timeLimit: metricsTimeLimit)
                     return (member.nodeID, metrics.map(NodeMetrics.init))
                 }
             }
@@ -32,23 +34,48 @@ struct ClusterExamination: Sendable {
         return ClusterExamination(overview: overview, metrics: metrics)
     }
 
+    /// The overview's facts, and those that only metrics have.
+    private var facts: ClusterFacts {
+        var facts: ClusterFacts = ClusterFacts(overview)
+        for (position, node) in overview.nodes.enumerated() {
+            func count(_ name: String) -> UInt64? {
+                metrics[node.member.nodeID]?.total(name).flatMap { UInt64(exactly: $0) }
+            }
+            if let free = count("data_disk_free_bytes"), let size = count("data_disk_bytes") {
+                facts.nodes[position].disk = (free, size)
+            }
+            // Version 0.3 reports damage nowhere else.
+            if facts.nodes[position].symptoms.damagedFileCount == 0 {
+                facts.nodes[position].symptoms.damagedFileCount = Int(
+                    clamping: count("table_files_damaged") ?? 0)
+            }
+        }
+        return facts
+    }
+
     var findings: [Finding] {
-        var findings = members + agreement + NetworkExamination(overview).findings
+        let facts: ClusterFacts = facts
+        let assessment: ClusterAssessment = ClusterAssessment(facts)
+        let found: ClusterFindings = ClusterFindings(assessment)
+        var findings: [Finding] = members + found.root + [found.copies] + found.faults
+        findings += agreement + NetworkExamination(overview).findings
         if let shards = overview.shards {
+            if assessment.areShardsServed { findings.append(.good("shards", shards.summary)) }
+            findings += found.shards + found.lags
             findings +=
                 ShardExamination(overview: overview, shards: shards, metrics: metrics).findings
         }
-        for node in overview.nodes {
-            findings += health(node)
+        for (node, facts) in zip(overview.nodes, facts.nodes) {
+            findings += health(node, facts, found)
             if let metrics = metrics[node.member.nodeID] { findings += machine(node, metrics) }
         }
-        return findings
+        return findings + found.diskSpace
     }
 
     // MARK: The cluster
 
     private var members: [Finding] {
-        var findings = overview.rootProblems.map { Finding.problem("cluster", $0, nil) }
+        var findings: [Finding] = []
         func warn(_ text: String, _ remedy: String) {
             findings.append(.warning("cluster", text, remedy))
         }
@@ -131,41 +158,29 @@ struct ClusterExamination: Sendable {
 
     // MARK: A node
 
-    private func health(_ node: ClusterOverview.Node) -> [Finding] {
-        let subject = "node \(node.member.nodeID)"
-        guard let status = node.status else {
-            return [
-                .problem(
-                    subject, node.failure?.message ?? "\(node.member.endpoint) doesn't answer",
-                    node.isReachable
-                        ? nil
-                        : node.member.nodeID == examinedNodeID
-                            ? "start the node; if it exits, its log gives the reason"
-                            : "check that the node is running, then run marble doctor --config with its settings on its machine"
-                )
-            ]
+    private func health(
+        _ node: ClusterOverview.Node, _ facts: ClusterFacts.Node, _ found: ClusterFindings
+    ) -> [Finding] {
+        var findings: [Finding] = found.checks(of: facts)
+        if case .silent = facts.presence, node.member.nodeID == examinedNodeID {
+            findings[0].remedy = "start the node; if it exits, its log gives the reason"
         }
-        guard overview.isOwn(status, node.member) else { return [] }
-        let findings = overview.ownProblems(status).map { problem in
-            let text = "\(problem.component): \(problem.reason)"
-            return status.isReady
-                ? Finding.warning(subject, text, nil) : Finding.problem(subject, text, nil)
+        guard findings.isEmpty, let status = overview.ownStatus(node), status.isReady else {
+            return findings
         }
-        let lag = overview.lag(status)
         let part = node.member.isWitness ? "ready, as a witness without tables," : "ready"
-        let state = "\(part) at \(node.member.endpoint)"
-        return findings.isEmpty && status.isReady
-            ? [.good(subject, lag > 1000 ? "\(state), \(lag) entries behind" : state)] : findings
+        var text: String = "\(part) at \(node.member.endpoint)"
+        if case let lag = overview.lag(status), lag > 1000 { text += ", \(lag) entries behind" }
+        text +=
+            facts.symptoms.scrubAgeMilliseconds.map {
+                "; last complete scrub \(durationText(milliseconds: $0)) ago"
+            } ?? "; not scrubbed yet"
+        return [.good("node \(facts.id)", text)]
     }
 
     private func machine(_ node: ClusterOverview.Node, _ metrics: NodeMetrics) -> [Finding] {
         let subject = "node \(node.member.nodeID)"
         var findings: [Finding] = []
-        if let free = metrics.total("data_disk_free_bytes"),
-            let size = metrics.total("data_disk_bytes"), size > 0
-        {
-            findings += Self.disk(subject, freeByteCount: free, byteCount: size)
-        }
         let syncs = "log_sync_duration_seconds"
         if metrics.count(syncs) >= 20 {
             findings += Self.syncs(
@@ -182,13 +197,17 @@ struct ClusterExamination: Sendable {
         if let end = metrics.total("flight_server_certificate_expiry_timestamp_seconds"), end > 0 {
             findings += Self.certificate(subject, Date(timeIntervalSince1970: end), now: now)
         }
-        if (metrics.total("table_files_damaged") ?? 0) > 0 {
+        if let files = metrics.total("table_files"),
+            let most = metrics.total("process_max_mappings"), files > 0.5 * most
+        {
             findings.append(
-                .problem(
+                .warning(
                     subject,
-                    "the node has damaged table files that have not yet been repaired from another node",
-                    "if this persists, start all nodes and check whether transfer_bytes_per_second throttles the repair; marble store verify DATA_DIR names the files"
-                ))
+                    String(
+                        format:
+                            "table files use %.0f of the %.0f memory mappings that a process may have",
+                        files, most),
+                    "raise the limit: sysctl vm.max_map_count=1048576"))
         }
         findings += Self.heldFiles(subject, metrics)
         if (metrics.total("credentials_reload_failures_total") ?? 0) > 0 {
@@ -217,19 +236,6 @@ struct ClusterExamination: Sendable {
     }
 
     // MARK: Limits that a node's own machine is examined by, too
-
-    static func disk(
-        _ subject: String, freeByteCount: Double, byteCount: Double
-    ) -> [Finding] {
-        let share = freeByteCount / byteCount
-        let text =
-            "\(byteText(Int(freeByteCount))) of \(byteText(Int(byteCount))) are free on the disk of data_dir"
-        let remedy =
-            "free space, or move data_dir to a larger disk; writes fail when the disk is full"
-        return share < 0.05 || freeByteCount < 1e9
-            ? [.problem(subject, text, remedy)]
-            : share < 0.2 ? [.warning(subject, text, remedy)] : []
-    }
 
     static func syncs(_ subject: String, seconds: Double) -> [Finding] {
         guard seconds > 0.02 else { return [] }

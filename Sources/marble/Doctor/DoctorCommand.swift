@@ -99,6 +99,7 @@ struct DoctorCommand: AsyncParsableCommand {
                 writer.member("subject", finding.subject)
                 writer.member("text", finding.text)
                 if let remedy = finding.remedy { writer.member("remedy", remedy) }
+                if let automatic = finding.automatic { writer.member("automatic", automatic) }
             }
         }
     }

@@ -212,7 +212,7 @@ struct MachineExamination {
         }
         var findings: [Finding] = []
         if let disk = try? DiskUse.disk(of: path) {
-            findings += ClusterExamination.disk(
+            findings += Finding.disk(
                 "disk", freeByteCount: Double(disk.freeByteCount), byteCount: Double(disk.byteCount)
             )
         }

@@ -1,20 +1,13 @@
 import MarbleServer
 
-/// Checks where the shards of a distributed cluster are: quorums, copies, zones and moves.
+/// Gives advice on the zones, moves and retained logs of a distributed cluster.
 struct PlacementExamination: Sendable {
     private static let subject = "shards"
 
     var balance: BalanceReport
-    /// Those of `balance` that no other examination reports.
-    var problems: [ShardProblem]
 
     var findings: [Finding] {
-        let faults = problems.map { problem in
-            Finding(
-                severity: problem.condition.isOutage ? .problem : .warning, subject: Self.subject,
-                text: problem.text, remedy: problem.remedy)
-        }
-        return faults + [retainedLogs, singleZone, missingZones, progress].compactMap(\.self)
+        [retainedLogs, singleZone, missingZones, progress].compactMap(\.self)
             + balance.nodes.compactMap(state)
     }
 
@@ -83,8 +76,8 @@ struct PlacementExamination: Sendable {
                 "node \(node.nodeID)",
                 node.replicaCount == 0
                     ? "the node is considered dead, and has no shard replicas left"
-                    : "the node is considered dead, and has \(replicas) to be rebuilt elsewhere",
-                "start the node, or remove it with marble members remove \(node.nodeID)")
+                    : "the node is considered dead, and still has \(replicas)",
+                "start or repair the node, or remove it with marble members remove \(node.nodeID)")
         case .draining:
             return .warning(
                 "node \(node.nodeID)", "the node is being drained, and has \(replicas) left",

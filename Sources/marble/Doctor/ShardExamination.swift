@@ -1,6 +1,6 @@
 import MarbleServer
 
-/// Checks the shards of a cluster: their leaders, the nodes' lag, and the distribution of rows.
+/// Gives advice on how leaders and rows are spread over the shards.
 struct ShardExamination: Sendable {
     private static let subject = "shards"
     /// A shard with more than this multiple of the mean number of rows is skewed.
@@ -14,29 +14,9 @@ struct ShardExamination: Sendable {
     var metrics: [Int64: NodeMetrics]
 
     var findings: [Finding] {
-        let placement = shards.balance.map {
-            PlacementExamination(balance: $0, problems: shards.placementProblems).findings
-        }
-        return [leaders].compactMap(\.self) + (placement ?? []) + lags
-            + [unevenLeaders, skewedRows].compactMap(\.self)
-    }
-
-    private var leaders: Finding? {
-        guard let text = shards.leaderlessText else {
-            return shards.isAvailable ? .good(Self.subject, shards.summary) : nil
-        }
-        return .problem(
-            Self.subject, text,
-            "each shard needs a majority of its replicas: start the nodes that are down, and check the network between the nodes and their disks"
-        )
-    }
-
-    private var lags: [Finding] {
-        overview.ownStatuses.compactMap(shards.lagText).map {
-            .warning(
-                Self.subject, $0,
-                "if the lag doesn't shrink, check that node's disk and network")
-        }
+        let placement: [Finding] =
+            shards.balance.map { PlacementExamination(balance: $0).findings } ?? []
+        return placement + [unevenLeaders, skewedRows].compactMap(\.self)
     }
 
     /// Leaders are expected to be uneven while a node is down or catching up, while shards move, and with a leader zone.
@@ -47,7 +27,8 @@ struct ShardExamination: Sendable {
                 $0.settings[NodeSetting.leaderZone.rawValue, default: ""].isEmpty
             }),
             shards.balance.map({ $0.moves.isEmpty && !$0.isPaused }) ?? true,
-            statuses.allSatisfy({ $0.isReady && $0.problems.isEmpty && shards.lagText($0) == nil })
+            statuses.allSatisfy({ $0.isReady && $0.health.failures.isEmpty }),
+            overview.findings.lags.isEmpty
         else { return nil }
         // The root's learners lead shards only in a distributed cluster.
         let counts = overview.nodes

@@ -31,7 +31,9 @@ extension ClusterOverview {
                 ])
         }
         let lines = TextTable(rows: addingShardColumns(to: rows, after: "LAG")).lines
-        let summaries = [spareText, shards?.summary, shards?.balance?.summary].compactMap(\.self)
+        let summaries = [
+            findings.votersText, findings.copiesText, shards?.summary, shards?.balance?.summary,
+        ].compactMap(\.self)
         return [["cluster \(clusterID)"], lines, networkLines, summaries, problems].joined()
             .joined(separator: "\n")
     }
@@ -63,8 +65,10 @@ extension ClusterOverview {
 
     private func health(_ status: NodeStatus) -> String {
         // A ready node can do without some of its peers, which have lines of their own.
-        let reasons = ownProblems(status).filter { !status.isReady || !$0.isAboutPeer }
-            .map { "\($0.component): \($0.reason)" }
+        let reasons: [String] = findings.failures(of: UInt64(clamping: status.nodeID))
+            .filter { !status.isReady || !$0.name.hasPrefix("peer ") }.map {
+                "\($0.name): \($0.reason)"
+            }
         let verdict = status.isReady ? "ready" : "not ready"
         return reasons.isEmpty ? verdict : "\(verdict); \(reasons.joined(separator: "; "))"
     }
@@ -73,9 +77,10 @@ extension ClusterOverview {
     var json: String {
         JSONWriter.line { writer in
             writer.member("cluster_id", clusterID)
-            writer.member("healthy", isHealthy)
+            writer.member("healthy", assessment.isHealthy)
             Self.write(leader: leader, to: &writer)
-            writer.member("may_fail", Int64(spareCount))
+            writer.member("may_fail", assessment.root.spareCount)
+            writer.member(assessment)
             writer.key("problems")
             writer.array(problems) { $0.value($1) }
             writer.member("nodes", objects: nodes) { write($1, to: &$0) }
@@ -115,8 +120,8 @@ extension ClusterOverview {
             writer.member("ready", status.isReady)
             writer.key("reasons")
             writer.object { writer in
-                for problem in status.problems {
-                    writer.member(problem.component, problem.reason)
+                for problem in status.health.failures {
+                    writer.member(problem.name, problem.reason)
                 }
             }
         }

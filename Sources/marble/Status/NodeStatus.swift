@@ -30,15 +30,6 @@ struct NodeStatus: Sendable {
         var commitIndex: Int64
     }
 
-    /// A part of a node that isn't well.
-    struct Problem: Sendable {
-        var component: String
-        var reason: String
-        var cause: ErrorReason?
-
-        var isAboutPeer: Bool { component.hasPrefix("peer ") }
-    }
-
     /// A node that doesn't answer within this time counts as unreachable.
     static let timeLimit = Duration.seconds(3)
 
@@ -69,9 +60,10 @@ struct NodeStatus: Sendable {
     var shards: [Int64: ShardReplica] = [:]
     /// Whether shards are placed on subsets of the nodes.
     var isDistributed: Bool
+    var health: HealthReport
+
     /// Whether the node can serve clients.
-    var isReady = false
-    var problems: [Problem] = []
+    var isReady: Bool { health.isReady }
 
     /// Whether the node votes; one that lost its data is a learner, and only the node itself is sure of it.
     var kind: String { members.first { $0.nodeID == nodeID }?.kind ?? "voter" }
@@ -88,14 +80,17 @@ struct NodeStatus: Sendable {
             return try await (status: status, began: began, ended: Date(), health: health)
         }
         let json = try? JSONValue(parsing: answers.status, subject: "the status")
-        var status = try NodeStatus(json, endpoint: endpoint)
+        guard
+            let health = try? JSONDecoder().decode(
+                HealthReport.self, from: Data(answers.health.readableBytesView))
+        else { throw unknownAnswer(endpoint) }
+        var status = try NodeStatus(json, health, endpoint: endpoint)
         if let time = json?["unix_time_ms"]?.numberValue {
             let half: Double = answers.ended.timeIntervalSince(answers.began) / 2
             status.clock = ClockOffset(
                 seconds: time / 1000 - answers.began.timeIntervalSince1970 - half, uncertainty: half
             )
         }
-        try status.readHealth(answers.health, endpoint: endpoint)
         return status
     }
 
@@ -166,7 +161,7 @@ struct NodeStatus: Sendable {
         return results.first?.body ?? ByteBuffer()
     }
 
-    private init(_ text: JSONValue?, endpoint: String) throws(ServerError) {
+    private init(_ text: JSONValue?, _ health: HealthReport, endpoint: String) throws(ServerError) {
         guard let text, let clusterID = text["cluster_id"]?.stringValue,
             let nodeID = text["node_id"]?.integerValue,
             let groups = text["groups"]?.arrayValue, let group = groups.first,
@@ -190,6 +185,7 @@ struct NodeStatus: Sendable {
                 default: setting.value.stringValue
                 }
         }
+        self.health = health
         self.role = role
         self.term = term
         if let leader = group["leader"], let nodeID = leader["node_id"]?.integerValue,
@@ -223,24 +219,6 @@ struct NodeStatus: Sendable {
             shards[number] = ShardReplica(
                 group: group, isLeader: role == "leader", term: term, commitIndex: commitIndex)
         }
-    }
-
-    private mutating func readHealth(_ json: ByteBuffer, endpoint: String) throws(ServerError) {
-        let text = try? JSONValue(parsing: json, subject: "the health")
-        guard let text, let components = text["components"]?.members else {
-            throw Self.unknownAnswer(endpoint)
-        }
-        problems = components.compactMap { component in
-            guard component.value["healthy"]?.booleanValue == false else { return nil }
-            return Problem(
-                component: component.key,
-                reason: component.value["reason"]?.stringValue ?? "no reason reported",
-                cause: component.value["cause"]?.stringValue.flatMap { ErrorReason(rawValue: $0) })
-        }
-        // Nodes of the first release don't say it: there, all but peers counted.
-        isReady =
-            text["ready"]?.booleanValue
-            ?? problems.allSatisfy(\.isAboutPeer)
     }
 
     private static func unknownAnswer(_ endpoint: String) -> ServerError {

@@ -21,9 +21,6 @@ struct ShardOverview: Sendable {
         var entryCount: Int64
     }
 
-    /// Nodes answer at slightly different times, so a busy cluster always shows some lag.
-    private static let toleratedLagEntryCount: Int64 = 1000
-
     /// In ascending order of their numbers; never empty.
     let shards: [Shard]
     /// Nil unless the shards are distributed.
@@ -89,41 +86,10 @@ struct ShardOverview: Sendable {
         balance?.nodes.first { $0.nodeID == nodeID }
     }
 
-    /// Whether every shard has a leader, a quorum and a current copy.
-    var isAvailable: Bool {
-        leaderless.isEmpty && balance?.shards.allSatisfy(\.isAvailable) ?? true
-    }
-
-    /// Describes a node's lag, if it is large enough to need attention.
-    func lagText(_ status: NodeStatus) -> String? {
-        let lag = lag(status)
-        guard lag.entryCount > Self.toleratedLagEntryCount else { return nil }
-        return "node \(status.nodeID) is \(lag.entryCount) entries behind in shard \(lag.shard)"
-    }
-
     /// How many shards there are, and how many of them have a leader.
     var summary: String {
         let ledCount = shards.count - leaderless.count
         return "\(ledCount) of \(shards.count) shards have a leader"
-    }
-
-    /// Names the shards without a leader, unless a problem of `balance` explains that; nil if there are none.
-    var leaderlessText: String? {
-        let explained = (balance?.problems ?? []).filter { $0.condition == .noQuorum }
-            .flatMap(\.shards).map { Int64($0) }
-        let numbers = leaderless.filter { !explained.contains($0) }
-        guard !numbers.isEmpty else { return nil }
-        let list = numbers.map(String.init).joined(separator: ", ")
-        let subject =
-            numbers.count == shards.count
-            ? "no shard has a leader"
-            : numbers.count == 1 ? "shard \(list) has no leader" : "shards \(list) have no leader"
-        return "\(subject), so writes to partitioned tables wait or fail"
-    }
-
-    /// The problems of `balance`, except missing leaders, which the nodes' own answers show without delay.
-    var placementProblems: [ShardProblem] {
-        (balance?.problems ?? []).filter { $0.condition != .noLeader }
     }
 
     /// Writes the member `shards`.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import MarbleServer
 
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -24,6 +25,6 @@ struct StatusCommand: AsyncParsableCommand {
         let client = try access.configuration()
         let overview = try await ClusterOverview.fetch(from: cluster.available(client), client)
         try StandardOutput.line(json ? overview.json : overview.table)
-        guard overview.isHealthy else { throw Self.unhealthy }
+        guard overview.assessment.isHealthy else { throw Self.unhealthy }
     }
 }

@@ -17,7 +17,6 @@ const interval = 2500;
 // Each action is polled separately: in an incident, some of them block while others still respond.
 const sources = {
     status: new Source("status", interval, render),
-    health: new Source("health", interval, render),
     balance: new Source("balance", interval, render),
     metrics: new Source("metrics", interval, (source) => {
         recordRates(source);

@@ -1,10 +1,9 @@
 // The table of nodes.
 
 import { $, make, say, show } from "./dom.js";
-import { bytes, count, known, numbers } from "./format.js";
-import { diskSeverity } from "./problems.js";
+import { age, bytes, capitalized, count, known, numbers } from "./format.js";
 
-const tones = { live: "good", degraded: "warning", reachable: "unknown", unknown: "unknown" };
+const tones = { live: "good", "catching up": "warning", "not voting": "warning", reachable: "unknown", unknown: "unknown" };
 
 /** A cell whose value can be unknown (null), or come from a report that is out of date. */
 function figure(value, format, isOld = false) {
@@ -31,9 +30,7 @@ function stateCell({ state, reason }, { isOld }) {
 }
 
 function diskCell({ disk }, { isOld }) {
-    const cell = figure(disk, ({ free, total }) => `${bytes(free)} of ${bytes(total)}`, isOld || disk?.isOld);
-    if (disk && !disk.isOld && !isOld && diskSeverity(disk)) cell.classList.add(diskSeverity(disk));
-    return cell;
+    return figure(disk, ({ free, total }) => `${bytes(free)} of ${bytes(total)}`, isOld || disk?.isOld);
 }
 
 /** The columns that apply to this cluster, as `[heading, cell(node), isNumber]`. */
@@ -43,7 +40,7 @@ function columnsOf(cluster) {
     const shardCount = (test, isOld) => figure(shards.filter(test).length, numbers.format, isOld);
     // Nodes that this node is cut off from may still lead shards.
     const leaders = ({ id, isAbsent }) =>
-        (isAbsent && cluster.quorum.isLost ? figure(null) : shardCount(({ leader }) => leader === id, areShardsOld));
+        (isAbsent && cluster.leader === null ? figure(null) : shardCount(({ leader }) => leader === id, areShardsOld));
     return [
         ["Node", nameCell],
         ["State", (node) => stateCell(node, cluster)],
@@ -54,14 +51,16 @@ function columnsOf(cluster) {
         hasShards && ["Leaders", leaders, true],
         cluster.reports?.distributed && ["Shard data", (node) => figure(node.bytes, bytes, node.isReportOld), true],
         ["Disk free", (node) => diskCell(node, cluster), true],
+        nodes.some(({ scrubAge }) => scrubAge !== null) && ["Scrub age", ({ scrubAge }) => figure(scrubAge, age, isOld), true],
     ].filter(Boolean);
 }
 
-function summarize({ id, nodes, leader }) {
+function summarize({ id, nodes, leader, assessment }) {
+    if (!assessment) return "The state of the nodes is unknown.";
     const reachable = `${nodes.filter(({ isAbsent }) => !isAbsent).length} of ${count(nodes.length, "node")} reachable.`;
     if (leader === null) return `${reachable} No leader is known.`;
     const lag = leader === id ? ". Lag is in log entries" : "; its page shows the replication lag";
-    return `${reachable} Node ${leader} is the leader${lag}.`;
+    return `${reachable} Node ${leader} is the leader${lag}. ${capitalized(assessment.summary)}.`;
 }
 
 export function showNodes(cluster) {

@@ -8,7 +8,7 @@ const marks = {
     leader: ["●", "leader"],
     replica: ["○", "replica"],
     learner: ["+", "learner (joining or leaving)"],
-    outdated: ["!", "no current copy known"],
+    outdated: ["!", "no vote or no current copy"],
     offline: ["×", "offline"],
 };
 

@@ -20,6 +20,8 @@ package struct ShardProblem: Codable, Sendable {
     package var nodes: [UInt64]
     package var text: String
     package var remedy: String
+    /// Whether the cluster repairs it without an operator; nil if that is unknown.
+    package var automatic: Bool?
 }
 
 extension Collection where Element: BinaryInteger {

@@ -1,0 +1,125 @@
+"""All tools present the same assessment of a cluster, whatever has failed."""
+
+import contextlib
+import json
+import re
+import subprocess
+import urllib.request
+
+import pyarrow as pa
+import pytest
+from rig import placement
+from rig.client import act, write
+from rig.disks import FaultyDisk, SmallDisk
+from rig.placement import CALL_ERRORS, FLAGS, balance_of
+from rig.processes import wait_until
+from test_distributed_operations import at, change_setting, marble
+from test_health import readiness
+
+
+def gauges(node):
+    with urllib.request.urlopen(f"http://{node.endpoint}/metrics", timeout=30) as answer:
+        return {name: float(value) for name, value in re.findall(r"^(\w+) (\S+)$", answer.read().decode(), re.M)}
+
+
+def counts(text):
+    """The fewest copies, and the failures tolerated."""
+    found = re.search(r"current copies: (.*); further node failures tolerated: (\d+)", text)
+    return found and (min(map(int, re.findall(r"\d+", found[1]))), int(found[2]))
+
+
+def agree(nodes, copies, tolerated, names="", advice="", healthy=True):
+    """Waits until all tools report this through each of the nodes. The web page shows the result of `balance`."""
+
+    def holds(node):
+        assessment, metrics = balance_of(node)["assessment"], gauges(node)
+        print(node.number, assessment)
+        keys = ("copies", "failures_tolerated", "healthy")
+        expected = [copies, tolerated, healthy]
+        if not expected == [assessment[key] for key in keys] == [metrics.get(f"cluster_{key}") for key in keys]:
+            return False
+        status, doctor, balance = (marble(each, *at(node), code=None) for each in ("status", "doctor", "balance"))
+        print(status.stdout, doctor.stdout, balance.stdout)
+        return (
+            status.returncode == (0 if healthy else 2)
+            and all(counts(each.stdout) == (copies, tolerated) for each in (status, doctor, balance))
+            and all(re.search(names, each.stdout) for each in (status, doctor, balance))
+            and all(re.search(advice, each) for each in (doctor.stdout, balance.stdout, json.dumps(assessment)))
+        )
+
+    for node in nodes:
+        wait_until(lambda node=node: holds(node), 90, f"all tools agree through node {node.number}")
+
+
+def readiness_answers(node):
+    """Of the action, HTTP, the metric and the gRPC health service."""
+    call = ["curl", "-s", "--http2-prior-knowledge", "-H", "content-type: application/grpc", "--data-binary", "@-"]
+    url = f"http://{node.endpoint}/grpc.health.v1.Health/Check"
+    grpc = subprocess.run([*call, url], input=bytes(5), capture_output=True, check=False, timeout=30).stdout
+    is_serving = {b"\x08\x01": True, b"\x08\x02": False}.get(grpc[5:])
+    return {act(node, "health")["ready"], readiness(node)[0] == 200, gauges(node)["node_ready"] == 1, is_serving}
+
+
+def write_until_stalled(node, through, size=1):
+    def is_stalled():
+        with contextlib.suppress(*CALL_ERRORS):
+            write(through, "rows", pa.table({"value": [bytes(size)]}))
+        return "stall" in act(node, "health")["condition"]
+
+    wait_until(is_stalled, 120, "the node is stalled")
+
+
+def test_the_tools_agree_in_a_cluster_without_shards(make_cluster):
+    cluster = make_cluster(start=False, flags=FLAGS)
+    disks = {node: FaultyDisk(node) for node in cluster.nodes}
+    leader = cluster.start().leader()
+    hung, other = (node for node in cluster.nodes if node is not leader)
+    agree([other], copies=3, tolerated=1)
+
+    disks[hung].hang()
+    write_until_stalled(hung, leader)
+    agree([other, hung], 2, 0, f"node {hung.number} has been stalled for .*: its disk doesn't respond")
+    assert readiness_answers(hung) == {False}
+    marble("doctor", *at(other), code=2)
+    disks[hung].heal()
+    wait_until(lambda: readiness_answers(hung) == {True}, 60, "the node is ready")
+
+    hung.kill()
+    leader.kill()
+    agree([other], 1, 0, "no leader", healthy=False)
+
+
+def test_the_tools_agree_on_whether_replicas_will_be_rebuilt(make_cluster):
+    cluster = make_cluster(flags=FLAGS)
+    placement.distribute(cluster, 4)
+    first, second, third, learner = cluster.nodes
+    agree([learner], copies=3, tolerated=1)
+
+    # The root still has all its voters.
+    learner.kill()
+    agree([first], 2, 0, r"under-replicated: node 4 \S+ is down", r"rebuilt on other nodes in \d+ (s|min)")
+    change_setting(cluster, "repair_after_ms", 3000)
+    agree([second], 3, 1)
+
+    third.kill()
+    agree([first], 2, 0, r"under-replicated: node 3 \S+ is down", "no spare node")
+
+
+@pytest.mark.slow
+def test_the_tools_agree_on_a_frozen_node_and_a_full_disk(make_cluster):
+    if not SmallDisk.is_available():
+        pytest.skip("needs a mount namespace")
+    cluster = make_cluster(start=False, flags=FLAGS)
+    first, frozen, full = cluster.nodes
+    disk = SmallDisk(full)
+    cluster.start()
+    agree([first], 3, 1)
+    frozen.pause()
+    agree([first], 2, 0, "unreachable|can't be queried")
+    frozen.resume()
+    agree([first], 3, 1)
+
+    placement.create_shards(cluster)
+    disk.fill()
+    write_until_stalled(full, first, size=2 << 20)
+    agree([first], 2, 0, "its disk is full", "free disk space on node 3; no spare node")
