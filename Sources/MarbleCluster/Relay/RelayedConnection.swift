@@ -33,6 +33,7 @@ final class RelayedConnection: FlightStreamDelegate, @unchecked Sendable {
 
     /// From any thread.
     func end(_ error: FlightError?) {
+        guard call.eventLoop.inEventLoop else { return call.eventLoop.execute { self.end(error) } }
         call.finish(error)
         call.resumeReading()
     }
