@@ -147,6 +147,21 @@ extension InvariantChecker {
 
     /// A node's disk is gone, and with it all that the node knew.
     mutating func forgets(_ node: RaftNodeID) {
-        nodes[Int(node) - 1] = NodeHistory(hasForgottenVotes: true)
+        nodes[Int(node) - 1] = NodeHistory(
+            hasForgottenVotes: true, placesBeforeLoss: Set(placed.keys))
+    }
+
+    /// A node votes again. Its disk must have a committed entry that is newer than its loss.
+    mutating func regainsVote(_ node: RaftNodeID, persistedIndex: RaftIndex) {
+        let history: NodeHistory = nodes[Int(node) - 1]
+        let indices = stride(from: min(persistedIndex, committedIndex), to: 0, by: -1)
+        let hasBarrier: Bool = indices.contains { index in
+            guard let term = history.log.term(at: index) else { return false }
+            return committed(at: index)?.entry.term == term
+                && !history.placesBeforeLoss.contains(Place(index: index, term: term))
+        }
+        if !hasBarrier { fail(.whoMayVote, "node \(node) votes, though it has lost durable state") }
+        nodes[Int(node) - 1].hasForgottenVotes = false
+        votes = votes.filter { $0.key.voter != node }
     }
 }

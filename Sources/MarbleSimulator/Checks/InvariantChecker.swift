@@ -21,8 +21,10 @@ struct InvariantChecker {
         var commitIndex: RaftIndex = 0
         /// The term that it leads.
         var leadsTerm: RaftTerm?
-        /// Its disk was wiped: it needn't know its votes any more, and gives no more of them.
+        /// Its disk was wiped: it needn't know its votes any more, and gives none until it has rejoined.
         var hasForgottenVotes = false
+        /// The entries that existed by then.
+        var placesBeforeLoss: Set<Place> = []
     }
 
     /// Names a place in any log.

@@ -29,6 +29,10 @@ final class SimulatedNode {
     var oldCopy: VirtualFileSystem?
     /// Whether its disk is such a copy.
     var isOldCopy = false
+    /// Whether it ever was, even if the node has regained its vote since.
+    var wasOldCopy: Bool = false
+    /// Its disk was replaced with an empty one, so its vote doesn't return.
+    var wasWiped: Bool = false
     /// So many of its next processes end as soon as they have started.
     var shortRunCount = 0
     /// Its disk has lost or changed what was durable, and may do so again.

@@ -32,6 +32,7 @@ package enum RareSituation: String, CaseIterable, Sendable {
     case newDirectoryFound = "a node finds that its directory is new"
     case lostLogFound = "a node finds that its log is missing"
     case oldCopyFound = "a node finds that its directory is an old copy"
+    case voteRegained = "a node that has lost durable state regains its vote"
     case writeWithMinorityDown = "a write with a minority down"
     case witnessLeads = "a witness leads until it can transfer leadership"
 }

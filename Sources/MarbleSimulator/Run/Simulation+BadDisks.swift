@@ -4,7 +4,7 @@ internal import MarbleReplication
 
 /// Disks that lose or change what was durable, and how their nodes go on.
 extension Simulation {
-    /// Less than a majority of the founding members have such a disk in a run.
+    /// Less than a majority of the founding members have such a disk at a time.
     private func mayHaveBadDisk(_ node: SimulatedNode) -> Bool {
         guard node.hasVoted, !isOldCopyUnnoticed else { return false }
         return node.hasBadDisk
@@ -58,7 +58,7 @@ extension Simulation {
         note("node \(node.id)'s disk is put back from an old copy")
         node.disk = copy
         node.armedOperations = []
-        node.isOldCopy = true
+        (node.isOldCopy, node.wasOldCopy) = (true, true)
         free(node)
         forgetPromises(node)
         troubleNextStart(node)
@@ -75,7 +75,7 @@ extension Simulation {
         node.isDiskFull = false
         node.armedOperations = []
         node.hasFlippedBits = false
-        node.isOldCopy = false
+        (node.isOldCopy, node.wasWiped) = (false, true)
         forgetPromises(node)
     }
 

@@ -26,6 +26,7 @@ extension Simulation {
             process(id, incarnation)?.peers.waited()
             settleWithPeers(node(id))
         case .identityWrite(let id, let incarnation): writeIdentity(id, incarnation)
+        case .rejoin(let id, let incarnation): rejoin(id, incarnation)
         case .identityRetry(let id, let incarnation):
             process(id, incarnation)?.peers.retrySaving()
             settleWithPeers(node(id))

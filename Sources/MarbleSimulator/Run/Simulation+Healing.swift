@@ -101,13 +101,13 @@ extension Simulation {
 
     private var openCallCount: Int { openCalls.count { process($0, $1) != nil } }
 
-    /// A write made after the healing is applied everywhere, and each node has found out whether it may vote.
+    /// A write made after the healing is applied everywhere, and each node that still has its identity votes.
     private var hasWriteReachedAll: Bool {
         guard let healedIndex, let members = settledMembers else { return false }
         return members.allSatisfy { node in
             guard let process = node.process else { return false }
             return process.appliedThrough >= healedIndex
-                && (process.driver.core.mayVote || node.hasLostPromises)
+                && (process.driver.core.mayVote || node.wasWiped)
         }
     }
 

@@ -26,20 +26,22 @@ extension Simulation {
                 .identityWrite(node: node.id, incarnation: node.incarnation), in: diskDelay(node))
         case .allowVoting:
             note("node \(node.id) may vote")
-            if node.hasLostPromises {
-                checker.fail(.whoMayVote, "node \(node.id) votes, though it has lost durable state")
-            }
+            if node.hasLostPromises { regainsVote(node, process) }
             if !node.hasVoted { checkIsKnown(node, process) }
             node.hasVoted = true
             process.driver.allowVoting(now: instant(on: node))
         case .forbidVoting(let loss):
             note("node \(node.id) is a learner: \(loss)")
-            if !node.hasLostPromises {
+            // A peer that was out of reach may know yet another start that an old copy lacks.
+            if !node.hasLostPromises, !(node.wasOldCopy && [.laterStarts, .earlier].contains(loss))
+            {
                 checker.fail(
                     .whoMayVote, "node \(node.id) has lost nothing, but reports that \(loss)")
             }
             countRare(loss)
             process.driver.forbidVoting(now: instant(on: node))
+            schedule(.rejoin(node: node.id, incarnation: node.incarnation), in: 1)
+        case .reconnect(let peer): breakLink(of: node, to: peer, in: 1)
         case .answer(let token, let caller, let result):
             if case .success = result, process.savedIdentity.incarnation(of: caller) == nil {
                 checker.fail(
@@ -78,6 +80,21 @@ extension Simulation {
         case .peerIsOldCopy, .peerMoved, .halt: break
         case .fail(let error), .stop(let error): stop(node, error)
         }
+    }
+
+    func rejoin(_ id: RaftNodeID, _ incarnation: UInt64) {
+        guard let process = process(id, incarnation), process.peers.isRegainingVote else { return }
+        VoteRecovery.step(&process.peers, root: process.driver, now: instant(on: node(id)))
+        schedule(.rejoin(node: id, incarnation: incarnation), in: .milliseconds(20))
+        settleWithPeers(node(id))
+    }
+
+    private func regainsVote(_ node: SimulatedNode, _ process: NodeProcess) {
+        meet(.voteRegained)
+        checker.regainsVote(node.id, persistedIndex: process.driver.core.persistedIndex)
+        (node.hasLostPromises, node.isOldCopy) = (false, false)
+        // The cluster tolerates the next loss, on any node.
+        node.hasBadDisk = node.hasFlippedBits || node.wasOldCopy || node.wasWiped
     }
 
     /// Before a founder first votes, the others can tell should it lose its disk.

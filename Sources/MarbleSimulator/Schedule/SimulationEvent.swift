@@ -17,6 +17,7 @@ enum SimulationEvent: Sendable {
     case waited(node: RaftNodeID, incarnation: UInt64)
     case identityWrite(node: RaftNodeID, incarnation: UInt64)
     case identityRetry(node: RaftNodeID, incarnation: UInt64)
+    case rejoin(node: RaftNodeID, incarnation: UInt64)
     case tick(node: RaftNodeID, incarnation: UInt64)
     /// The node's log thread takes all that has gathered, writes and syncs.
     case logRun(node: RaftNodeID, incarnation: UInt64)
@@ -48,7 +49,7 @@ enum SimulationEvent: Sendable {
             .connectionBroke(let attempt), .redial(let attempt):
             attempt.node
         case .waited(let node, _), .identityWrite(let node, _), .identityRetry(let node, _),
-            .tick(let node, _), .logRun(let node, _),
+            .rejoin(let node, _), .tick(let node, _), .logRun(let node, _),
             .logDone(let node, _), .logRetry(let node, _), .diskFreed(let node, _),
             .applyDone(let node, _), .fileJobs(let node, _), .snapshotWrite(let node, _),
             .restart(let node, _), .faultAtMoment(let node, _):
@@ -90,6 +91,7 @@ enum SimulationEvent: Sendable {
         case .waited: 24
         case .identityWrite: 25
         case .identityRetry: 26
+        case .rejoin: 27
         }
     }
 }
@@ -118,6 +120,7 @@ extension SimulationEvent: CustomStringConvertible {
         case .waited(let node, _): "\(node): waits no longer for silent peers"
         case .identityWrite(let node, _): "\(node): writes its identity"
         case .identityRetry(let node, _): "\(node): may write its identity again"
+        case .rejoin(let node, _): "\(node): tries to regain its vote"
         case .tick(let node, _): "\(node): tick"
         case .logRun(let node, _): "\(node): log writes and syncs"
         case .logDone(let node, _): "\(node): log reports"
