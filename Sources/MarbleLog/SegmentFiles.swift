@@ -202,7 +202,10 @@ struct SegmentFiles {
         let file: (any File)? =
             reclaimer != nil && hasSpare ? try? fileSystem.open(path(number), .readWrite) : nil
         do throws(FileSystemError) {
-            try fileSystem.remove(path(number))
+            do throws(FileSystemError) { try fileSystem.remove(path(number)) } catch {
+                // The disk has lost a segment that nothing needs any more.
+                guard error.code == .notFound else { throw error }
+            }
             do throws(FileSystemError) { try fileSystem.syncDirectory(directory) } catch {
                 // The file may have taken the last descriptor.
                 guard error.code == .tooManyOpenFiles, let file else { throw error }

@@ -239,6 +239,19 @@ struct LogDamageTests {
         #expect(failure?.code == .damaged)
     }
 
+    @Test("goes on when a segment that it no longer needs is missing")
+    func removedBeforeCompaction() throws {
+        let fileSystem = VirtualFileSystem()
+        let log = try Self.openLog(fileSystem)
+        try fileSystem.remove(Self.path(1))
+        try log.compactPrefix(group: 1, throughIndex: 10, term: 3)
+        try log.sync()
+        try log.append(1, 11, term: 3, [11])
+        try log.sync()
+        #expect(log.segmentCount == 1)
+        try log.checkFiles()
+    }
+
     @Test("is found while reading, too")
     func whileReading() throws {
         let fileSystem = VirtualFileSystem()
