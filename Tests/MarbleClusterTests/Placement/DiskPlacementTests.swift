@@ -91,9 +91,9 @@ import Testing
         }
         if seed % 5 < 2 { model.nodes[1]?.silence = .seconds(100) }
         for _ in 0..<400 {
-            if model.planner.isBalanced { break }
+            if model.planner.plannedMoves.isEmpty { break }
             model.step()
         }
-        #expect(model.planner.isBalanced)
+        #expect(model.planner.plannedMoves.isEmpty)
     }
 }
