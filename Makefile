@@ -45,6 +45,8 @@ simulate: ## run clusters in virtual time under faults, the database and then Ra
 	$(RELEASE) --product marble-sim
 	@.build/release/marble-sim --shards --seeds 300 --seed $(or $(SEED),1) --steps 20000
 	@.build/release/marble-sim --shards --distributed --seeds 100 --seed $(or $(SEED),1) --steps 20000
+	@.build/release/marble-sim --shards --distributed --partial-failures --seeds 60 --seed $(or $(SEED),1) --steps 15000
+	@.build/release/marble-sim --workload --partial-failures --seeds 60 --seed $(or $(SEED),1) --steps 15000
 	@.build/release/marble-sim --workload --duration $(or $(DURATION),600) --seed $(or $(SEED),1) --steps 20000
 	@.build/release/marble-sim --duration $(or $(DURATION),600) --seed $(or $(SEED),1) --steps 5000
 

@@ -8,7 +8,8 @@
 #
 # The simulator runs where the tests have caught nothing, for up to DURATION=120 seconds; with BOTH=1 always.
 # A bug whose name begins with shards- runs in the simulation of partitioned tables, and one with engine- under the
-# generated workload, for up to DURATION=300 seconds: the rarest needs about 100 seeds.
+# generated workload, for up to DURATION=300 seconds: the rarest needs about 100 seeds. One with healing- runs
+# with partial failures.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 
@@ -97,6 +98,7 @@ run_tests() {
 run_simulator() { # NAME
     local trap seeds options=(--steps 3000)
     [[ $1 != shards-* ]] || options=(--shards --steps 20000)
+    [[ $1 != healing-* ]] || options=(--shards --distributed --partial-failures --steps 15000)
     [[ $1 != engine-* ]] || options=(--workload --steps 20000)
     [[ $1 != engine-* ]] || local seconds=${DURATION:-300}
     if ! swift build --package-path "$tree" --scratch-path "$work/scratch" -j 2 \

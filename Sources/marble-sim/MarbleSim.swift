@@ -80,6 +80,12 @@ struct MarbleSim: AsyncParsableCommand {
     )
     var distributed = false
 
+    @Flag(
+        help:
+            "With --shards or --workload: also break links, disks and files, and then require progress while a minority stays broken."
+    )
+    var partialFailures: Bool = false
+
     @Option(
         parsing: .upToNextOption,
         help: ArgumentHelp(
@@ -117,13 +123,16 @@ struct MarbleSim: AsyncParsableCommand {
                 || plant == nil && ![outcomesOnly, database, stale, load, shards].contains(true)
         else {
             throw ValidationError(
-                "--workload and --commits accept only --seed, --seeds, --steps, --duration, --jobs and --verbose"
+                "--workload and --commits accept only --seed, --seeds, --steps, --duration, --jobs, --verbose and --partial-failures"
             )
+        }
+        guard !partialFailures || shards || workload || commits else {
+            throw ValidationError("--partial-failures requires --shards or --workload")
         }
         try validatePlacementOptions()
         guard !shards || !outcomesOnly && !database && !stale else {
             throw ValidationError(
-                "--shards accepts only --seed, --seeds, --steps, --duration, --jobs, --verbose, --distributed and --traffic"
+                "--shards accepts only --seed, --seeds, --steps, --duration, --jobs, --verbose, --distributed, --partial-failures and --traffic"
             )
         }
         guard jobs >= 1 else { throw ValidationError("--jobs is \(jobs); specify 1 or more") }
@@ -146,7 +155,7 @@ struct MarbleSim: AsyncParsableCommand {
             }
             return
         }
-        guard !distributed, !verbose, duration == nil, seeds == 1 else {
+        guard !distributed, !partialFailures, !verbose, duration == nil, seeds == 1 else {
             throw ValidationError("--traffic accepts only --seed, --batch-rows and --batch-rate")
         }
         guard traffic.allSatisfy((1...TrafficSimulation.nodeCountMax).contains) else {
@@ -198,7 +207,8 @@ struct MarbleSim: AsyncParsableCommand {
         let bug: PlantedPlacementBug? = plant.flatMap(PlantedPlacementBug.init(rawValue:))
         let runs = ShardRuns(
             kind: !shards ? .workload : distributed ? .distributed(bug) : .replicated,
-            firstSeed: seed, seedCount: seeds, stepCount: steps,
+            hasPartialFailures: partialFailures, firstSeed: seed, seedCount: seeds,
+            stepCount: steps,
             deadline: duration.map { .now + .seconds($0) }, jobCount: jobs, isVerbose: verbose)
         guard await runs.run() else { throw ExitCode(1) }
     }

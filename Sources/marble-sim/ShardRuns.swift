@@ -9,6 +9,7 @@ struct ShardRuns {
     }
 
     var kind: Kind
+    var hasPartialFailures: Bool
     var firstSeed: UInt64
     var seedCount: Int
     var stepCount: Int
@@ -30,6 +31,10 @@ struct ShardRuns {
 
     private var required: [ShardSituation] {
         switch kind {
+        case .replicated where hasPartialFailures: [.damageRepaired, .voteRegained, .cutOffForGood]
+        case .distributed where hasPartialFailures: ShardSituation.ofPartialFailures
+        case .workload where hasPartialFailures:
+            ShardSituation.ofPartialFailures + ShardSituation.ofWorkloadFiles
         case .replicated: ShardSituation.ofReplication
         case .distributed: ShardSituation.ofPlacement
         case .workload: ShardSituation.ofWorkload
@@ -67,6 +72,7 @@ struct ShardRuns {
         if let (seed, report) = failure, let violation = report.violation {
             print(report.traceTail.joined(separator: "\n"))
             print("\nseed \(seed), step \(report.step): \(violation)")
+            let options: String = options + (hasPartialFailures ? " --partial-failures" : "")
             print("run again: marble-sim \(options) --seed \(seed) --steps \(stepCount)")
             return false
         }
@@ -94,9 +100,12 @@ struct ShardRuns {
         case .distributed(let bug): mode = .distributed(plantedBug: bug)
         case .workload:
             return WorkloadSimulation.run(
-                seed: seed, stepCount: stepCount, onTraceLine: onTraceLine)
+                seed: seed, stepCount: stepCount, hasPartialFailures: hasPartialFailures,
+                onTraceLine: onTraceLine)
         }
-        return ShardSimulation(seed: seed, mode: mode, onTraceLine: onTraceLine).run(
+        return ShardSimulation(
+            seed: seed, mode: mode, hasPartialFailures: hasPartialFailures, onTraceLine: onTraceLine
+        ).run(
             stepCount: stepCount)
     }
 }

@@ -33,6 +33,10 @@ package struct InvariantViolation: Error, Sendable, CustomStringConvertible {
         case linkedEntriesStay = "linked entries are not discarded"
         case securedCopiesStay = "a secured copy survives a restart"
         case shardsSurvive = "every shard keeps a current copy"
+        case damageIsRepaired = "damage is repaired without an operator"
+        case writesResume = "writes resume beside a broken minority"
+        case redundancyReturns = "the replicas of a broken minority are rebuilt"
+        case noFalseEviction = "a node that works as well as the others keeps its replicas"
         case matchesModel = "results match the model"
         case tasksEnd = "the tasks of a stopped node end"
     }

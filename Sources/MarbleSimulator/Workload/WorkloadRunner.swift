@@ -69,6 +69,7 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
             }
         }
         cluster.heal()
+        await cluster.waitForEnding()
         context.history.step += 1
         for name in WorkloadPlan.tables {
             await repeatUntil("table \(name) can be written and read", context) { node in

@@ -16,11 +16,12 @@ package enum WorkloadSimulation {
     ///   - stepCount: the number of the simulator's events after which no further faults begin.
     ///   - rerunCountMax: limits the search for a smaller plan. A run with `onTraceLine` isn't reduced.
     package static func run(
-        seed: UInt64, stepCount: Int, rerunCountMax: Int = 24,
+        seed: UInt64, stepCount: Int, hasPartialFailures: Bool = false, rerunCountMax: Int = 24,
         onTraceLine: ((String) -> Void)? = nil
     ) -> ShardSimulation.Report {
         let original = Trial(
             WorkloadPlan(seed: seed, stepCount: planStepCount), stepCount: stepCount,
+            hasPartialFailures: hasPartialFailures,
             onTraceLine: onTraceLine)
         var report: ShardSimulation.Report = original.report
         guard report.violation != nil else { return report }
@@ -44,7 +45,9 @@ package enum WorkloadSimulation {
             }
             guard length > 0 else { break }
             plan.actions.removeSubrange(offset..<min(offset + length, plan.actions.count))
-            let trial = Trial(plan, stepCount: stepCount, onTraceLine: nil)
+            let trial = Trial(
+                plan, stepCount: stepCount, hasPartialFailures: original.hasPartialFailures,
+                onTraceLine: nil)
             if trial.failedStep != nil { smallest = trial } else { offset += length }
         }
         return smallest
@@ -58,12 +61,18 @@ package enum WorkloadSimulation {
         /// Without the steps after that one.
         var relevantPlan: WorkloadPlan
         var lines: [String] = []
+        let hasPartialFailures: Bool
 
-        init(_ plan: WorkloadPlan, stepCount: Int, onTraceLine: ((String) -> Void)?) {
+        init(
+            _ plan: WorkloadPlan, stepCount: Int, hasPartialFailures: Bool,
+            onTraceLine: ((String) -> Void)?
+        ) {
             let runner = WorkloadRunner(plan)
             relevantPlan = plan
+            self.hasPartialFailures = hasPartialFailures
             report = ShardSimulation(
-                seed: plan.seed, workload: runner, hasFaults: plan.hasFaults,
+                seed: plan.seed, workload: runner, hasFaults: plan.hasFaults || hasPartialFailures,
+                hasPartialFailures: hasPartialFailures,
                 onTraceLine: onTraceLine
             ).run(stepCount: stepCount)
             report.counts = runner.log.counts.merging(runner.history.counts, uniquingKeysWith: +)

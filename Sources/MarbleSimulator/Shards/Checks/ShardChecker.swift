@@ -157,9 +157,12 @@ final class ShardChecker {
         if let workload = world.workload {
             workload.applied(
                 entries, outcomes: outcomes, through: index, to: tables.database, on: process.id)
-        } else {
-            checkRows(in: tables, inventory, of: process, at: index)
         }
+        // Reading all rows would find the damage for the node.
+        guard process.machine.damage?.kind.isOfTables != true else { return }
+        // These runs are long, and wrong rows stay wrong.
+        if world.profile.hasPartialFailures, !outcomes.isEmpty, !index.isMultiple(of: 8) { return }
+        if world.workload == nil { checkRows(in: tables, inventory, of: process, at: index) }
         guard inventory?.held == inventory?.present else { return }
         let hash: UInt64 = tables.database.stateHash()
         guard process.isAlive else { return }
@@ -244,7 +247,10 @@ final class ShardChecker {
     /// A node's own snapshot of a shard gives up only entries that no entry of its root log links to.
     func checkDiscarding(through index: RaftIndex, by replica: GroupReplica) {
         // A snapshot that is written again discards nothing.
-        guard !isDistributed || index > replica.driver.core.snapshotIndex else { return }
+        guard
+            !isDistributed && replica.process.machine.damage == nil
+                || index > replica.driver.core.snapshotIndex
+        else { return }
         check(replica, losesThrough: index, needsFrom: replica.process.root.driver.core.firstIndex)
     }
 

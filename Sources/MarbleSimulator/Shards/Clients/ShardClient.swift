@@ -15,6 +15,8 @@ final class ShardClient: @unchecked Sendable {
 
     /// Whether the client starts new operations.
     var isActive = true
+    /// The node to write through; nil for any.
+    var gateway: RaftNodeID? { didSet { reconnect() } }
     /// When the last batch that was acknowledged had been created.
     private(set) var lastAcknowledgedStart: VirtualNanoseconds = 0
     private unowned let world: ShardWorld
@@ -70,7 +72,9 @@ final class ShardClient: @unchecked Sendable {
         sent = (id, 0)
         if session == nil { unanswered = [] }
         lastProgress = world.now
-        let gateways = world.dataProcesses.filter { $0.tables?.has(table) == true }
+        let gateways = world.gateways.filter {
+            $0.tables?.has(table) == true && $0.id == self.gateway ?? $0.id
+        }
         guard !gateways.isEmpty else { return }
         let gateway = world.random.pick(gateways)
         stream = SimulatedStream(table.streamRequest, on: gateway) { [weak self] receipt in

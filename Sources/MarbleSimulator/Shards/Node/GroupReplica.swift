@@ -54,6 +54,11 @@ final class GroupReplica: RaftDriverPorts {
 
     func takeLogReports() {
         if let failure = logReports.failure {
+            if let links = process.links, process.machine.damage != nil,
+                DurableRaftLog.isDamage(failure)
+            {
+                return links.logDamaged(failure)
+            }
             return world.fail(.recovery, "the log of \(name) fails: \(failure)")
         }
         let reports = logReports.take()
@@ -74,6 +79,10 @@ final class GroupReplica: RaftDriverPorts {
 
     func send(_ batch: RaftBatch, to peer: RaftNodeID) -> Bool {
         let (sender, shard, group) = (process.id, shard, groupID)
+        let (caller, server): (ShardProcess, ShardProcess?) = (
+            process, process.links?.server(of: peer)
+        )
+        guard caller.links == nil || server != nil else { return false }
         guard !world.mutedChannels.contains(.init(node: sender, group: group)),
             !world.mutedChannels.contains(.init(node: peer, group: group))
         else { return true }
@@ -86,6 +95,9 @@ final class GroupReplica: RaftDriverPorts {
         }
         for _ in 0..<(world.network.doubles() ? 2 : 1) {
             world.send(from: process, to: peer) { receiver in
+                if let links = receiver.links, receiver !== server || !links.accepts(caller) {
+                    return
+                }
                 var batch = batch
                 if let message {
                     guard let decoded = try? message.batch(from: sender, to: peer, group: group)
@@ -105,7 +117,9 @@ final class GroupReplica: RaftDriverPorts {
     }
 
     func membersChanged(_ members: RaftMembers, isSettled: Bool) {
-        if shard == nil { process?.coordinator?.followPlacements() }
+        guard shard == nil else { return }
+        process?.links?.update { $0.membersChanged(members, isSettled: isSettled) }
+        process?.coordinator?.followPlacements()
     }
 
     // MARK: State
@@ -119,9 +133,12 @@ final class GroupReplica: RaftDriverPorts {
             isApplying = false
             let outcomes = stateMachine.apply(entries)
             if let tables {
+                if FileUpkeep(process: process).endIfFailed() { return }
                 world.checker.checkState(
                     of: process, at: through, after: entries, outcomes: outcomes)
-                if world.random.chance(1, in: 4) { tables.database.runFileJobs() }
+                if world.random.chance(1, in: 4), !process.machine.diskState.isLate {
+                    tables.database.runFileJobs()
+                }
             }
             guard !process.machine.disk.isStopped else { return }
             input { $0.applied(outcomes: outcomes, now: $1) }
@@ -132,7 +149,7 @@ final class GroupReplica: RaftDriverPorts {
         world.checker.checkDiscarding(through: index, by: self)
         let members = driver.members(at: index)
         let capture = Result { try stateMachine.snapshot() }
-        world.within(4 * world.profile.base.diskDelayMax, in: process) { [self] in
+        process.onDisk(within: 4 * world.profile.base.diskDelayMax) { [self] in
             let name = SnapshotStore.Name(index: index, term: term)
             do {
                 tables?.finishFiles()
@@ -144,6 +161,9 @@ final class GroupReplica: RaftDriverPorts {
                 try snapshots.removeOlder(
                     than: name, keeping: driver.offeredIndices, keepsPrevious: false)
                 tables?.database.snapshotsKept(try snapshots.indices())
+            } catch  where process.machine.mayFailOnFiles && process.isAlive {
+                world.note("\(self.name) can't write snapshot \(index): \(error)")
+                input { $0.snapshotFailed(now: $1) }
             } catch {
                 world.fail(.recovery, "\(self.name) can't write snapshot \(index): \(error)")
             }

@@ -4,7 +4,9 @@ internal import MarbleRaft
 internal import MarbleReplication
 
 /// A clock and a disk, on which processes start and crash.
-final class ShardMachine {
+final class ShardMachine: @unchecked Sendable {
+    // Unchecked: a simulation has one thread.
+
     static let wallSkewMax: VirtualNanoseconds = .milliseconds(100)
 
     let id: RaftNodeID
@@ -20,6 +22,12 @@ final class ShardMachine {
     var securedShards: ShardSelection?
     /// The index of the last root snapshot that it took from a peer, which has none of its shards.
     var fetchedSnapshotIndex: RaftIndex?
+    var diskState: DiskState = .healthy {
+        didSet { diskState == .full ? disk.fill(leaving: 0) : disk.setCapacity(byteCount: .max) }
+    }
+    /// Nil once it is repaired.
+    var damage: FileDamage?
+    private var startup: NodeStartup?
     private unowned let world: ShardWorld
     private var armedOperation: Int?
 
@@ -34,10 +42,59 @@ final class ShardMachine {
             skewPerMille: world.random.next(below: world.profile.base.clockSkewPerMilleMax + 1))
     }
 
+    /// Whether a fault explains that a file can't be read or written.
+    var mayFailOnFiles: Bool { damage != nil || diskState == .full }
+
+    var settings: MemberSettings {
+        var settings = MemberSettings(
+            clusterID: "simulated", founders: world.profile.founders,
+            endpoint: SimulatedNode.endpoint(id))
+        settings.isJoining = id > world.profile.founderCount
+        return settings
+    }
+
+    /// Nil on a witness.
+    func makeTables() -> SimulatedTables? {
+        guard initialMembers[id]?.isWitness != true else { return nil }
+        let tables = SimulatedTables(on: self, in: world)
+        tables.database.setNodeID(id)
+        return tables
+    }
+
+    func join(introducedBy leader: PeerRecords) {
+        try? disk.createDirectory(ShardProcess.directory)
+        try? NodeIdentity.joining(
+            as: id, initialMembers, peers: leader.introductions, settings: settings,
+            incarnation: world.drawID()
+        )
+        .save(fileSystem: disk, directory: ShardProcess.directory)
+    }
+
     func start() {
-        guard process == nil, !isOff else { return }
+        guard process == nil, startup == nil, !isOff else { return }
+        guard world.profile.hasPartialFailures else { return run(makeTables(), opened: nil) }
+        let startup = NodeStartup(on: self, in: world)
+        self.startup = startup
+        startup.executor.spawn { [self] in
+            do {
+                let opened: OpenedNode = try await startup.open()
+                guard self.startup === startup else { return }
+                self.startup = nil
+                // A repair may give up copies.
+                if damage != nil { securedShards = nil }
+                run(startup.tables, opened: opened)
+            } catch {
+                world.note("node \(id) doesn't start: \(error)")
+                if !mayFailOnFiles { world.fail(.recovery, "node \(id) doesn't start: \(error)") }
+                world.after(0) { if self.startup === startup { self.crash() } }
+            }
+        }
+    }
+
+    private func run(_ tables: SimulatedTables?, opened: OpenedNode?) {
         do {
-            let started = try ShardProcess(machine: self, world: world)
+            let started = try ShardProcess(
+                machine: self, world: world, tables: tables, opened: opened)
             process = started
             world.note("node \(id) starts at root index \(started.root.driver.appliedIndex)")
             world.after(0, in: started) { started.begin() }
@@ -48,13 +105,12 @@ final class ShardMachine {
 
     /// Ends the process, with or without the unsynced data, and restarts it later.
     func crash() {
-        guard let process else { return }
-        self.process = nil
-        world.checker.noteCopies(of: process)
+        guard process != nil || startup != nil else { return }
+        if let process { world.checker.noteCopies(of: process) }
         // The clean-up of the cancelled tasks must not reach the disk.
         disarm()
         arm(operation: disk.operationCount)
-        process.end()
+        end()
         disarm()
         if disk.isStopped || world.random.chance(1, in: 2) {
             let crash = world.random.pick(VirtualCrash.allCases)
@@ -69,7 +125,12 @@ final class ShardMachine {
 
     func switchOff() {
         isOff = true
+        end()
+    }
+
+    private func end() {
         process.take()?.end()
+        startup.take()?.executor.stop()
     }
 
     /// Cuts the power during one of the process's next disk operations.

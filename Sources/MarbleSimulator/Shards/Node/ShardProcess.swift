@@ -33,33 +33,43 @@ final class ShardProcess: @unchecked Sendable {
     var observer = PlacementObserver()
     private(set) var isRunning = true
     var frozenUntil: VirtualNanoseconds = 0
+    var hungOperationCount: Int = 0
+    private(set) var stalls: StallDetector
+    /// Nil unless the run has partial failures, without which no node loses its vote.
+    private(set) var links: SimulatedLinks?
+    private(set) var isRestarting: Bool = false
     private var tickDue = VirtualNanoseconds.max
 
-    init(machine: ShardMachine, world: ShardWorld) throws(RaftError) {
+    /// - Parameter opened: nil for a directory without an identity.
+    init(machine: ShardMachine, world: ShardWorld, tables: SimulatedTables?, opened: OpenedNode?)
+        throws
+    {
         (self.world, self.machine, id) = (world, machine, machine.id)
         executor = world.makeExecutor()
         loop = SimulatedQueue(executor)
-        let configuration = world.profile.rootConfiguration(
+        var configuration = world.profile.rootConfiguration(
             of: id, members: machine.initialMembers, seed: world.random.next())
-        tables =
-            configuration.core.isWitness
-            ? nil : SimulatedTables(on: machine, in: world)
-        tables?.database.setNodeID(id)
+        opened?.configure(&configuration, settings: machine.settings)
+        self.tables = tables
+        stalls = StallDetector(electionTimeout: world.profile.electionTimeout)
         let stateMachine: any RaftStateMachine = tables?.database ?? WitnessStateMachine()
         let snapshots = try OpenedNode.snapshots(machine.disk, Self.directory)
         log = SharedLog(
-            try DurableRaftLog(
-                fileSystem: machine.disk, directory: OpenedNode.logDirectory(Self.directory),
-                segmentByteCount: world.profile.base.segmentByteCount))
+            try opened?.store
+                ?? DurableRaftLog(
+                    fileSystem: machine.disk, directory: OpenedNode.logDirectory(Self.directory),
+                    segmentByteCount: world.profile.base.segmentByteCount))
         root = GroupReplica(
             shard: nil, stateMachine: stateMachine, snapshots: snapshots,
             configuration: configuration,
-            recovered: try .recover(
-                store: log.store, snapshots: snapshots, stateMachine: stateMachine,
-                groupID: NodeProcess.groupID),
+            recovered: try opened?.recovered
+                ?? .recover(
+                    store: log.store, snapshots: snapshots, stateMachine: stateMachine,
+                    groupID: NodeProcess.groupID),
             now: machine.clock.instant(at: world.now))
         root.process = self
         executor.process = self
+        links = opened.map { SimulatedLinks(PeerRecords($0, settings: machine.settings), of: self) }
         engine = makeEngine()
     }
 
@@ -75,7 +85,7 @@ final class ShardProcess: @unchecked Sendable {
         let node = NodeContext(
             database: database, ports: ports, electionTimeout: world.profile.electionTimeout,
             messageByteCountMax: 64 << 20,
-            logger: Logger(label: "marble") { _ in SwiftLogNoOpLogHandler() })
+            logger: .silent)
         return Engine(node)
     }
 
@@ -120,14 +130,30 @@ final class ShardProcess: @unchecked Sendable {
     func begin() {
         world.checker.checkRestart(of: self)
         world.checker.checkState(of: self, at: root.driver.appliedIndex)
+        if let pool = links?.records.identity.membership?.shardPool { open(pool) }
+        links?.update { _ in }
         flush(root)
         coordinate()
+        detectStalls()
+        if world.profile.hasPartialFailures { FileUpkeep(process: self).start() }
         SimulatedRouter.start(in: self)
         engine?.start()
     }
 
+    /// Hands over the leaderships, and ends with damage that the next start repairs.
+    func restart(after error: any Error) {
+        guard isAlive, !exchange(&isRestarting, with: true) else { return }
+        world.note("node \(id) restarts: \(error)")
+        world.meet(.restartedToRepair)
+        for replica in replicas { replica.driver.retire(now: now) }
+        world.within(VirtualNanoseconds(world.profile.electionTimeout), in: self) {
+            self.machine.crash()
+        }
+    }
+
     func end() {
         isRunning = false
+        links?.end()
         for replica in replicas { replica.driver.stop() }
         for stream in streams { stream.close() }
         engine.take()?.stop()
@@ -160,10 +186,22 @@ final class ShardProcess: @unchecked Sendable {
         for replica in shards + [root] { flush(replica) }
     }
 
+    private func detectStalls() {
+        world.after(VirtualNanoseconds(stalls.interval), in: self, isStep: false) { [self] in
+            let before: NodeCondition.Stall.Cause? = stalls.stall?.cause
+            stalls.step(root.driver, isFileWaiting: hungOperationCount > 0, now: now)
+            if stalls.stall?.cause != before {
+                world.note("node \(id): \(stalls.stall?.cause.summary ?? "its stall has ended")")
+            }
+            detectStalls()
+        }
+    }
+
     private func coordinate() {
         if let pool = root.driver.committedMembers.shardPool, pool.count > shards.count {
             open(pool)
         }
+        links?.tick()
         coordinator?.tick(now: now)
         flushAll()
         observer.observe(self)

@@ -7,6 +7,8 @@ final class SharedLog {
     private let runner: LogJobRunner
     private var jobs: [LogJob] = []
     private var isBusy = false
+    private var isRetryScheduled: Bool = false
+    private(set) var isSpaceLow: Bool = false
 
     init(_ store: any RaftLogStore) {
         self.store = store
@@ -18,12 +20,20 @@ final class SharedLog {
         if !isBusy { scheduleRun(in: process) }
     }
 
+    private func scheduleRetry(in process: ShardProcess) {
+        guard !exchange(&isRetryScheduled, with: true) else { return }
+        process.world.after(DiskState.pollInterval, in: process) { [self] in
+            isRetryScheduled = false
+            if !isBusy { scheduleRun(in: process) }
+        }
+    }
+
     private func scheduleRun(in process: ShardProcess) {
         let world = process.world
         isBusy = true
-        world.within(world.profile.base.diskDelayMax, in: process) { [self] in
-            _ = runner.run(jobs)
-            jobs = []
+        process.onDisk(within: world.profile.base.diskDelayMax) { [self] in
+            isSpaceLow = runner.run(exchange(&jobs, with: []))
+            if isSpaceLow { scheduleRetry(in: process) }
             world.within(.microseconds(100), in: process) { [self] in
                 for replica in process.replicas { replica.takeLogReports() }
                 isBusy = false

@@ -35,6 +35,8 @@ struct SimulatedTables {
         var appended: [Int64: [Int64]] = [:]
     }
 
+    static let directory: String = "/node/tables"
+
     let database: Database
 
     init(on machine: ShardMachine, in world: ShardWorld) {
@@ -43,7 +45,7 @@ struct SimulatedTables {
             world.profile.sealedRowCount.map {
                 Database(
                     configuration: configuration, fileSystem: machine.disk,
-                    directory: "/node/tables", sealedRowCount: $0, hasThreads: false)
+                    directory: Self.directory, sealedRowCount: $0, hasThreads: false)
             } ?? Database(configuration: configuration)
     }
 

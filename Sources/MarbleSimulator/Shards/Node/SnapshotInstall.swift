@@ -26,6 +26,7 @@ final class SnapshotInstall: @unchecked Sendable {
     func begin() {
         process.executor.spawn { [self] in
             let file: ByteBuffer? = try? await fetch()
+            try? await process.waitForDisk()
             guard process.isAlive else { return }
             if let file { store(file) } else { fail() }
         }
@@ -88,6 +89,7 @@ final class SnapshotInstall: @unchecked Sendable {
                     try replica.stateMachine.restore(from: source, index: name.index)
                     replica.tables?.database.snapshotsKept(try replica.snapshots.indices())
                 } catch {
+                    if process.machine.mayFailOnFiles { return fail() }
                     return world.fail(.recovery, "\(replica.name) can't restore: \(error)")
                 }
                 count(isSkipping: name.index <= driver.core.commitIndex)

@@ -40,7 +40,7 @@ final class ClusterResizer {
         }
         if staying.count < goal, let grown = adding(to: members) { return grown }
         goal = min(goal, staying.count)
-        guard staying.count > goal else { return nil }
+        guard staying.count > max(goal, world.profile.nodeCountMin) else { return nil }
         return isVoter ? members.changing(node, to: .learner) : members.removing(node)
     }
 

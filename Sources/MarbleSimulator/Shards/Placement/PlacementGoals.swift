@@ -6,7 +6,7 @@ internal import MarbleReplication
 struct PlacementGoals {
     let world: ShardWorld
 
-    private var leader: ShardProcess? { world.dataProcesses.first(where: \.isEstablishedLeader) }
+    private var leader: ShardProcess? { world.leader }
 
     /// Whether the planner has nothing left to do, and every node has exactly its shards.
     var isBalanced: Bool {

@@ -1,6 +1,7 @@
 internal import MarbleEngine
 internal import MarbleEnvironment
 internal import MarbleRaft
+internal import MarbleReplication
 internal import NIOCore
 
 /// The transport of one call between nodes. As with gRPC, messages arrive in order until the connection breaks, which each
@@ -29,6 +30,7 @@ final class PeerConnection: @unchecked Sendable {
     var onCancel: (() -> Void)?
     private var onFailure: ((EngineError) -> Void)?
     private let caller: ShardProcess
+    private let relay: RaftNodeID?
     /// Nil if the node wasn't reached.
     private var directions: (requests: Direction, replies: Direction)?
     private var isBroken: Bool = false
@@ -38,6 +40,7 @@ final class PeerConnection: @unchecked Sendable {
     init(from caller: ShardProcess, to node: RaftNodeID, onFailure: @escaping (EngineError) -> Void)
     {
         (self.caller, self.onFailure) = (caller, onFailure)
+        relay = caller.router.routes.relay(to: node)
         // Across a partition, the caller may still have a connection that seems to work.
         guard caller.isAlive, let server = world.process(of: node),
             isReachable(server) || world.random.chance(1, in: 2)
@@ -87,7 +90,7 @@ final class PeerConnection: @unchecked Sendable {
         )
         while !direction.unsent.isEmpty,
             let delay = sender === receiver
-                ? 1 : world.network.delay(from: sender.id, to: receiver.id)
+                ? 1 : world.delay(from: sender.id, to: receiver.id, through: relay)
         {
             let action: () -> Void = direction.unsent.removeFirst()
             direction.lastArrival = max(direction.lastArrival, world.now + delay)
@@ -98,9 +101,7 @@ final class PeerConnection: @unchecked Sendable {
     }
 
     private func isReachable(_ server: ShardProcess) -> Bool {
-        server === caller
-            || world.network.carries(from: caller.id, to: server.id)
-                && world.network.carries(from: server.id, to: caller.id)
+        server === caller || world.connects(caller.id, to: server.id, through: relay)
     }
 
     /// Retransmits, and breaks the connection if a process has ended or stays silent.
@@ -119,6 +120,11 @@ final class PeerConnection: @unchecked Sendable {
             }
             watch(server, lastHeard: isHeard ? world.now : lastHeard)
         }
+    }
+
+    /// Breaks the connection if it has these ends, whose route has failed.
+    func reset(from process: ShardProcess, to node: RaftNodeID) {
+        if !isBroken, caller === process, directions?.requests.receiver.id == node { reset() }
     }
 
     private func reset() {

@@ -18,16 +18,26 @@ struct SimulatedPlacement: ReplicaPort {
     var replicaCount: Int { world.profile.placement?.replicaCount ?? world.profile.machineCountMax }
     var repairDelay: Duration { profile.repairDelay }
     var moveBytesPerSecond: Int { 0 }
-    var disk: (byteCount: UInt64, freeByteCount: UInt64)? { nil }
+    var disk: (byteCount: UInt64, freeByteCount: UInt64)? {
+        process.machine.diskState == .full ? (1 << 30, 0) : nil
+    }
     var condition: NodeCondition {
         var condition: NodeCondition = NodeCondition()
         condition.unreachablePeers = process.router.routes.brokenLinks.map(\.peer)
+        (condition.stall, condition.diskWait) = (process.stalls.stall, process.stalls.diskWait)
+        condition.damagedFileCount = process.tables?.database.damagedFiles.count ?? 0
+        condition.isRegainingVote = process.links?.records.isRegainingVote == true
         return condition
     }
 
     var host: any ShardHost { self }
     var files: any RaftFilesHost { SimulatedRaftFiles(process: process) }
-    var scrub: ScrubSettings { ScrubSettings(bytesPerSecond: 256 << 10, interval: .seconds(3)) }
+    var scrub: ScrubSettings {
+        // The next file is damaged only after the repair, so a run has few unless they are found soon.
+        process.machine.damage == nil
+            ? ScrubSettings(bytesPerSecond: 256 << 10, interval: .seconds(3))
+            : ScrubSettings(bytesPerSecond: 4 << 20, interval: .milliseconds(500))
+    }
 
     func initialShardCount(for founders: RaftMembership) -> Int { world.profile.shardCount }
 
@@ -46,7 +56,7 @@ struct SimulatedPlacement: ReplicaPort {
 }
 
 extension SimulatedPlacement: ShardHost {
-    var isSpaceLow: Bool { false }
+    var isSpaceLow: Bool { process.log.isSpaceLow }
 
     func withDrivers<Value: Sendable>(
         _ body: @escaping @Sendable (RaftDriver, ShardCoordinator?, RaftInstant) throws -> Value
@@ -176,5 +186,6 @@ extension SimulatedPlacement: ShardHost {
 
     private func pause(atMost limit: VirtualNanoseconds) async throws {
         try await sleep(for: .nanoseconds(world.random.next(below: limit + 1)))
+        try await process.waitForDisk()
     }
 }

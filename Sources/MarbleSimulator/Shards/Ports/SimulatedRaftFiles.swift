@@ -13,12 +13,17 @@ struct SimulatedRaftFiles: RaftFilesHost {
         try await process.onLoop { (process.log.store as? DurableRaftLog)?.segments ?? [] }
     }
 
-    func repairLog(_ damage: RaftError) async -> Bool {
+    func evacuateLog(through number: UInt64) async throws -> Bool {
+        try await process.onLoop {
+            try (process.log.store as? DurableRaftLog)?.evacuate(through: number) ?? true
+        }
+    }
+
+    func abandonLog(_ damage: RaftError) async {
         try? await process.onLoop {
             process.root.logReports.logFailed(damage)
             process.root.takeLogReports()
         }
-        return true
     }
 
     func withGroup<Value: Sendable>(

@@ -25,9 +25,13 @@ final class ShardFaults {
         case longFreeze
         /// The replicas of one shard lose its messages one after another, so that their copies become stale in turn.
         case muteReplicasInTurn
+        /// A node keeps its link to only one other node.
+        case partialPartition
+        case slowDisk, hungDisk, fullDisk
 
         /// Those that only runs with placed shards have.
         static let ofPlacement: [Kind] = [.longFreeze, .muteReplicasInTurn]
+        static let ofPartialFailures: [Kind] = [.partialPartition, .slowDisk, .hungDisk, .fullDisk]
     }
 
     private unowned let world: ShardWorld
@@ -40,6 +44,7 @@ final class ShardFaults {
     func begin() {
         world.didStep = { self.considerFault(afterStepOf: $0) }
         scheduleFault()
+        if world.profile.hasPartialFailures { DamageFaults(world: world).run() }
     }
 
     /// Ends all faults but the loss of machines.
@@ -51,6 +56,7 @@ final class ShardFaults {
         administrator.wantedChangeCount = 0
         for machine in world.machines {
             machine.disarm()
+            machine.diskState = .healthy
             machine.start()
         }
     }
@@ -93,7 +99,16 @@ final class ShardFaults {
         case .isolate:
             world.network.heal()
             world.network.cut(between: [machine.id], and: all)
-        case .oneWay: world.network.cut(from: machine.id, to: world.random.pick(all))
+        case .oneWay:
+            world.network.cut(from: machine.id, to: world.random.pick(all))
+            world.meet(.oneWayPartition)
+        case .partialPartition:
+            world.network.heal()
+            world.cutOff(machine.id, except: world.random.pick(all.filter { $0 != machine.id }))
+            world.meet(.partialPartition)
+        case .slowDisk: impair(machine, .slow, counting: .diskSlow)
+        case .hungDisk: impair(machine, .hung, counting: .diskHung)
+        case .fullDisk: impair(machine, .full, counting: .diskFull)
         case .muteGroup:
             mute(machine.id, shard: world.random.chance(1, in: 4) ? nil : randomShard())
         case .muteLedShards:
@@ -115,6 +130,19 @@ final class ShardFaults {
             let shard: Int = randomShard()
             for node in all { mute(node, shard: shard) }
         case .loseMachine: administrator.lose(machine)
+        }
+    }
+
+    private func impair(
+        _ machine: ShardMachine, _ state: DiskState, counting situation: ShardSituation
+    ) {
+        guard machine.diskState == .healthy, !machine.isOff else { return }
+        machine.diskState = state
+        world.meet(situation)
+        world.within(.seconds(world.random.pick([1, 4, 12]))) { [self] in
+            guard !world.isHealed else { return }
+            world.note("node \(machine.id)'s disk recovers")
+            machine.diskState = .healthy
         }
     }
 

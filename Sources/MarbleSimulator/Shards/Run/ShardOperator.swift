@@ -67,7 +67,7 @@ final class ShardOperator: @unchecked Sendable {
             let tables = leader.tables
         else { return }
         let members = root.driver.members
-        startAndStopMachines(for: members)
+        startAndStopMachines(for: members, of: leader)
         if world.workload == nil,
             let missing = SimulatedTables.Table.allCases.first(where: { !tables.has($0) })
         {
@@ -111,7 +111,7 @@ final class ShardOperator: @unchecked Sendable {
         return target.flatMap { resizer.drainingFirst($0, from: members) }
     }
 
-    private func startAndStopMachines(for members: RaftMembers) {
+    private func startAndStopMachines(for members: RaftMembers, of leader: ShardProcess) {
         for machine in world.machines where !machine.isOff && members.hasRemoved(machine.id) {
             world.note("node \(machine.id) is removed")
             world.meet(.memberRemoved)
@@ -121,6 +121,7 @@ final class ShardOperator: @unchecked Sendable {
         let joined = ShardMachine(
             id: RaftNodeID(world.machines.count + 1), members: members, world: world)
         world.machines.append(joined)
+        if let records = leader.links?.records { joined.join(introducedBy: records) }
         joined.start()
     }
 
@@ -160,7 +161,9 @@ final class ShardOperator: @unchecked Sendable {
     {
         let (voters, witnesses) = (target.membership.voters, target.membership.witnesses)
         guard voters.count(where: { !witnesses.contains($0) }) >= 2, survives(voters, losing: lost),
-            root.driver.changeMembers(to: target, now: root.process.now) == nil
+            voters.count >= world.profile.voterCountMin,
+            root.driver.changeMembers(
+                to: world.profile.withEndpoints(target), now: root.process.now) == nil
         else { return false }
         if voters != members.membership.voters {
             voterSets.append(voters)

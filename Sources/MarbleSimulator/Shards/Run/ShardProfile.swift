@@ -19,7 +19,7 @@ struct ShardProfile {
     /// Tables are sealed after this many changed rows; nil if they stay in memory.
     private(set) var sealedRowCount: Int?
     let clientCount: Int
-    let thinkTimeMax: VirtualNanoseconds
+    private(set) var thinkTimeMax: VirtualNanoseconds
     /// How often a commit request is delayed past the grace period.
     private(set) var lateCommitPerMille: UInt64
     /// Whether slow streams ask the root's leader to hold their pieces.
@@ -28,6 +28,8 @@ struct ShardProfile {
     private(set) var faultAtStepPerMille: UInt64
     /// The kinds of fault in this run; frequent kinds are repeated.
     private(set) var faults: [ShardFaults.Kind]
+    /// Nil unless the run has partial failures.
+    private(set) var ending: LivenessCheck.Ending?
 
     init(random: inout SplitMix64) {
         base = FaultProfile(random: &random)
@@ -42,7 +44,9 @@ struct ShardProfile {
         faultAtStepPerMille = random.pick([0, 2, 5, 10])
         faults =
             [.healNetwork, .healNetwork]
-            + ShardFaults.Kind.allCases.filter { !ShardFaults.Kind.ofPlacement.contains($0) }
+            + ShardFaults.Kind.allCases.filter {
+                !(ShardFaults.Kind.ofPlacement + ShardFaults.Kind.ofPartialFailures).contains($0)
+            }
             .flatMap {
                 repeatElement($0, count: random.pick([0, 1, 2]))
             }
@@ -96,14 +100,49 @@ struct ShardProfile {
         shardCount = ShardPool.defaultCount(for: founders.membership)
     }
 
+    /// Adds broken links, bad disks and damaged files to a cluster that can always do without one node.
+    mutating func addPartialFailures(seed: UInt64, random: inout SplitMix64) {
+        let endings: [LivenessCheck.Ending] = LivenessCheck.Ending.allCases
+        ending = endings[Int(seed % UInt64(endings.count))]
+        placement?.replicaCount = 3
+        placement?.repairDelay = .seconds(3)
+        base.faultIntervalMax = .milliseconds(random.pick([300, 600]))
+        snapshotDistance = random.pick([15, 15, 40])
+        // The ending takes the place of a lost machine.
+        faults.removeAll { $0 == .loseMachine }
+        for kind in ShardFaults.Kind.ofPartialFailures + [.oneWay] {
+            faults += repeatElement(kind, count: random.pick([1, 2, 6]))
+        }
+        sealedRowCount = random.pick([8, 20])
+        // Repairs take many seconds, so the cluster is small and the load light.
+        (founderCount, machineCountMax, shardCount) = (min(founderCount, 5), 6, min(shardCount, 3))
+        thinkTimeMax = .milliseconds(200)
+    }
+
+    var hasPartialFailures: Bool { ending != nil }
+
+    var voterCountMin: Int { hasPartialFailures ? 3 : 2 }
+
+    /// The fewest data nodes that a distributed cluster shrinks to. Repairs need a spare.
+    var nodeCountMin: Int { hasPartialFailures ? 4 : 2 }
+
+    /// Only nodes with identities need endpoints.
+    func withEndpoints(_ members: RaftMembers) -> RaftMembers {
+        guard hasPartialFailures else { return members }
+        return members.members.map(\.nodeID).reduce(members) {
+            $0.changing($1, endpoint: SimulatedNode.endpoint($1))
+        }
+    }
+
     /// The last founder is the witness, if there is one. At most five founders vote.
     var founders: RaftMembers {
         let nodes = (1...founderCount).map { RaftNodeID($0) }
         let (voters, learners) = (Array(nodes.prefix(5)), Array(nodes.dropFirst(5)))
-        return RaftMembers(
-            RaftMembership(
-                voters: voters, learners: learners,
-                witnesses: base.hasWitness ? voters.suffix(1) : []))
+        return withEndpoints(
+            RaftMembers(
+                RaftMembership(
+                    voters: voters, learners: learners,
+                    witnesses: base.hasWitness ? voters.suffix(1) : [])))
     }
 
     func rootConfiguration(

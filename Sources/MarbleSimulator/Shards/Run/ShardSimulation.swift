@@ -25,8 +25,6 @@ package final class ShardSimulation {
         case distributed(plantedBug: PlantedPlacementBug? = nil)
     }
 
-    /// Twice the longest grace period, and time to catch up.
-    private static let phaseTimeMax: VirtualNanoseconds = .seconds(60)
     private static let workloadTimeMax: VirtualNanoseconds = .seconds(300)
 
     private let world: ShardWorld
@@ -35,11 +33,16 @@ package final class ShardSimulation {
     private let clients: [ShardClient]
     private let hasFaults: Bool
 
-    /// - Parameter onTraceLine: receives elections, faults and snapshots as they happen.
+    /// - Parameters:
+    ///   - hasPartialFailures: adds broken links, bad disks and damaged files, and leaves a minority broken.
+    ///   - onTraceLine: receives elections, faults and snapshots as they happen.
     package convenience init(
-        seed: UInt64, mode: Mode = .replicated, onTraceLine: ((String) -> Void)? = nil
+        seed: UInt64, mode: Mode = .replicated, hasPartialFailures: Bool = false,
+        onTraceLine: ((String) -> Void)? = nil
     ) {
-        let world = ShardWorld(seed: seed, onTraceLine: onTraceLine) { random in
+        let world = ShardWorld(
+            seed: seed, hasPartialFailures: hasPartialFailures, onTraceLine: onTraceLine
+        ) { random in
             guard case .distributed(let bug) = mode else { return ShardProfile(random: &random) }
             return ShardProfile(distributed: &random, plantedBug: bug)
         }
@@ -48,9 +51,12 @@ package final class ShardSimulation {
 
     convenience init(
         seed: UInt64, workload: any ClusterWorkload, hasFaults: Bool = true,
+        hasPartialFailures: Bool = false,
         onTraceLine: ((String) -> Void)? = nil
     ) {
-        let world = ShardWorld(seed: seed, onTraceLine: onTraceLine) { ShardProfile(workload: &$0) }
+        let world = ShardWorld(
+            seed: seed, hasPartialFailures: hasPartialFailures, onTraceLine: onTraceLine
+        ) { ShardProfile(workload: &$0) }
         world.workload = workload
         self.init(world, clientCount: 0, hasFaults: hasFaults)
     }
@@ -80,9 +86,13 @@ package final class ShardSimulation {
         while world.step < stepCount, world.violation == nil, !world.wantsHealing {
             world.runNextEvent()
         }
-        if world.violation == nil, world.workload != nil {
+        if world.violation == nil, let ending = world.profile.ending {
+            checkLiveness(ending) { isWorkloadDone }
+        } else if world.violation == nil, world.workload != nil {
             faults.heal()
-            wait(until: "the workload has finished", for: Self.workloadTimeMax) { isWorkloadDone }
+            world.wait(until: "the workload has finished", for: Self.workloadTimeMax) {
+                isWorkloadDone
+            }
         } else if world.violation == nil {
             world.profile.placement == nil ? checkRecovery() : checkDistributedRecovery()
         }
@@ -96,27 +106,42 @@ package final class ShardSimulation {
 
     // MARK: Liveness
 
+    private func checkLiveness(_ ending: LivenessCheck.Ending, isWorkloadDone: () -> Bool) {
+        let check = LivenessCheck(ending: ending, world: world, administrator: administrator)
+        faults.heal()
+        check.breakMinority()
+        if world.workload != nil {
+            world.wait(
+                until: "the workload has finished", for: Self.workloadTimeMax, else: .writesResume,
+                isWorkloadDone)
+        }
+        check.checkWrites(of: clients)
+        for client in clients.dropFirst() { client.isActive = false }
+        check.checkPlacement()
+        check.checkWrites(of: Array(clients.prefix(1)))
+    }
+
     private func checkRecovery() {
         faults.heal()
         let committedCount = world.checker.log.entries(of: nil).count
-        wait(until: "all nodes have caught up, and the shards have the root's members") {
+        world.wait(until: "all nodes have caught up, and the shards have the root's members") {
             world.processes.allSatisfy { $0.root.driver.appliedIndex >= committedCount }
                 && haveSameMembers
         }
         let (start, installCountBefore) = (world.now, installCount)
-        wait(until: "every client has written") {
+        world.wait(until: "every client has written") {
             clients.allSatisfy { $0.lastAcknowledgedStart > start }
         }
         for client in clients { client.isActive = false }
-        wait(until: "every batch is answered") { clients.allSatisfy(\.isIdle) }
-        wait(until: "the leaders are spread evenly") { areLeadersEven }
+        world.wait(until: "every batch is answered") { clients.allSatisfy(\.isIdle) }
+        world.wait(until: "the leaders are spread evenly") { areLeadersEven }
         let shards = 0..<world.profile.shardCount
         let checker = world.checker
-        wait(until: "the floors have reached every piece") {
+        world.wait(until: "the floors have reached every piece") {
             shards.allSatisfy { checker.log.floors[$0] ?? 0 >= checker.log.lastPiece(of: $0) }
         }
         waitUntilPiecesAreDiscarded(installCountBefore: installCountBefore)
-        wait(until: "all nodes have applied the whole log") {
+        world.wait(until: "all nodes have applied the whole log") {
             let count = checker.log.entries(of: nil).count
             return world.processes.allSatisfy { $0.root.driver.appliedIndex == count }
         }
@@ -126,26 +151,27 @@ package final class ShardSimulation {
         faults.heal()
         let goals = PlacementGoals(world: world)
         let committedCount = world.checker.log.entries(of: nil).count
-        wait(until: "all nodes have caught up, and every shard has a holder", else: .shardsSurvive)
-        {
+        world.wait(
+            until: "all nodes have caught up, and every shard has a holder", else: .shardsSurvive
+        ) {
             world.processes.allSatisfy { $0.root.driver.appliedIndex >= committedCount }
                 && goals.unheldShards.isEmpty
         }
         let start = world.now
-        wait(until: "every client has written") {
+        world.wait(until: "every client has written") {
             clients.allSatisfy { $0.lastAcknowledgedStart > start }
         }
         for client in clients { client.isActive = false }
-        wait(until: "every batch is answered") { clients.allSatisfy(\.isIdle) }
-        wait(until: "the cluster is balanced") {
+        world.wait(until: "every batch is answered") { clients.allSatisfy(\.isIdle) }
+        world.wait(until: "the cluster is balanced") {
             goals.isBalanced && (world.profile.placement?.zoneCount != 0 || goals.areCountsEven)
         }
         administrator.fillsRootLog = true
-        wait(until: "every node has trimmed the root's log") {
+        world.wait(until: "every node has trimmed the root's log") {
             world.dataProcesses.allSatisfy { $0.root.driver.core.firstIndex > committedCount }
         }
         administrator.fillsRootLog = false
-        wait(until: "all nodes have applied the whole log") {
+        world.wait(until: "all nodes have applied the whole log") {
             let count = world.checker.log.entries(of: nil).count
             return world.processes.allSatisfy { $0.root.driver.appliedIndex == count }
                 && goals.isBalanced
@@ -155,7 +181,7 @@ package final class ShardSimulation {
     private func waitUntilPiecesAreDiscarded(installCountBefore: Int) {
         let lastPieces = (0..<world.profile.shardCount).map(world.checker.log.lastPiece)
         administrator.fillsRootLog = true
-        wait(until: "every piece is discarded") {
+        world.wait(until: "every piece is discarded") {
             // A snapshot transfer can leave released pieces on both nodes, until the next write to their shard.
             for client in clients { client.isActive = installCount > installCountBefore }
             return world.dataProcesses.allSatisfy { process in
@@ -190,39 +216,5 @@ package final class ShardSimulation {
         }
         return counts.reduce(0, +) == world.profile.shardCount
             && (counts.max() ?? 0) - (counts.min() ?? 0) <= 1
-    }
-
-    private func wait(
-        until goal: String, for timeMax: VirtualNanoseconds = phaseTimeMax,
-        else invariant: InvariantViolation.Invariant = .progress,
-        _ isReached: () -> Bool
-    ) {
-        let deadline = world.now + timeMax
-        while world.violation == nil, !isReached() {
-            guard world.now < deadline else {
-                for replica in world.processes.flatMap(\.replicas) where !replica.driver.isDormant {
-                    world.note(replica.summary)
-                }
-                if world.profile.placement != nil {
-                    PlacementGoals(world: world).summary.forEach(world.note)
-                }
-                return world.fail(invariant, "timed out waiting until \(goal)")
-            }
-            let pause = world.now + world.profile.heartbeatInterval
-            while world.now < pause, world.violation == nil { world.runNextEvent() }
-        }
-        if world.violation == nil { world.note(goal) }
-    }
-}
-
-extension GroupReplica {
-    fileprivate var summary: String {
-        let core = driver.core
-        return """
-            \(name): \(core.role) in term \(core.term), log \(core.firstIndex) to \(core.lastIndex), \
-            committed \(core.commitIndex), applied \(driver.appliedIndex), snapshot \
-            \(core.snapshotIndex), voters \(core.membership.voters), learners \
-            \(core.membership.learners)\(driver.awaitedLink.map { ", awaits \($0)" } ?? "")
-            """
     }
 }

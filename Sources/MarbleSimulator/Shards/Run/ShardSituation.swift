@@ -33,9 +33,46 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     case copyStale = "stale copy"
     case copyDropped = "copy dropped"
     case logEmptied = "former replica's log emptied"
+    case oneWayPartition = "one-way partition"
+    case partialPartition = "partial partition"
+    case linkRelayed = "link relayed"
+    case diskSlow = "slow disk"
+    case diskHung = "hung disk"
+    case diskFull = "full disk"
+    case bitFlipped = "bit flipped"
+    case fileTruncated = "file truncated"
+    case fileRemoved = "file removed"
+    case logDamaged = "log segment damaged"
+    case rootSnapshotDamaged = "root snapshot damaged"
+    case shardSnapshotDamaged = "shard snapshot damaged"
+    case tableFileDamaged = "table file damaged"
+    case identityDamaged = "identity damaged"
+    case damagedDuringMove = "damage during a move"
+    case damagedDuringSplit = "damage during a split"
+    case damageRepaired = "damage repaired"
+    case fileFetchedAgain = "file fetched for a repair"
+    case snapshotFetchedAgain = "root snapshot fetched for a repair"
+    case replacementSought = "newer state sought for a lost file"
+    case restartedToRepair = "restart for a repair"
+    case voteRegained = "vote regained"
+    case deadForGood = "replicas of a dead node rebuilt"
+    case hungForGood = "replicas of a hung disk rebuilt"
+    case slowForGood = "replicas of a slow disk rebuilt"
+    case fullForGood = "replicas of a full disk rebuilt"
+    case cutOffForGood = "node cut off for good and kept"
+    case allDisksSlow = "all disks slow and all nodes kept"
+    case journalFileDamaged = "journal file damaged"
+    case indexFileDamaged = "index file damaged"
 
     /// Those that occur only where shards are placed on subsets of the nodes.
-    package static let ofPlacement = Array(allCases.drop { $0 != .replicaMoved })
+    package static let ofPlacement = Array(
+        allCases.drop { $0 != .replicaMoved }.prefix { $0 != .oneWayPartition })
+    /// Those of distributed runs with partial failures.
+    package static let ofPartialFailures: [ShardSituation] = allCases.drop {
+        $0 != .oneWayPartition
+    }.filter { !ofWorkloadFiles.contains($0) }
+    /// Only the tables of the generated workload have these files.
+    package static let ofWorkloadFiles: [ShardSituation] = [.journalFileDamaged, .indexFileDamaged]
     /// Those of runs in which every shard is on every node.
     package static let ofReplication = Array(allCases.prefix { $0 != .replicaMoved })
     /// Those that runs with the generated workload must reach.

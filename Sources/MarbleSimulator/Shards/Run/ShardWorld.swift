@@ -30,6 +30,10 @@ final class ShardWorld: @unchecked Sendable {
     var machines: [ShardMachine] = []
     var isHealed = false
     var wantsHealing: Bool = false
+    /// Whether the `LivenessCheck` has yet to break its minority.
+    var isEndingPending: Bool = false
+    /// Those that stay broken, and that clients avoid.
+    var brokenNodes: [RaftNodeID] = []
     /// Nil if the clients write to the `SimulatedTables`.
     var workload: (any ClusterWorkload)?
     /// The calls between nodes that are in progress.
@@ -53,11 +57,13 @@ final class ShardWorld: @unchecked Sendable {
     private var hasEnded: Bool = false
 
     init(
-        seed: UInt64, onTraceLine: ((String) -> Void)?,
+        seed: UInt64, hasPartialFailures: Bool = false, onTraceLine: ((String) -> Void)?,
         profile draw: (inout SplitMix64) -> ShardProfile
     ) {
         random = SplitMix64(seed: seed)
-        profile = draw(&random)
+        var drawn: ShardProfile = draw(&random)
+        if hasPartialFailures { drawn.addPartialFailures(seed: seed, random: &random) }
+        (profile, isEndingPending) = (drawn, hasPartialFailures)
         network = VirtualNetwork(
             nodeCount: profile.machineCountMax, profile: profile.base, random: random.split())
         trace = Trace(onLine: onTraceLine)
@@ -76,6 +82,27 @@ final class ShardWorld: @unchecked Sendable {
 
     /// The processes that have a database.
     var dataProcesses: [ShardProcess] { processes.filter { $0.tables != nil } }
+
+    /// The processes that clients use.
+    var gateways: [ShardProcess] { dataProcesses.filter { !brokenNodes.contains($0.id) } }
+
+    var leader: ShardProcess? { dataProcesses.first(where: \.isEstablishedLeader) }
+
+    var damagedMachine: ShardMachine? { machines.first { !$0.isOff && $0.damage != nil } }
+
+    /// An incarnation, or a start's ID.
+    func drawID() -> UInt64 { random.next() >> 1 | 1 }
+
+    /// Cuts a node's links to all nodes but one, each in one direction or in both.
+    func cutOff(_ node: RaftNodeID, except bridge: RaftNodeID) {
+        for peer in machines.map(\.id) where peer != node && peer != bridge {
+            let (sends, receives): (Bool, Bool) = random.pick([
+                (true, false), (false, true), (false, false),
+            ])
+            if !sends { network.cut(from: node, to: peer) }
+            if !receives { network.cut(from: peer, to: node) }
+        }
+    }
 
     func process(of node: RaftNodeID) -> ShardProcess? {
         machines.first { $0.id == node }?.process
@@ -116,7 +143,9 @@ final class ShardWorld: @unchecked Sendable {
         _ action: @escaping (ShardProcess) -> Void
     ) {
         guard sender.isRunning,
-            let delay = sender.id == node ? 1 : network.delay(from: sender.id, to: node)
+            let delay = sender.id == node
+                ? 1
+                : delay(from: sender.id, to: node, through: sender.router.routes.relay(to: node))
         else { return }
         after(delay) { [unowned self] in
             guard let receiver = process(of: node) else { return }
@@ -166,6 +195,11 @@ final class ShardWorld: @unchecked Sendable {
     }
 
     func meet(_ situation: ShardSituation) { situations[situation, default: 0] += 1 }
+
+    func meet(_ situation: ShardSituation, on node: RaftNodeID) {
+        note("node \(node): \(situation.rawValue)")
+        meet(situation)
+    }
 
     /// Runs what is left of an ended process, which has no visible behavior.
     func ignoringFailures(_ body: () -> Void) {

@@ -71,7 +71,7 @@ struct SimulatedCluster: Sendable {
     let world: ShardWorld
 
     /// The running data nodes, in the order of their IDs. There may be none.
-    var nodes: [Node] { world.dataProcesses.map(Node.init) }
+    var nodes: [Node] { world.gateways.map(Node.init) }
     var now: VirtualNanoseconds { world.now }
     /// The true calendar time. Each node's differs by a constant of at most `ShardMachine.wallSkewMax`.
     var wallTime: CommitTime { world.wallTime }
@@ -97,6 +97,11 @@ struct SimulatedCluster: Sendable {
 
     /// Ends the faults before the run has reached its step count.
     func heal() { world.wantsHealing = true }
+
+    /// Returns once the nodes that stay broken in this run are broken.
+    func waitForEnding() async {
+        while world.isEndingPending, (try? await sleep(for: .milliseconds(100))) != nil {}
+    }
 
     func note(_ text: String) { world.note(text) }
 
