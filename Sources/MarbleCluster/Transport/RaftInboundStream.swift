@@ -34,7 +34,7 @@ final class RaftInboundStream: FlightStreamDelegate, @unchecked Sendable {
 
     /// The port is listened on before the node has read its data.
     static let starting = FlightError(
-        .unavailable, "this node is still starting; try again in a moment")
+        .unavailable, "this node is still starting; try again in a moment", reason: .noLeader)
 
     func flightStream(_ stream: FlightStream, received messages: inout [FlightData]) {
         do throws(FlightError) {

@@ -28,7 +28,12 @@ package final class ReadBarrier: Sendable {
                 // Nothing was changed, so asking again while an election goes on is safe.
                 guard error.code == .notLeader || error.code == .unavailable,
                     runtime.now < deadline
-                else { throw EngineError(error) }
+                else {
+                    var failure = EngineError(error)
+                    // Without a specific reason, a client must assume that its statement may have taken effect.
+                    if failure.reason == .temporary { failure.reason = .noLeader }
+                    throw failure
+                }
                 try await leader.pause(until: deadline)
             } catch {
                 throw EngineError(answering: error)

@@ -65,7 +65,8 @@ enum ShardMessages {
 
     private static func item(for error: RaftError) -> Item {
         if error.isOutdatedDefinition { return (outdatedDefinition, ByteBuffer()) }
-        let code: RaftError.Code = error.isForLackOfSpace ? .noSpace : error.code
+        let code: RaftError.Code =
+            error.isForLackOfSpace ? .noSpace : error.isTemporaryRefusal ? .unavailable : error.code
         let position: Int =
             failureCodes.firstIndex(of: code) ?? failureCodes.firstIndex(of: .outcomeUnknown) ?? 0
         return (UInt64(position + 1), ByteBuffer(string: error.message))

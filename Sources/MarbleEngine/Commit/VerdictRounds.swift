@@ -128,9 +128,8 @@ final class VerdictRounds: Sendable {
             }
             try await gate.reserve(reserved, as: reservation)
         } catch {
-            for request in requests {
-                request.fail(error as? RaftError ?? RaftError(.malformed, "\(error)", cause: error))
-            }
+            let refusal: RaftError? = (error as? DatabaseError).map { RaftError(refusal: $0) }
+            for request in requests { request.fail(refusal ?? error as? RaftError ?? .notLeading) }
             return ([], [])
         }
         let index = database.lastApplied

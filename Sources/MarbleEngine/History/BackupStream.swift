@@ -110,6 +110,7 @@ struct BackupStream: Sendable {
             throw EngineError(
                 error.code == .noSpace ? .resourceExhausted : .unavailable,
                 "node \(node.id) can't flush the newest rows to table files for the backup: \(error.message)",
+                reason: error.code == .noSpace ? .diskFull : nil,
                 cause: error)
         }
     }

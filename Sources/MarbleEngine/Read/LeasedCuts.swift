@@ -43,8 +43,8 @@ final class LeasedCuts: Sendable {
         guard isAdded else {
             throw EngineError(
                 .resourceExhausted,
-                "too many reads of other nodes use this node's shards (limit \(Self.countMax)); finish some reads or transactions, and try again"
-            )
+                "too many reads of other nodes use this node's shards (limit \(Self.countMax)); finish some reads or transactions, and try again",
+                reason: .overloaded)
         }
         if startsSweep { sweepWhileNeeded() }
     }

@@ -18,8 +18,8 @@ package final class WriteStream: @unchecked Sendable {
     private static let noMemory = EngineError(
         .resourceExhausted,
         "the memory budget for queued large batches is exhausted; try again "
-            + "later, or send smaller batches, for example with pyarrow's write_table(table, max_chunksize=100000)"
-    )
+            + "later, or send smaller batches, for example with pyarrow's write_table(table, max_chunksize=100000)",
+        reason: .overloaded)
     private static let unreadReceipts = EngineError(
         .resourceExhausted,
         "more than \(unreadByteCountMax) bytes of PutResults are unread by this client; read them while writing"

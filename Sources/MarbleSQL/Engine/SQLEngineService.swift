@@ -178,7 +178,12 @@ package final class SQLEngineService: FlightService {
             result = .failure(error)
         }
         // Nobody waits for it.
-        Task { [node] in await node.close(state) }
+        defer { Task { [node] in await node.close(state) } }
+        if case .failure(let error as FlightError) = result,
+            let file = error.cause as? UnreadableFile
+        {
+            try await node.verify(file.path)
+        }
         return try result.get()
     }
 

@@ -10,7 +10,8 @@ final class SQLQuery: @unchecked Sendable {
 
     private let database: SQLDatabase
     private let connection: SQLConnection
-    private let tables: [NodeTable]
+    /// Every table that DuckDB can scan. It doesn't change after `init`.
+    private var tables: [NodeTable] = []
     private var sources: [Int64] = []
     private var macros: CatalogMacros?
     private var statement: SQLStatement!
@@ -55,7 +56,6 @@ final class SQLQuery: @unchecked Sendable {
         }
         self.sql = sql
         self.change = change
-        self.tables = tables + (numbered.map { [$0] } ?? [])
         self.existing = existing
         readsEnums = tables.contains { table in
             table.schema.fields.contains { $0.declaresType(where: \.isEnum) }
@@ -99,7 +99,7 @@ final class SQLQuery: @unchecked Sendable {
             statement = try SQLStatement(
                 sql, on: connection, form: SQLResultForm(hasEnumStrings: readsEnums))
         } catch {
-            throw macros?.failure ?? error
+            throw callbackFailure ?? error
         }
         let kinds = change == nil ? SQLStatement.readingKinds : SQLStatement.fillingKinds
         guard kinds.contains(statement.kind) else { throw UnsupportedStatement.error(sql) }
@@ -126,6 +126,7 @@ final class SQLQuery: @unchecked Sendable {
     private func show(_ table: NodeTable, as name: String) throws(FlightError) {
         let source = database.add(table)
         sources.append(source)
+        tables.append(table)
         try connection.run(
             "CREATE TEMP VIEW \(name.sqlName) AS \(SQLScanFunction.query(source, table.schema))")
     }
@@ -169,7 +170,7 @@ final class SQLQuery: @unchecked Sendable {
         }
         // It reads what the steps make.
         for step in change.steps where step.hasPrefix("CREATE") || step.hasPrefix("ALTER") {
-            try connection.run(step)
+            try naming { () throws(FlightError) in try connection.run(step) }
         }
         let others: [ArrowField] = try ParameterInference(
             change.result, SQLStatement(change.result, on: connection), isChange: true,
@@ -275,6 +276,11 @@ final class SQLQuery: @unchecked Sendable {
         return (batches, false)
     }
 
+    /// The original error of a callback, of which DuckDB keeps only the message.
+    private var callbackFailure: FlightError? {
+        tables.lazy.compactMap(\.failure).first ?? macros?.failure
+    }
+
     /// Says of a table that can't be read what the node has said, and which settings memory depends on.
     private func naming<Result>(
         _ body: () throws(FlightError) -> Result
@@ -283,7 +289,7 @@ final class SQLQuery: @unchecked Sendable {
             throw FlightError(.cancelled, "the statement was cancelled")
         }
         do throws(FlightError) { return try body() } catch {
-            var error = tables.lazy.compactMap(\.failure).first ?? macros?.failure ?? error
+            var error = callbackFailure ?? error
             if error.reason == .outOfMemory {
                 error.message +=
                     "; all statements of a node share its sql_memory_bytes and sql_spill_bytes: run smaller or fewer concurrent statements, or raise these settings"

@@ -157,10 +157,12 @@ enum SQLScanFunction {
         guard let scan = duckdb.function_get_init_data(info),
             let reader = duckdb.function_get_local_init_data(info), let output
         else { return }
+        let running: SQLScan = Unmanaged<SQLScan>.fromOpaque(scan).takeUnretainedValue()
         do throws(FlightError) {
             try Unmanaged<SQLScanReader>.fromOpaque(reader).takeUnretainedValue().fill(
-                output, from: Unmanaged<SQLScan>.fromOpaque(scan).takeUnretainedValue())
+                output, from: running)
         } catch {
+            if error.cause is UnreadableFile { running.batches?.fail(error) }
             duckdb.function_set_error(info, error.message)
         }
     }

@@ -61,10 +61,15 @@ package enum SQLBatch: Sendable {
             do throws(ArrowError) { return try body() } catch {
                 throw FlightError(
                     .internal, "the table file \(path) can't be read: \(error.message)",
-                    cause: error)
+                    cause: UnreadableFile(path: path))
             }
         }
     }
+}
+
+/// The cause of an error for a table file that can't be decoded.
+struct UnreadableFile: Error {
+    let path: String
 }
 
 /// Record batches for DuckDB's threads, which wait for them.
@@ -73,4 +78,10 @@ package protocol SQLBatchSource: Sendable {
     func next() throws(FlightError) -> SQLBatch?
     /// Nobody wants more.
     func cancel()
+    /// Ends the scan because the stored rows that `next` returned can't be decoded.
+    func fail(_ error: FlightError)
+}
+
+extension SQLBatchSource {
+    package func fail(_ error: FlightError) {}
 }

@@ -4,6 +4,9 @@ internal import MarbleFlight
 
 /// What a witness, which has no tables, does with calls that need some: it has the leader answer them, or says who can.
 struct WitnessProxy: Sendable {
+    /// A specific reason shows clients that the request had no effect, so that they can send a write to another node.
+    private static let refusal: ErrorReason? = ErrorReason(rawValue: "witness")
+
     let router: LeaderRouter
 
     /// Whether the leader answers a request that comes to this witness; else it is about this node itself. Throws for what only
@@ -30,7 +33,8 @@ struct WitnessProxy: Sendable {
         let others = nodes.isEmpty ? "another node" : nodes.joined(separator: " or ")
         return FlightError(
             .unavailable,
-            "node \(router.nodeID) is a witness, which has no tables: \(what) must use \(others)")
+            "node \(router.nodeID) is a witness, which has no tables: \(what) must use \(others)",
+            reason: Self.refusal)
     }
 
     /// Has the leader do something that can be done again, and waits for another one where it can't be reached.
@@ -45,7 +49,9 @@ struct WitnessProxy: Sendable {
                 do {
                     return try await body(router.peers.client(of: leader), router.peers.options())
                 } catch let error as FlightError {
-                    guard error.code == .unavailable, .now < deadline else { throw error.ofPeer }
+                    guard error.ofPeer.code == .unavailable, .now < deadline else {
+                        throw error.ofPeer
+                    }
                 }
             }
             try await locator.pause(until: deadline)

@@ -70,6 +70,11 @@ actor SQLProcess: SQLEngineProcess {
             // DuckDB refuses everything from then on.
             await end(client)
             throw error
+        } catch let error as FlightError where error.code == .cancelled && !Task.isCancelled {
+            guard await running?.client !== client else { throw error }
+            throw FlightError(
+                .unavailable, "the node stopped its SQL process during the statement; try again",
+                cause: error)
         } catch let error as FlightError where error.code == .unavailable {
             guard !error.isAnswer, await hasEnded(client) else { throw error }
             logger.warning("the SQL process exited; the next statement restarts it")

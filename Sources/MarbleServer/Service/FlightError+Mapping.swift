@@ -33,6 +33,10 @@ extension FlightError: EngineErrorConvertible {
         if reason == ErrorReason(statusCode: FlightStatusCode.aborted.rawValue) {
             error.reason = .conflict
         }
+        // A reset stream or a closed connection is neither the client's cancellation nor a fault of this node.
+        if !isAnswer, code == .internal || code == .cancelled && !Task.isCancelled {
+            error = EngineError(.unavailable, message, cause: self)
+        }
         error.delivery = isAnswer ? .answered : isUnprocessed ? .unprocessed : .unknown
         return error
     }

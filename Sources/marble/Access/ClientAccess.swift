@@ -74,8 +74,15 @@ struct ClientAccess: ParsableArguments {
         do {
             return try await FlightClient.with(configuration, body)
         } catch let error as FlightError {
-            throw ServerError(.process, Self.explain(error.message), cause: error)
+            throw ServerError(.process, Self.explain(error), cause: error)
         }
+    }
+
+    /// Adds the reason of a temporary failure, by which a script can decide whether to retry.
+    static func explain(_ error: FlightError) -> String {
+        let isTemporary: Bool =
+            error.code == .unavailable || error.reason == .overloaded || error.reason == .diskFull
+        return explain(error.message) + (isTemporary ? " (reason: \(error.reason.rawValue))" : "")
     }
 
     /// The message of a node or its client, with this command's flags as the remedies.
