@@ -32,8 +32,10 @@ extension DatabaseCalls {
 /// Which nodes a read should go to.
 package enum ReadRouting: Sendable {
     case anyNode
-    /// One that the application has named, because the result depends on the node, or the call can't be repeated.
+    /// One that the application has named, because the result depends on the node.
     case configuredNode
+    /// A configured node, and another one only if the statement certainly had no effect.
+    case atMostOnce
     /// A replica of the rows' shard if the condition is a key lookup, otherwise any node.
     case filter(table: String, condition: String, parameters: [any Encodable & Sendable])
     /// The locations of the endpoints of the table's flight.

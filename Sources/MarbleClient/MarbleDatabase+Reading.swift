@@ -138,7 +138,7 @@ extension MarbleDatabase {
     ) async throws(MarbleDatabaseError) -> Int {
         let statement = MarbleBatches(
             database: self, ticket: Self.ticket(sql, parameters), table: nil, isWrite: true,
-            routing: .configuredNode)
+            routing: .atMostOnce)
         var count = 0
         for batch in try await statement.collect().batches {
             guard let rows = batch.column("rows"), rows.type == .int64, batch.rowCount == 1 else {

@@ -245,13 +245,14 @@ extension MarbleDatabase {
                     (try? JSONDecoder().decode(
                         Outcome.self, from: Data(last.appMetadata.readableBytesView))) ?? Outcome()
             } catch {
-                guard error.code == .unavailable, ContinuousClock.now + pause < deadline,
+                guard error.code == .unavailable || error.reason == .overloaded,
+                    ContinuousClock.now + pause < deadline,
                     (try? await Task.sleep(for: pause)) != nil
                 else {
                     let failure = MarbleDatabaseError(error, table: table, isWrite: true)
                     throw mayBeWritten ? failure.afterUnansweredAttempt : failure
                 }
-                mayBeWritten = mayBeWritten || !error.isUnprocessed
+                mayBeWritten = mayBeWritten || !error.hadNoEffect
                 pause = min(pause * 2, Self.pauses.last)
             }
         }

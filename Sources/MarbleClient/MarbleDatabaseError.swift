@@ -74,7 +74,7 @@ public struct MarbleDatabaseError: Error, Sendable {
             case .failedPrecondition: .doesNotFit
             case .aborted: .conflict
             case .unavailable, .deadlineExceeded:
-                isWrite && !error.isUnprocessed ? .outcomeUnknown : .unavailable
+                isWrite && !error.hadNoEffect ? .outcomeUnknown : .unavailable
             case .unauthenticated, .permissionDenied: .accessDenied
             case .resourceExhausted: .limitExceeded
             case .unimplemented: .unsupported
@@ -106,6 +106,15 @@ public struct MarbleDatabaseError: Error, Sendable {
         self.init(
             error.code == .limitExceeded ? .limitExceeded : .invalidArgument, error.message,
             table: table, cause: error)
+    }
+}
+
+extension FlightError {
+    /// Whether a write certainly failed before it took effect. `UNAVAILABLE` without a specific reason leaves that open.
+    var hadNoEffect: Bool {
+        isUnprocessed || reason == .overloaded
+            || code == .unavailable && reason != .outcomeUnknown
+                && reason != ErrorReason(statusCode: code.rawValue)
     }
 }
 

@@ -57,6 +57,7 @@ final class RoutedCalls: DatabaseCalls {
         switch routing {
         case .anyNode: targets = anyNodes()
         case .configuredNode: targets = []
+        case .atMostOnce: return [try await getAtMostOnce(ticket)]
         case .filter(let table, let condition, let parameters):
             let counts = route(of: table)?.router?.shardCounts(where: condition, parameters) ?? [:]
             targets = discovered.targets { id, _ in counts[id] ?? 0 }
@@ -65,6 +66,25 @@ final class RoutedCalls: DatabaseCalls {
         return [
             try await read(at: targets) { calls throws(FlightError) in try await calls.get(ticket) }
         ]
+    }
+
+    /// Names one node at a time, because the cluster client repeats a `DoGet` on the next node after any error.
+    private func getAtMostOnce(_ ticket: FlightTicket) async throws(FlightError) -> FlightReader<
+        FlightData
+    > {
+        let health: [FlightLocation: FlightClientHealth] = configured.health
+        let all: [FlightLocation] = configured.configuration.locations.shuffled()
+        var left: [FlightLocation] =
+            all.filter { health[$0]?.problem == nil } + all.filter { health[$0]?.problem != nil }
+        while true {
+            let endpoint = FlightEndpoint(ticket: ticket, locations: [left.removeFirst()])
+            var options = FlightCallOptions()
+            if !left.isEmpty { options.retry = .never }
+            do { return try await configured.doGet(endpoint, options: options) } catch {
+                guard error.hadNoEffect || error.isNodesRefusal, !left.isEmpty, !Task.isCancelled
+                else { throw error }
+            }
+        }
     }
 
     /// A write that gets no answer is left to the caller, which repeats it under its session and knows what its outcome is.
