@@ -11,11 +11,13 @@ from typing import Any
 
 import pyarrow as pa
 from pyarrow import flight
+from rig import damage
 from rig.client import connected
 from rig.network import Link
 
 from .clients import write_batch
 from .nodes import IsolatedCluster, IsolatedNode, Replacement
+from .repairs import RepairWatch
 
 MIB = 1 << 20
 SLOW_LINKS = (Link(80, 100), Link(300, 10), Link(20, 50, loss=0.01))
@@ -56,6 +58,9 @@ class Faults:
         self.hit: set[IsolatedNode] = set()
         self.replacement: Replacement | None = None
         self.past: list[Past] = []
+        self.repair: RepairWatch | None = None
+        #: The kinds of file that are damaged next.
+        self._file_kinds: list[str] = []
 
     def begin(self, planned: Planned) -> Callable[[], None]:
         """Returns what mends it."""
@@ -74,6 +79,22 @@ class Faults:
             self.past.append(Past(planned.name, began, time.monotonic(), text))
 
         return mend
+
+    def break_voter(self, kind: str) -> IsolatedNode:
+        """Begins a fault of one voter that is never mended."""
+        learners = set(self.cluster.learners)
+        self.hit = set(learners)
+        text = f"for good: {next(KINDS[kind](self))}"
+        self.say(text)
+        self.past.append(Past(f"permanent {kind}", time.monotonic(), float("inf"), text))
+        self.hit -= learners
+        (node,) = self.hit
+        return node
+
+    @property
+    def damaged(self) -> IsolatedNode | None:
+        """The node whose files are not known to be repaired."""
+        return self.repair.node if self.repair and self.repair.is_alive() else None
 
     @property
     def leaving(self) -> IsolatedNode | None:
@@ -94,6 +115,9 @@ class Faults:
         node = leader if leader in free else self.random.choice(free)
         self.hit.add(node)
         return node
+
+    def _peer(self, node: IsolatedNode) -> IsolatedNode:
+        return self.random.choice([each for each in self.cluster.nodes if each is not node])
 
     # The faults
 
@@ -141,6 +165,25 @@ class Faults:
     def part(self) -> Iterator[str]:
         one, other = self._take().number, self._take().number
         return self._cut(f"cut nodes {one} and {other} off from each other", a=one, b=other)
+
+    def cut_one_way(self) -> Iterator[str]:
+        node = self._take()
+        a, b = self.random.sample([node.number, self._peer(node).number], 2)
+        return self._cut(f"lose what node {a} sends to node {b}", a=a, b=b, one_way=True)
+
+    def refuse(self) -> Iterator[str]:
+        node = self._take()
+        peer = self._peer(node)
+        with self.cluster.network.broken(node.number, peer.number, one_way=True, refuses=True):
+            yield f"prohibit the route from node {node.number} to node {peer.number}"
+
+    def bridge(self) -> Iterator[str]:
+        node = self._take()
+        peer = self._peer(node)
+        others = [each for each in self.cluster.nodes if each not in (node, peer)]
+        silences = [self.cluster.network.silence(node.number, each.number) for each in others]
+        yield f"cut node {node.number} off from all but node {peer.number}"
+        self.cluster.network.heal(*silences)
 
     def cut_path(self) -> Iterator[str]:
         path = self.random.randrange(self.cluster.network.paths)
@@ -190,6 +233,54 @@ class Faults:
         node.free_disk()
         filler.stopping.set()
 
+    def slow_disk(self) -> Iterator[str]:
+        node = self._take()
+        milliseconds = self.random.choice((50, 400, 2000))
+        node.disk.slow(milliseconds)
+        yield f"delay the syncs of node {node.number} by {milliseconds} ms"
+        node.disk.heal()
+
+    def hang_disk(self) -> Iterator[str]:
+        node = self._take()
+        operations = self.random.choice((["sync"], ["sync", "write"], ["sync", "write", "read"]))
+        node.disk.hang(operations)
+        yield f"hang the disk of node {node.number} ({', '.join(operations)})"
+        node.disk.heal()
+
+    def damage_running(self) -> Iterator[str]:
+        return self._damage(is_killed=False)
+
+    def damage_stopped(self) -> Iterator[str]:
+        return self._damage(is_killed=True)
+
+    def _damage(self, is_killed: bool) -> Iterator[str]:
+        """Only one node at a time loses data: a repair needs a healthy quorum."""
+        is_busy = self.leaving or self.damaged
+        unfit = [each for each in self.cluster.nodes if is_busy or each in self.hit or not each.node_id]
+        if len(unfit) == len(self.cluster.nodes):
+            yield "damage no file, as a node is still being repaired or replaced"
+            yield ""
+            return
+        node = self._take(*unfit)
+        if len(self._file_kinds) < 3:
+            others = [each for each in damage.FILES if each not in self._file_kinds]
+            self._file_kinds += self.random.sample(others, len(others))
+        # Only a start reads the open segment, so its damage would stay hidden until another node has some.
+        kinds = [each for each in self._file_kinds if is_killed or each != "log"][:3]
+        self._file_kinds = [each for each in self._file_kinds if each not in kinds]
+        if is_killed:
+            node.kill()
+        done = []
+        for kind in kinds:
+            how = self.random.choice((damage.flip, damage.truncate, damage.remove))
+            done.append(f"{how.__name__} {damage.damage(node, kind, how, self.random)} {kind}")
+        self.repair = RepairWatch(self.cluster, node, self.say)
+        self.repair.start()
+        yield f"damage files of node {node.number}, which {'is killed' if is_killed else 'runs'}: {', '.join(done)}"
+        if is_killed:
+            self._start(node)
+        yield ""
+
     def replace(self) -> Iterator[str]:
         """Goes on in the background until it is done, also while other faults come and go."""
         if self.leaving is not None:
@@ -198,7 +289,7 @@ class Faults:
             return
         node = self._take(*self.cluster.learners)
         through = self.sponsor(node)
-        lost = self.random.random() < 0.5
+        lost = self.random.random() < 0.5 and self.damaged is None
         if lost:
             node.kill()
         self.replacement = Replacement(self.cluster, node, through, self.say)
@@ -258,11 +349,18 @@ KINDS: dict[str, Callable[[Faults], Iterator[str]]] = {
     "mute": Faults.mute,
     "deafen": Faults.deafen,
     "part": Faults.part,
+    "oneway": Faults.cut_one_way,
+    "refuse": Faults.refuse,
+    "bridge": Faults.bridge,
     "path": Faults.cut_path,
     "links": Faults.cut_links,
     "delay": Faults.delay,
     "throttle": Faults.throttle,
     "fill": Faults.fill_disk,
+    "slow": Faults.slow_disk,
+    "hang": Faults.hang_disk,
+    "decay": Faults.damage_running,
+    "damage": Faults.damage_stopped,
     "replace": Faults.replace,
 }
 

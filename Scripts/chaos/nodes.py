@@ -13,6 +13,7 @@ import pyarrow as pa
 from pyarrow import flight
 from rig.client import act, status_of
 from rig.cluster import Node
+from rig.disks import FaultyDisk
 from rig.network import Link
 from rig.wan import WanCluster, WanNode
 
@@ -22,6 +23,7 @@ FLAGS = (
     "--election-timeout-ms", "600", "--heartbeat-interval-ms", "100", "--snapshot-distance", "200",
     # A fault that lasts longer has the node's replicas rebuilt elsewhere.
     "--repair-after-ms", "6000",
+    "--scrub-interval-ms", "1000", "--scrub-bytes-per-second", "100000000",
 )  # fmt: skip
 
 
@@ -40,6 +42,8 @@ class IsolatedNode(WanNode):
         super().__init__(cluster, number, joined)
         self.data_directory.mkdir(parents=True)
         run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "tmpfs", self.data_directory)
+        # A node syncs on its event loop only if the disk is fast, and faults should meet both ways.
+        self.disk = FaultyDisk(self, sync_ms=number % 2)
 
     @property
     def node_id(self) -> int | None:
@@ -92,12 +96,27 @@ class IsolatedCluster(WanCluster):
         self.nodes = [IsolatedNode(self, next(self.numbers)) for _ in range(size)]
         #: The nodes that have joined only to take shards, and don't vote in the root.
         self.learners: list[IsolatedNode] = []
+        #: The members that are broken for good, and no longer in `nodes`.
+        self.abandoned: list[IsolatedNode] = []
         self.founders = ",".join(node.endpoint for node in self.nodes)
 
     @property
     def endpoints(self) -> str:
         """What stands in the settings of the first members, whoever is a member now."""
         return self.founders
+
+    def add_learner(self, through: IsolatedNode) -> IsolatedNode:
+        """Starts a node, without waiting for it to join."""
+        node = IsolatedNode(self, next(self.numbers), through)
+        node.start(wait=False)
+        self.learners.append(node)
+        self.nodes.append(node)
+        return node
+
+    def stop(self) -> None:
+        for node in self.abandoned:
+            node.kill()
+        super().stop()
 
     def present_leader(self) -> IsolatedNode | None:
         """The node that leads now, if one does."""

@@ -106,10 +106,7 @@ class Resizing:
 
     def _grow(self) -> Iterator[str]:
         for _ in range(self.learner_count):
-            node = IsolatedNode(self.cluster, next(self.cluster.numbers), self.faults.sponsor())
-            node.start(wait=False)
-            self.cluster.learners.append(node)
-            self.cluster.nodes.append(node)
+            node = self.cluster.add_learner(self.faults.sponsor())
             self.joined += 1
             self.say(f"node {node.number} joins")
             yield from self._pause(self.random.uniform(0, 2))

@@ -19,10 +19,11 @@ from rig.client import connected, create_table
 from rig.processes import ROOT, wait_until
 from rig.shards import partitioned, shards_of
 
-from . import batches
+from . import batches, repairs
 from .clients import PARTITIONED_TABLE, SCHEMA, TABLES, TIMEOUT, Client, read_rows, seen
 from .faults import KINDS, Faults, Planned, schedule
 from .history import READ, WRITE, Operation, report, save, violation
+from .liveness import PERMANENT_KINDS, Liveness
 from .nodes import IsolatedCluster, IsolatedNode, run
 from .resizing import Resizing
 from .stalls import StallWatch
@@ -72,6 +73,14 @@ def arguments(words: list[str] | None = None) -> argparse.Namespace:
         choices=KINDS,
         default=list(KINDS),
         help=f"only these: {', '.join(KINDS)}",
+        metavar="KIND",
+    )
+    parser.add_argument(
+        "--permanent",
+        nargs="*",
+        choices=PERMANENT_KINDS,
+        default=list(PERMANENT_KINDS),
+        help=f"how the last phase may break a minority for good: {', '.join(PERMANENT_KINDS)}; an empty list skips it",
         metavar="KIND",
     )
     parser.add_argument(
@@ -149,6 +158,12 @@ class Run:
             self.stalls.start()
             self._make_trouble()
             self._recover()
+            self._check_cold_tables()
+            if self.options.permanent:
+                liveness = Liveness(self.faults, self.options.seed, RECOVERY, self._look_after_nodes)
+                liveness.check(self.options.permanent)
+                self._check_cold_tables()
+            self._stop_clients()
             self._check_batches()
             self._check_transactions()
             for table in TABLES:
@@ -175,6 +190,7 @@ class Run:
             create_table(node, table, schema, ["key"])
         for table, key in BATCH_TABLES.items():
             create_table(node, table, partitioned(batches.SCHEMA, *key), key)
+        repairs.create_cold_tables(node)
         with connected(node) as connection:
             for statement in (*ORDINARY.setup(), *PARTITIONED.setup()):
                 execute(connection, statement)
@@ -216,6 +232,11 @@ class Run:
                 continue
             if node is self.resizing.leaving and code == 1:
                 continue
+            if node is self.faults.damaged and code == 1:
+                # Other faults can hide the peers that a repair needs. A service manager would restart the node.
+                self.say(f"node {node.number} is restarted after: {last_words(node)}")
+                node.start(wait=False)
+                continue
             if node.node_id is not None or code != 1:
                 raise Failure(f"node {node.number} ended with {code}: {last_words(node)}")
             self.say(f"node {node.number} tries to join again after: {last_words(node)}")
@@ -225,7 +246,7 @@ class Run:
     # At the end
 
     def _recover(self) -> None:
-        """Waits until all nodes serve and the clients go on."""
+        """Waits until all nodes serve, with intact files and healthy shards."""
         deadline = self.now + RECOVERY
         self.resizing.is_stopping = True
         replacement = self.faults.replacement
@@ -240,6 +261,10 @@ class Run:
             self._wait(self.now + 0.2)
             if self.now > deadline and self.resizing.activity is not None:
                 raise Failure(f"after {RECOVERY} s the cluster is still being resized: {self.resizing.activity}")
+        while node := self.faults.damaged:
+            if self.now > deadline:
+                raise Failure(f"after {RECOVERY} s node {node.number} is not repaired: {self.faults.repair.state}")
+            self._wait(self.now + 0.2)
         for node in self.cluster.nodes:
             wait_until(lambda node=node: self._serves(node), RECOVERY, f"node {node.number} serves")
         self.say("all nodes serve")
@@ -252,6 +277,14 @@ class Run:
                 RECOVERY,
                 f"the shards of node {node.number} are healthy",
             )
+
+    def _check_cold_tables(self) -> None:
+        for node in self.cluster.nodes:
+            if not repairs.has_cold_rows(node):
+                raise Failure(f"node {node.number} returns wrong rows of the cold tables")
+
+    def _stop_clients(self) -> None:
+        """Each client must first complete further operations."""
         written = [len(each.history) for each in self.clients]
         for client, before in zip(self.clients, written, strict=True):
             wait_until(
