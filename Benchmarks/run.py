@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import cost, failover, files, idle, index, memory, nodes, partitions, python_client, scale, soak, space, sql, store, tables, transactions, wan  # noqa: E402
+from bench import cost, failover, files, idle, index, memory, nodes, partitions, pauses, python_client, scale, soak, space, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -103,7 +103,7 @@ def run_partitions(rounds):
 
 def run_failover(rounds):
     print("\n## Failover\n")
-    write("failover", {"benchmark": "failover", "machine": machine(), "runs": failover.run(rounds)})
+    write("failover", {"benchmark": "failover", "machine": machine(), "pauses": pauses.run(), "runs": failover.run(rounds)})
 
 
 def run_sql(rounds):
@@ -210,7 +210,7 @@ def main():
         elif name == "partitions":
             run_partitions(arguments.rounds)
         elif name == "failover":
-            run_failover(min(arguments.rounds, 3))
+            run_failover(min(arguments.rounds, 2))
         elif name == "sql":
             run_sql(min(arguments.rounds, 3))
         elif name == "import":

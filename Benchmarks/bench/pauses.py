@@ -1,0 +1,167 @@
+"""The longest pause of writes after each kind of failure, in election timeouts.
+
+Each failure hits a new cluster of three nodes, and is never undone. A client of a healthy follower begins a write to each
+table every 50 ms; a partitioned write has rows for every shard. A pause is the time between two acknowledgments.
+"""
+
+import contextlib
+import os
+import random
+import tempfile
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+import pyarrow as pa
+from rig import damage, network
+from rig.client import act, create_table, write
+from rig.disks import FaultyDisk, SmallDisk
+from rig.placement import CALL_ERRORS
+from rig.processes import ROOT, wait_until
+from rig.shards import partitioned, wait_balanced
+from rig.wan import WanCluster
+
+from .failover import ELECTION_TIMEOUT_MS, HEARTBEAT_MS
+
+TIMEOUT_S = ELECTION_TIMEOUT_MS / 1000
+INTERVAL_S = 0.05
+#: In election timeouts: the goal, and the least and the most time for which a failure is observed.
+GOAL, OBSERVED_MIN, OBSERVED_MAX = 5, 7, 15
+ROWS = pa.table({"id": range(200)})
+TABLES = {"ordinary": ROWS.schema, "partitioned": partitioned(ROWS.schema, "id")}
+
+
+class Scene:
+    """A running cluster with its tables, and the role of each node."""
+
+    def __init__(self, cluster: WanCluster, disk: Callable[..., Any] | None) -> None:
+        disks = {node.number: disk(node) for node in cluster.nodes} if disk else {}
+        cluster.start()
+        for table, schema in TABLES.items():
+            create_table(cluster.nodes[0], table, schema, ["id"])
+            write(cluster.nodes[0], table, ROWS)
+            act(cluster.nodes[0], "compact", {"table": table})
+        wait_balanced(cluster)
+        self.network = cluster.network
+        self.leader = cluster.leader()
+        self.gateway, self.follower = (node for node in cluster.nodes if node is not self.leader)
+        self.disk: Any = disks.get(self.leader.number)
+
+    def fill_disk(self) -> None:
+        """Also uses up the space that the log has preallocated."""
+        self.disk.fill()
+        ballast = pa.table({"id": [0], "bytes": [os.urandom(4 << 20)]}, metadata={"marble.primary_key": "id"})
+
+        def is_full() -> bool:
+            with contextlib.suppress(*CALL_ERRORS):
+                write(self.gateway, "ballast", ballast, timeout=GOAL * TIMEOUT_S)
+            return not act(self.leader, "health")["components"]["log"]["healthy"]
+
+        wait_until(is_full, 60, "the leader's log is full")
+
+    def damage_files(self, kind: str, how: Callable[[Path, random.Random], None]) -> None:
+        wait_until(lambda: damage.damage(self.leader, kind, how, random.Random(0)), 30, f"a {kind} file exists")
+        with contextlib.suppress(*CALL_ERRORS):
+            act(self.leader, "start_scrub")
+
+
+@dataclass(frozen=True)
+class Failure:
+    name: str
+    begin: Callable[[Scene], object]
+    disk: Callable[..., Any] | None = None
+
+
+FAILURES = (
+    Failure("leader killed", lambda s: s.leader.kill()),
+    Failure("leader frozen", lambda s: s.leader.pause()),
+    Failure("leader can't send", lambda s: s.network.silence(a=s.leader.number, one_way=True)),
+    Failure("leader can't receive", lambda s: s.network.silence(b=s.leader.number, one_way=True)),
+    Failure("link to the leader broken", lambda s: s.network.silence(s.gateway.number, s.leader.number)),
+    Failure("link between followers broken", lambda s: s.network.silence(s.gateway.number, s.follower.number)),
+    Failure("leader's syncs take two timeouts", lambda s: s.disk.slow(2 * ELECTION_TIMEOUT_MS), FaultyDisk),
+    Failure("leader's disk hangs", lambda s: s.disk.hang(), FaultyDisk),
+    Failure("leader's disk full", Scene.fill_disk, SmallDisk),
+    Failure("leader's table files truncated", lambda s: s.damage_files("table", damage.truncate)),
+    Failure("leader's log removed", lambda s: s.damage_files("log", damage.remove)),
+)
+
+
+class Writer(threading.Thread):
+    """Doesn't wait for a write before the next one, so that the client's timeout doesn't lengthen a pause."""
+
+    def __init__(self, scene: Scene, table: str) -> None:
+        super().__init__(daemon=True)
+        self.node = scene.gateway
+        self.table = table
+        self.acknowledged: list[float] = []
+        self.stopping = threading.Event()
+
+    def run(self) -> None:
+        with ThreadPoolExecutor(128) as pool:
+            while not self.stopping.wait(INTERVAL_S):
+                pool.submit(self._write)
+
+    def _write(self) -> None:
+        with contextlib.suppress(*CALL_ERRORS):
+            write(self.node, self.table, ROWS, timeout=GOAL * TIMEOUT_S)
+            self.acknowledged.append(time.monotonic())
+
+    def longest_pause(self, start: float, end: float) -> float:
+        """In election timeouts."""
+        times = [start, *(each for each in sorted(self.acknowledged) if start < each < end), end]
+        return max(after - before for before, after in pairwise(times)) / TIMEOUT_S
+
+
+def measure(scene: Scene, failure: Failure) -> dict[str, float | None]:
+    """The longest pause for each table; None if its writes haven't resumed."""
+    writers = [Writer(scene, table) for table in TABLES]
+    for writer in writers:
+        writer.start()
+    try:
+        wait_until(lambda: all(each.acknowledged for each in writers), 30, "writes are acknowledged")
+        start = time.monotonic()
+        failure.begin(scene)
+        time.sleep(OBSERVED_MIN * TIMEOUT_S)
+        for _ in range(OBSERVED_MAX - OBSERVED_MIN):
+            now = time.monotonic()
+            if all(each.longest_pause(now - TIMEOUT_S, now) < 0.5 for each in writers):
+                break
+            time.sleep(TIMEOUT_S)
+        end = time.monotonic()
+        return {
+            each.table: each.longest_pause(start, end) if end - each.acknowledged[-1] < GOAL * TIMEOUT_S else None
+            for each in writers
+        }
+    finally:
+        for writer in writers:
+            writer.stopping.set()
+
+
+def run() -> dict[str, dict[str, float | None]]:
+    """Prints the pauses as a Markdown table, and returns them."""
+    if reason := network.unavailable_reason():
+        print(f"The pauses of writes are not measured: {reason}\n")
+        return {}
+    folder = ROOT / "bench-results"
+    folder.mkdir(exist_ok=True)
+    flags = ["--election-timeout-ms", str(ELECTION_TIMEOUT_MS), "--heartbeat-interval-ms", str(HEARTBEAT_MS)]
+    print(f"| longest pause of writes, in election timeouts | {' | '.join(TABLES)} | goal ≤ {GOAL} |\n|---|---|---|---|")
+    results = {}
+    for failure in FAILURES:
+        with tempfile.TemporaryDirectory(dir=folder) as directory:
+            cluster = WanCluster(Path(directory), network.Link(), flags=flags)
+            try:
+                results[failure.name] = pauses = measure(Scene(cluster, failure.disk), failure)
+            finally:
+                cluster.stop()
+        cells = ["not resumed" if each is None else f"{each:.1f}" for each in pauses.values()]
+        is_met = all(each is not None and each <= GOAL for each in pauses.values())
+        print(f"| {failure.name} | {' | '.join(cells)} | {'met' if is_met else 'missed'} |", flush=True)
+    print()
+    return results
