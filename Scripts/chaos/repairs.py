@@ -18,7 +18,7 @@ COLD_TABLES = {"cold": COLD_SCHEMA, "partitioned_cold": partitioned(COLD_SCHEMA,
 
 
 def create_cold_tables(node: Node) -> None:
-    """Gives every node table, index and journal files."""
+    """Gives every node table and index files. The journals are too small for files, and stay in the snapshots."""
     for table, schema in COLD_TABLES.items():
         create_table(node, table, schema, ["id"])
         act(node, "alter_table", {"table": table, "add_index": {"name": f"{table}_names", "columns": ["name"]}})
