@@ -3,8 +3,8 @@ import Testing
 
 /// Clusters with broken links, bad disks and damaged files, of which a minority stays broken.
 @Suite struct PartialFailureTests {
-    /// This occurs in few runs. `marble-sim --partial-failures --duration` requires it too.
-    private static let rarest: Set<ShardSituation> = [.replacementSought]
+    /// These occur in few runs. `marble-sim --partial-failures --duration` requires them too.
+    private static let rarest: Set<ShardSituation> = [.replacementSought, .restartedToRepair]
 
     @Test func `every fault occurs, and the cluster heals by itself`() {
         var unmet = Set(ShardSituation.ofPartialFailures).subtracting(Self.rarest)

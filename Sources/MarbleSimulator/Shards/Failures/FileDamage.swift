@@ -132,7 +132,11 @@ struct FileDamage {
                 (try? TableDirectory.verify(mapping, name: name, byteCount: UInt64(original.count)))
                 != nil
         // An index is derived from its table file, so the node loses nothing with it.
-        case .indexFile: return damaged == nil || (try? disk.readAll(path)) != damaged
+        case .indexFile:
+            // That of a file which has left its table isn't open. It stays with that file, which an idle node may keep.
+            let owner: String = FilePaths.name(of: path).prefix { $0 != "." } + ".arrow"
+            return damaged == nil || (try? disk.readAll(path)) != damaged
+                || process.world.isHealed && database?.outline.usesAny(of: [owner]) == false
         case .identity: return !hasLostIdentity(on: disk)
         }
     }
