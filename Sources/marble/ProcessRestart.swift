@@ -15,11 +15,14 @@ struct ProcessRestart {
     private static let countVariable: String = "_MARBLE_RESTARTS"
     private static let shortRun: Duration = .seconds(10)
     private static let shortRunCountMax: Int = 10
+    /// The first variable of the next run's environment.
+    private static let settingsVariable: String = "_MARBLE_CHANGED_SETTINGS"
     /// The system assigns the lowest free descriptor, so none is expected after so many free ones.
     private static let descriptorGapMax: Int32 = 1 << 16
 
     private let program: UnsafeMutablePointer<CChar>
     private let markPath: UnsafeMutablePointer<CChar>
+    private let identityPath: UnsafeMutablePointer<CChar>
     private let arguments: Strings
     private let environment: Strings
     /// Nil at the limit.
@@ -32,14 +35,28 @@ struct ProcessRestart {
         while waitpid(-1, nil, WNOHANG) > 0 {}
         var variables: [String: String] = ProcessInfo.processInfo.environment
         let count: Int = variables.removeValue(forKey: countVariable).flatMap { Int($0) } ?? 0
-        let environment: [String] = variables.map { "\($0)=\($1)" }
+        variables[settingsVariable] = nil
+        let environment: [String] = ["\(settingsVariable)="] + variables.map { "\($0)=\($1)" }
         prepared = ProcessRestart(
             program: strdup(program), markPath: strdup(StateFileRepair.markPath(in: dataDirectory)),
+            identityPath: strdup("\(dataDirectory)/\(NodeIdentity.fileName)"),
             arguments: strings(CommandLine.arguments), environment: strings(environment),
             environmentAfterShortRun: count < shortRunCountMax
                 ? strings(environment + ["\(countVariable)=\(count + 1)"]) : nil,
             shortRunEnd: .now + shortRun)
         signal(SIGBUS) { _ in ProcessRestart.handleUnreadablePage() }
+    }
+
+    /// What the previous run has passed to `keep`.
+    static var keptSettings: String { ProcessInfo.processInfo.environment[settingsVariable] ?? "" }
+
+    /// Passes the settings that were changed at run time to the next run, because the operator doesn't expect a restart.
+    static func keep(settings: String) {
+        guard let prepared else { return }
+        // The former text isn't freed, because the signal handler may be reading it.
+        let variable: UnsafeMutablePointer<CChar>? = strdup("\(settingsVariable)=\(settings)")
+        prepared.environment[0] = variable
+        prepared.environmentAfterShortRun?[0] = variable
     }
 
     /// Returns only if the process can't be restarted.
@@ -48,6 +65,8 @@ struct ProcessRestart {
             let environment = ContinuousClock.now < prepared.shortRunEnd
                 ? prepared.environmentAfterShortRun : prepared.environment
         else { return }
+        // If the directory was removed or unmounted, the same command could bootstrap a second cluster.
+        guard access(prepared.identityPath, F_OK) == 0 else { return }
         var (descriptor, lastOpen): (Int32, Int32) = (STDERR_FILENO + 1, STDERR_FILENO)
         while descriptor - lastOpen < descriptorGapMax {
             if fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0 { lastOpen = descriptor }

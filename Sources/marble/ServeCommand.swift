@@ -127,6 +127,7 @@ struct ServeCommand: AsyncParsableCommand {
         let fileLimit = OpenFiles.raiseLimit()
         var configuration = try await NodeConfiguration.load(
             flags: settings, environment: ProcessInfo.processInfo.environment, file: config)
+        configuration.repeatChanges(ProcessRestart.keptSettings)
         let program: String = Bundle.main.executablePath ?? CommandLine.arguments[0]
         configuration.sql.program = program
         LoggingSystem.bootstrap { StreamLogHandler.standardError(label: $0) }
@@ -149,6 +150,7 @@ struct ServeCommand: AsyncParsableCommand {
             configuration: configuration, logging: logging, metrics: metrics)
         let service = NodeService(node: node, configuration: configuration, logger: logger)
         ProcessRestart.prepare(program: program, dataDirectory: configuration.dataDirectory)
+        node.observeChangedSettings { ProcessRestart.keep(settings: $0) }
         if stopsWithInput { Self.stopWithInput() }
         do {
             try await ServiceGroup(

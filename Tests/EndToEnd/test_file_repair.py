@@ -138,9 +138,14 @@ def test_a_replica_does_not_skip_a_delete_that_reads_a_damaged_file(make_cluster
     cluster = make_cluster(flags=FLAGS)
     fill(cluster, key=())
     node = cluster.followers()[0]
+    act(node, "change_setting", {"setting": "repair_after_ms", "value": 7_200_000})
+    act(node, "set_log_level", {"component": "raft", "level": "notice"})
+    settings = act(node, "settings")
     flip(files(node)[0], 25)
     sql(cluster.leader(), "delete from rows where id = 0")
     wait_repaired(node, ROWS.slice(1))
+    # The repair has restarted the node.
+    assert act(node, "settings") == settings
 
 
 def test_reads_can_be_retried_and_a_leader_survives_damage(make_cluster):

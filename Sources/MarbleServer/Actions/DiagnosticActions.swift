@@ -108,6 +108,8 @@ struct DiagnosticActions: Sendable {
         try reader.finish()
         guard let givenLevel else { throw reader.missing("level") }
         logging.setLevel(try Logger.Level(word: givenLevel, of: "\"level\""), of: component)
+        // Records the levels as changed settings.
+        try settings.change { _ in }
         return JSONWriter.object { writer in
             writer.object("levels") { writer in
                 for component in LogComponent.allCases {

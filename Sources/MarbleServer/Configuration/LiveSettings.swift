@@ -16,6 +16,7 @@ final class LiveSettings: Sendable {
     private let logging: NodeLogging
     private let callLog: CallLog
     private let logger: Logger
+    private let observer = NIOLockedValueBox<(@Sendable (NodeConfiguration) -> Void)?>(nil)
 
     init(
         _ running: NIOLockedValueBox<NodeConfiguration>, router: LeaderRouter,
@@ -57,6 +58,14 @@ final class LiveSettings: Sendable {
         return configuration
     }
 
+    /// Calls `body` now and after each `change`, one call at a time.
+    func observe(_ body: @escaping @Sendable (NodeConfiguration) -> Void) {
+        runningConfiguration.withLockedValue { running in
+            observer.withLockedValue { $0 = body }
+            body(running)
+        }
+    }
+
     /// Changes settings, and has the node's parts go by them. Nothing changes if `body` throws.
     func change<Result>(
         _ body: (inout NodeConfiguration) throws -> Result
@@ -66,6 +75,7 @@ final class LiveSettings: Sendable {
             var configuration = noting(running)
             let result = try body(&configuration)
             running = configuration
+            observer.withLockedValue { $0?(configuration) }
             logging.setLevels(configuration.logLevel, ofComponents: configuration.logLevels)
             database.storage.setMemoryLimit(byteCount: configuration.memoryByteCountMax)
             database.changes.setChangesLimit(byteCount: configuration.changesByteCountMax)

@@ -83,6 +83,21 @@ extension NodeConfiguration {
         changedSettings.insert(setting)
     }
 
+    /// The settings that were changed while the node runs, as `name=value;…`.
+    var changesText: String {
+        NodeSetting.allCases.filter(changedSettings.contains)
+            .map { "\($0.rawValue)=\(value(of: $0).settingText ?? "")" }.joined(separator: ";")
+    }
+
+    /// Repeats the changes of a `changesText`. It skips invalid ones, because the program may have been replaced since.
+    package mutating func repeatChanges(_ text: String) {
+        for item in text.split(separator: ";") {
+            let name: Substring = item.prefix { $0 != "=" }
+            guard let setting = NodeSetting(rawValue: String(name)) else { continue }
+            try? change(setting, to: String(item.dropFirst(name.count + 1)))
+        }
+    }
+
     /// Takes what can change while the node runs from the settings that a start would have now.
     ///
     /// - Returns: the settings that have other values since, and those that will have them after a restart.

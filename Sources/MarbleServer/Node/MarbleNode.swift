@@ -192,6 +192,11 @@ public final class MarbleNode: Service {
         await services.settings.reload(signal: signal)
     }
 
+    /// Calls `body` now and after each change of a setting, with the text for `NodeConfiguration.repeatChanges`.
+    package func observeChangedSettings(_ body: @escaping @Sendable (String) -> Void) {
+        services.settings.observe { body($0.changesText) }
+    }
+
     /// Transfers leadership, finishes the open calls, and closes the data directory.
     public func stop() async {
         services.prepareToStop()
