@@ -80,6 +80,7 @@ package final class Engine: Sendable {
         case .captureShard, .readShard, .releaseShard:
             try await replicas.sender.answer(request, body)
         case .upkeep: try await maintenance.answer(body)
+        case .verifyLog: try await LogRepair(node: node, host: node.replicas.files).answer()
         }
     }
 }

@@ -114,20 +114,44 @@ extension ReplicatedLog {
     /// each byte appended.
     private func stageCopies() throws(LogError) {
         guard mustCopyForward else { return }
-        let oldest = UInt32(truncatingIfNeeded: segments[0].number)
-        var budget = max(configuration.segmentByteCount / 16, 4096)
-        do {
-            for number in groupNumbers where budget > 0 {
-                guard let log = groups[number] else { continue }
-                try log.forEachEntry(in: oldest) { (index) throws(LogError) in
-                    budget -= try copyForward(log, index)
-                    return budget > 0
-                }
-            }
-        } catch {
+        do { try copyFromOldestSegment() } catch {
             // Copies can wait for space.
             guard error.code == .noSpace else { throw poison(error) }
         }
+    }
+
+    private func copyFromOldestSegment() throws(LogError) {
+        let oldest = UInt32(truncatingIfNeeded: segments[0].number)
+        var budget = max(configuration.segmentByteCount / 16, 4096)
+        for number in groupNumbers where budget > 0 {
+            guard let log = groups[number] else { continue }
+            try log.forEachEntry(in: oldest) { (index) throws(LogError) in
+                budget -= try copyForward(log, index)
+                return budget > 0
+            }
+        }
+    }
+
+    /// Takes one step toward removing a damaged segment and its predecessors: closes it, or copies some entries forward. Syncs.
+    ///
+    /// - Returns: whether the segment is gone.
+    /// - Throws: if a live entry is unreadable, or the disk is full. The log stays usable then.
+    package func evacuate(through number: UInt64) throws(LogError) -> Bool {
+        try checkUsable()
+        evacuatedNumber = max(evacuatedNumber, number)
+        // Without a spare, the disk would count as full.
+        defer { if failure == nil { try? files.makeSpare() } }
+        if batchStart != nil { try writeBatch() }
+        try removeDeadSegments()
+        guard segments[0].number <= number else { return true }
+        try files.makeSpare()
+        if segments[segments.count - 1].number <= number {
+            beginBatch(inNextSegment: true)
+        } else {
+            try copyFromOldestSegment()
+        }
+        if batchStart != nil { try writeBatch() }
+        return false
     }
 
     private var mustCopyForward: Bool {
@@ -135,6 +159,7 @@ extension ReplicatedLog {
         let closedByteCount = segments.dropLast().reduce(0) { $0 + $1.byteCount }
         let liveByteCount = segments.reduce(0) { $0 + $1.liveByteCount }
         return closedByteCount > 2 * liveByteCount + 2 * configuration.segmentByteCount
+            && segments[0].number > evacuatedNumber
     }
 
     /// Whether the next `sync` would be a write and a sync in the last segment, and nothing else:

@@ -22,6 +22,8 @@ package final class ReplicatedLog {
     /// Oldest first, numbered without gaps. The last one takes the buffer's bytes.
     var segments: [Segment] = []
     var files: SegmentFiles
+    /// The segments through this one are left to `evacuate`, because `sync` would fail on their damage.
+    var evacuatedNumber: UInt64 = 0
 
     let buffer: WriteBuffer
     /// Where in the last segment the buffer's bytes go.

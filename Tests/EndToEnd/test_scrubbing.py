@@ -4,8 +4,9 @@ import os
 import subprocess
 
 import pyarrow as pa
-from pyarrow import flight
+import pytest
 from rig.client import act, create_table, read, read_system, write
+from rig.placement import distribute
 from rig.processes import binary, wait_until
 from rig.shards import partitioned
 
@@ -104,32 +105,76 @@ def test_snapshots_are_written_again(make_cluster):
     assert read(node, "t").num_rows == 200
 
 
-def test_a_damaged_log_is_repaired_only_while_the_others_are_a_quorum(make_cluster):
+def oldest_segment(node):
+    return min((node.data_directory / "log").glob("*.segment"))
+
+
+def flip_entry(node):
+    """Damages an entry with some of ROWS, and returns its segment."""
+    path = oldest_segment(node)
+    flip(path, wait_until(lambda: path.read_bytes().find(b"row 19") + 1, 60, "the entry on the disk"))
+    return path
+
+
+def wait_removed(paths):
+    wait_until(lambda: not any(path.exists() for path in paths), 90, "the damaged segments are removed")
+
+
+@pytest.mark.parametrize("layout", ["ordinary", pytest.param("distributed", marks=pytest.mark.slow)])
+def test_all_nodes_repair_their_logs_at_once(make_cluster, layout):
     cluster = make_cluster(flags=FAST)
-    other, down, node = cluster.nodes
-    write(other, "t", ROWS)
+    if layout == "distributed":
+        distribute(cluster, 4)
+        create_table(cluster.leader(), "t", partitioned(ROWS.schema, "id"), ["id"])
+    write(cluster.leader(), "t", ROWS)
     cluster.wait_applied()
-    down.kill()
+    paths = [flip_entry(node) for node in cluster.nodes]
+    for node in cluster.nodes:
+        act(node, "start_scrub")
+    wait_removed(paths)
+    for node in cluster.nodes:
+        assert scrub(node)["damage"] == []
+    for node in cluster.nodes:
+        node.kill()
+    cluster.start()
     cluster.leader()
-    wait_until(lambda: not act(node, "health")["healthy"], 60, "the node misses its peer")
-    flip(min((node.data_directory / "log").glob("*.segment")), 70)
+    assert {read(node, "t").num_rows for node in cluster.nodes} == {len(ROWS)}
+
+
+def test_a_single_node_keeps_the_intact_entries_of_a_damaged_segment(make_cluster):
+    (node,) = make_cluster(size=1, flags=FAST).nodes
+    write(node, "t", ROWS)
+    path = oldest_segment(node)
+    flip(path, 70)
     (damage,) = scrub(node)["damage"]
-    assert ".segment" in damage
-    write(other, "t", ROWS)
+    assert path.name in damage and not path.exists()
+    assert not list(node.data_directory.glob("snapshots/*[0-9]"))
+    node.kill()
+    node.start()
+    assert read(node, "t").equals(ROWS)
 
-    down.start()
 
-    def is_repaired():
-        try:
-            return not (scrub(node) or {"damage": True})["damage"] and read(node, "t").num_rows == 2 * len(ROWS)
-        except (flight.FlightError, AssertionError):
-            return False
-
-    wait_until(is_repaired, 120, "an intact log")
+@pytest.mark.slow
+def test_a_log_is_abandoned_only_if_a_quorum_has_intact_logs(make_cluster):
+    cluster = make_cluster(flags=FAST)
+    write(cluster.leader(), "t", ROWS)
+    cluster.wait_applied()
+    node, other = cluster.followers()
+    # The lease keeps a snapshot from replacing the damaged entry.
+    act(node, "retain_log", {"archive": "behind", "index": 1})
+    path, _ = flip_entry(node), flip_entry(other)
+    assert scrub(node)["damaged_files"] == 1
+    assert path.exists() and "restarting" not in node.process.output()
+    scrub(other)
+    act(node, "start_scrub")
+    wait_until(lambda: "regained its vote" in node.process.output(), 120, "the node rejoins")
+    assert read(node, "t").equals(ROWS)
 
 
 def test_files_that_compaction_removes_are_not_damaged(make_cluster):
-    cluster = make_cluster(size=1, flags=["--scrub-bytes-per-second", "300000", "--scrub-interval-ms", "1", "--snapshot-distance", "3"])
+    cluster = make_cluster(
+        size=1, flags=["--scrub-bytes-per-second", "300000", "--scrub-interval-ms", "1", "--snapshot-distance", "3"]
+    )
     (node,) = cluster.nodes
     store(cluster, "t")
     first = act(node, "scrub")["passes"]

@@ -247,6 +247,35 @@ struct ReplicatedLogTests {
     }
 
     @Test(
+        "evacuates a damaged segment once its unreadable entry is compacted",
+        arguments: Disk.allCases)
+    func evacuation(_ disk: Disk) throws {
+        try disk.run { fileSystem, directory in
+            var log = try open(fileSystem, directory, segmentByteCount: 8192)
+            try log.append(7, 1, [UInt8](repeating: 1, count: 2000))
+            try log.append(7, 2, [2])
+            try log.sync()
+            let file = try fileSystem.open(directory + "/log/0000000000000001.segment", .readWrite)
+            try [UInt8]([9]).withUnsafeBytes { try file.write($0, at: 1000) }
+            file.close()
+            #expect(try !log.evacuate(through: 1))
+            #expect(throws: LogError.self) { _ = try log.evacuate(through: 1) }
+            // So much garbage would otherwise make a sync copy the unreadable entry.
+            for index in 1...20 as ClosedRange<UInt64> {
+                try log.append(1, index, [UInt8](repeating: 0, count: 3000))
+                try log.compactPrefix(group: 1, throughIndex: index, term: 1)
+                try log.sync()
+            }
+            try log.compactPrefix(group: 7, throughIndex: 1, term: 1)
+            #expect(try !log.evacuate(through: 1))
+            #expect(try log.evacuate(through: 1))
+            try log.close()
+            log = try open(fileSystem, directory, segmentByteCount: 8192)
+            #expect(try log.payloads(7, 2...2) == [[2]])
+        }
+    }
+
+    @Test(
         "takes a batch larger than a segment, and gives its memory back", arguments: Disk.allCases)
     func largeBatch(_ disk: Disk) throws {
         try disk.run { fileSystem, directory in

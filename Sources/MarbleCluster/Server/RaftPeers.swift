@@ -141,14 +141,6 @@ final class RaftPeers: @unchecked Sendable {
         }
     }
 
-    /// Whether the peers in reach are a quorum of every group that this node takes part in. On the loop.
-    var isDispensable: Bool {
-        let records: PeerRecords = state.withLockedValue { $0 }
-        return ([group] + (shards?.groupsOnLoop ?? [])).allSatisfy { (group: RaftGroup) in
-            group.driver.isDormant || group.driver.core.hasQuorumOfPeers(where: records.reaches)
-        }
-    }
-
     /// Passes an input to the root and to every shard. On the loop.
     private func inputToAllGroups(_ body: @escaping @Sendable (RaftDriver) -> Void) {
         group.input(body)

@@ -11,22 +11,16 @@ private struct RunningFiles: RaftFilesHost {
     var dataDirectory: String { server.dataDirectory }
 
     func logSegments() async throws -> [DurableRaftLog.Segment] {
-        try await withCheckedThrowingContinuation { continuation in
-            let job: LogJob = .call {
-                continuation.resume(returning: ($0 as? DurableRaftLog)?.segments ?? [])
-            }
-            if !running.group.logWriter.submit(job) {
-                continuation.resume(throwing: RaftGroup.notRunning)
-            }
+        try await running.group.log.read { ($0 as? DurableRaftLog)?.segments ?? [] }
+    }
+
+    func evacuateLog(through number: UInt64) async throws -> Bool {
+        try await running.group.log.read {
+            try ($0 as? DurableRaftLog)?.evacuate(through: number) ?? true
         }
     }
 
-    func repairLog(_ damage: RaftError) async -> Bool {
-        guard (try? await withGroup(of: nil) { _, _, _ in running.peers.isDispensable }) == true
-        else { return false }
-        await server.restart(after: damage)
-        return true
-    }
+    func abandonLog(_ damage: RaftError) async { await server.restart(after: damage) }
 
     func withGroup<Value: Sendable>(
         of shard: Int?,

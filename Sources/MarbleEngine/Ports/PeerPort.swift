@@ -21,6 +21,7 @@ package enum PeerRequest: String, Sendable, CaseIterable {
     case readShard = "marble.read_shard"
     case releaseShard = "marble.release_shard"
     case upkeep = "marble.upkeep"
+    case verifyLog = "marble.verify_log"
 }
 
 /// Calls other nodes.

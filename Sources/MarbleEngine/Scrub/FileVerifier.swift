@@ -59,14 +59,9 @@ struct FileVerifier: Sendable {
             node.scrubStatus.withLockedValue { _ = $0.damagedSegments.remove(number) }
             return byteCount.map { ($0, []) }
         }
-        let isNew: Bool = node.scrubStatus.withLockedValue {
-            $0.damagedSegments.insert(number).inserted
-        }
-        if await !host.repairLog(damage), isNew {
-            // The tables are intact, and a snapshot of them makes the damaged entries dispensable.
-            try await host.withGroup(of: nil) { driver, _, now in
-                _ = driver.hasSnapshot(driver.demandSnapshot(), now: now)
-            }
+        node.scrubStatus.withLockedValue { _ = $0.damagedSegments.insert(number) }
+        if try await LogRepair(node: node, host: host).repair(segment: number, damage) {
+            node.scrubStatus.withLockedValue { _ = $0.damagedSegments.remove(number) }
         }
         return (byteCount, [damage.message])
     }

@@ -18,6 +18,9 @@ struct IdleLog {
 
     var isReleasing: Bool { stepsLeft > 0 }
 
+    /// Releases entries although the node isn't idle.
+    mutating func release(through index: RaftIndex) { releasedIndex = max(releasedIndex, index) }
+
     /// Called once a second.
     ///
     /// - Parameters:

@@ -34,8 +34,9 @@ extension RaftDriver {
     }
 
     /// A stall concerns all groups of a node, including those that have nothing to write.
-    func setNodeStalled(_ isStalled: Bool, isHung: Bool, now: RaftInstant) {
-        isDiskHung = isHung
+    func setNodeStalled(by detector: StallDetector, now: RaftInstant) {
+        (isDiskHung, isLogProgressing) = (detector.isHung, detector.isLogProgressing)
+        let isStalled: Bool = detector.isImpaired
         guard isStalled != (nodeStalledSince != nil) else { return }
         self.now = now
         nodeStalledSince = isStalled ? now : nil
@@ -53,11 +54,13 @@ extension RaftDriver {
         let patience: Duration =
             stallLimit + max(timeout / 2, configuration.core.heartbeatInterval * 2)
         let deadlines: [RaftInstant?] = [
-            waitsSince?.advanced(by: patience),
+            (isLogProgressing ? applyWaitsSince : waitsSince)?.advanced(by: patience),
             nodeStalledSince?.advanced(by: max(timeout, .seconds(1))),
         ]
+        // A follower with an equally slow disk can finish a whole sync earlier.
+        let healthyTime: Duration = max(patience, .seconds(4))
         return deadlines.contains { $0.map { $0 <= now } ?? false }
-            && stalledLeadership.hasSuccessor(in: core, healthyFor: patience, now: now)
+            && stalledLeadership.hasSuccessor(in: core, healthyFor: healthyTime, now: now)
     }
 
     /// A disk that hangs, or a state machine that doesn't get on, is noticed after two election timeouts.
@@ -462,6 +465,17 @@ extension RaftDriver {
             trimLog()
         } else if offeredIndices.isEmpty, !ports.isWritingFiles {
             makeSnapshot()
+        }
+    }
+
+    /// Replaces the applied entries with a snapshot, except those that a responsive member, a shard or a reader of the log needs.
+    package func discardAppliedEntries(now: RaftInstant) {
+        self.now = now
+        guard installing == nil, !configuration.retainsUnreleasedEntries else { return }
+        idleLog.release(through: appliedIndex)
+        if snapshotIndex > 0 { trimLog() }
+        if appliedIndex > snapshotIndex, !isMakingSnapshot, offeredIndices.isEmpty {
+            _ = hasSnapshot(demandSnapshot(), now: now)
         }
     }
 

@@ -208,6 +208,11 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
 
     package var segments: [Segment] { log.durableSegments.map { Segment(durable: $0) } }
 
+    /// Takes one step toward removing a damaged segment, and returns whether it is gone. Throws while a live entry is unreadable.
+    package func evacuate(through number: UInt64) throws(RaftError) -> Bool {
+        do { return try log.evacuate(through: number) } catch { throw Self.failure(error) }
+    }
+
     /// Bytes that the log takes on the disk.
     package var byteCount: Int { Int(log.byteCount) }
 

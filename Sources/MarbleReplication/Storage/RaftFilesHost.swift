@@ -8,10 +8,11 @@ package protocol RaftFilesHost: Sendable {
 
     func logSegments() async throws -> [DurableRaftLog.Segment]
 
-    /// Starts the repair of a damaged log, which costs the node its vote for a while.
-    ///
-    /// - Returns: false if the cluster can't do without that vote now.
-    func repairLog(_ damage: RaftError) async -> Bool
+    /// Runs `DurableRaftLog.evacuate` on the log's thread.
+    func evacuateLog(through number: UInt64) async throws -> Bool
+
+    /// Restarts the node without its log, which costs it its vote until it has caught up.
+    func abandonLog(_ damage: RaftError) async
 
     /// Runs `body` on the drivers' thread, with a group that is running.
     func withGroup<Value: Sendable>(
@@ -21,6 +22,13 @@ package protocol RaftFilesHost: Sendable {
 }
 
 extension RaftDriver {
+    /// On the root: whether some peers are a quorum of every group that this node takes part in.
+    package func isDispensable(given peers: Set<RaftNodeID>) -> Bool {
+        ([self] + shards).allSatisfy {
+            $0.isDormant || $0.core.hasQuorumOfPeers(where: peers.contains)
+        }
+    }
+
     /// The index of the snapshot that a restart needs; nil if there is none.
     package var neededSnapshotIndex: RaftIndex? { snapshotIndex > 0 ? snapshotIndex : nil }
 }
