@@ -5,7 +5,7 @@ extension ReplicatedLog {
     /// It is decided here, before the first record, so that every record's place is known at once.
     func beginBatch(inNextSegment: Bool = false) {
         let current = segments[segments.count - 1]
-        if inNextSegment || isLastSegmentFull, files.hasSpare {
+        if inNextSegment || isLastSegmentFull, files.checkSpare(after: current.number) {
             openSegment(number: current.number + 1, previousEnd: current.byteCount)
         } else {
             bufferOffset = current.byteCount

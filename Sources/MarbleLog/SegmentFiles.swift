@@ -70,6 +70,18 @@ struct SegmentFiles {
         }
     }
 
+    /// Whether there is a spare to follow a segment. Makes it again if only the spare was removed, since it must be renamed.
+    mutating func checkSpare(after number: UInt64) -> Bool {
+        if hasSpare, (try? fileSystem.exists(sparePath)) == false,
+            (try? fileSystem.exists(path(number))) == true
+        {
+            spare?.close()
+            spare = nil
+            try? makeSpare()
+        }
+        return hasSpare
+    }
+
     /// The file that the next write goes to. From now on, the filler writes nothing before `end` in it.
     func writable(through end: Int, isOpeningSegment: Bool) -> any File {
         guard let file = isOpeningSegment ? spare : current else {

@@ -252,6 +252,19 @@ struct LogDamageTests {
         try log.checkFiles()
     }
 
+    @Test("goes on when its spare is missing")
+    func removedSpare() throws {
+        let fileSystem = VirtualFileSystem()
+        let log = try Self.openLog(fileSystem)
+        try fileSystem.remove(FilePaths.join(Self.configuration.directory, "spare"))
+        for index in 11...20 as ClosedRange<UInt64> {
+            try log.append(1, index, term: 3, [UInt8](repeating: 7, count: 501))
+            try log.sync()
+        }
+        #expect(log.segmentCount > 2)
+        for segment in log.durableSegments { try segment.verify() }
+    }
+
     @Test("is found while reading, too")
     func whileReading() throws {
         let fileSystem = VirtualFileSystem()
