@@ -4,6 +4,7 @@ import os
 import re
 import shlex
 import shutil
+import signal
 
 import pyarrow as pa
 import pytest
@@ -136,3 +137,13 @@ def test_a_running_node_writes_its_identity_again(make_cluster):
     wait_until(path.exists, 60, "the identity")
     node.kill()
     node.start()
+
+
+def test_a_node_whose_disk_vanishes_bootstraps_no_second_cluster(make_cluster, tmp_path):
+    (node,) = make_cluster(size=1).nodes
+    node.data_directory.rename(tmp_path / "unmounted")
+    # What reading a mapped file of a detached disk raises.
+    node.process.child.send_signal(signal.SIGBUS)
+    identity = node.data_directory / "identity.json"
+    wait_until(lambda: not node.running or identity.exists(), 60, "the node ends")
+    assert not identity.exists()

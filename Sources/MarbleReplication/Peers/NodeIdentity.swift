@@ -66,7 +66,7 @@ package struct NodeIdentity: Sendable, Equatable {
     /// The peers that have further addresses, so that they can be reached after a restart while their endpoints' path is down.
     var peerAddresses: [String: PeerAddresses] = [:]
 
-    static let fileName = "identity.json"
+    package static let fileName = "identity.json"
     /// So many of its starts a node remembers.
     private static let startCountMax = 32
 
@@ -74,6 +74,9 @@ package struct NodeIdentity: Sendable, Equatable {
 
     /// Gives up the vote in every group.
     mutating func forget() { (hasForgotten, forgottenShards) = (true, nil) }
+
+    /// Earlier releases count on from `startNumber`, so after a downgrade the last start may not have the highest number.
+    var highestStartNumber: UInt64 { starts.reduce(startNumber) { max($0, $1.number) } }
 
     mutating func add(_ start: RaftStart) {
         starts.insert(start, at: starts.firstIndex { $0.number > start.number } ?? starts.count)
@@ -86,7 +89,7 @@ package struct NodeIdentity: Sendable, Equatable {
         guard other.number < UInt64(Int64.max) else { return }
         var random = SplitMix64(seed: starts.reduce(other.id) { $0 &* 31 &+ $1.id })
         add(other)
-        add(RaftStart(number: (starts.last?.number ?? 0) + 1, id: random.next() >> 1 | 1))
+        add(RaftStart(number: highestStartNumber + 1, id: random.next() >> 1 | 1))
     }
 
     /// Reads the directory's identity, or gives it that of a founding member, and checks that it is this node's and

@@ -39,7 +39,7 @@ package final class ShardCoordinator {
         root.shards = shards
         followPlacements()
         for number in first..<shards.count {
-            if root.core.mayVote {
+            if root.core.mayVote, !root.forgottenShards.shards[number] {
                 allowVoting(in: number, now: now)
             } else {
                 shards[number].forbidVoting(now: now)

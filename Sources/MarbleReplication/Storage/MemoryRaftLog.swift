@@ -4,8 +4,8 @@ internal import NIOCore
 
 /// An in-memory log store, for tests and for state that may be lost when the process exits.
 ///
-/// A node that has lost its log must not vote under its former identity, so a group that uses this
-/// store survives restarts only while a majority of its members keeps running.
+/// A node that has lost its log votes again only after it has caught up, so a group that uses this
+/// store survives restarts only while a majority of its members keeps running and voting.
 public final class MemoryRaftLog: RaftLogStore, @unchecked Sendable {
     private struct Group {
         var state = RaftHardState(term: 0, votedFor: nil)

@@ -186,7 +186,7 @@ package struct OpenedNode: Sendable {
     private static func countStart(
         _ store: any RaftLogStore, _ identity: inout NodeIdentity, id: UInt64
     ) throws(RaftError) -> RaftStart {
-        let last: UInt64 = max(identity.startNumber, identity.starts.last?.number ?? 0)
+        let last: UInt64 = identity.highestStartNumber
         let number = max(try store.recovery(group: startGroupID).term, last) + 1
         do {
             try store.setHardState(

@@ -195,6 +195,16 @@ struct PeerRecordsTests {
         }
     }
 
+    @Test mutating func `a start after a downgrade outnumbers those that were superseded`() throws {
+        var identity: NodeIdentity = one.records.identity
+        identity.supersede(RaftStart(number: 8, id: 1))
+        // How version 0.3.0 counts its start.
+        identity.starts.append(RaftStart(number: 2, id: 2))
+        try identity.save(fileSystem: one.disk, directory: "/node")
+        try one.start()
+        #expect(one.records.hello.start.number == 10)
+    }
+
     @Test func `no flipped bit changes an identity unnoticed`() throws {
         let path: String = "/node/identity.json"
         for offset in try one.disk.readAll(path).indices {

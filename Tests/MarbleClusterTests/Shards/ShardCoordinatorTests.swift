@@ -22,6 +22,15 @@ import Testing
         #expect(!coordinator.haveRootVoters)
     }
 
+    @Test func `a forgotten shard that opens after the root has its vote back doesn't vote`() {
+        let (root, old, new) = (DriverFixture(), DriverFixture(), DriverFixture())
+        root.driver.forgottenShards = ForgottenShards(
+            ShardPool(count: 1, founders: root.driver.core.membership))
+        _ = ShardCoordinator(root: root.driver, shards: [old.driver, new.driver], now: root.now)
+        #expect(!old.driver.core.mayVote)
+        #expect(new.driver.core.mayVote)
+    }
+
     @Test func `the shards together retain as much for offered snapshots as the root`() {
         let root = DriverFixture().driver.configuration
         let pool = ShardPool(count: 16, founders: root.core.membership)
