@@ -138,3 +138,28 @@ def test_a_node_raises_its_soft_limit(make_cluster):
     assert value(metrics_of(node), "process_max_fds") == 200
     with connected(node) as client:
         assert list(client.list_actions())
+
+
+def test_tunnels_count_against_the_connections_of_a_relay(make_cluster):
+    cluster = make_cluster(launcher=FEW)
+    relay, ends = cluster.leader(), cluster.followers()
+
+    def open_tunnel(client, source, target):
+        names = b"marble-cluster-bin", b"marble-relay-from", b"marble-relay-to-bin"
+        values = (str(each).encode() for each in (cluster.cluster_id, source.number, target.endpoint))
+        options = flight.FlightCallOptions(timeout=60, headers=list(zip(names, values, strict=True)))
+        return client.do_exchange(flight.FlightDescriptor.for_path("tunnel"), options)
+
+    errors = []
+
+    def attempt(call, *arguments):
+        try:
+            return call(*arguments)
+        except flight.FlightUnavailableError as error:
+            errors.append(str(error))
+
+    with connected(relay) as client:
+        tunnels = [attempt(open_tunnel, client, *pair) for pair in [ends, ends[::-1]] * 40]
+        for writer, _ in filter(None, reversed(tunnels)):
+            attempt(writer.close)
+    assert any("the relay has too many connections" in each for each in errors), errors

@@ -18,6 +18,11 @@ final class RelayService: Sendable {
     }
 
     private static let stopping = FlightError(.unavailable, "the relay is shutting down")
+    private static let full = FlightError(
+        .unavailable,
+        "the relay has too many connections; raise its limit of open files (ulimit -n)")
+    /// Accepted even if clients use all connections, so that they can't keep members apart.
+    private static let reservedTunnelCount: Int = 16
     private let state = NIOLockedValueBox(State())
 
     func update(_ peers: Peers) { state.withLockedValue { $0.peers = peers } }
@@ -27,7 +32,9 @@ final class RelayService: Sendable {
     var tunnelCount: Int { state.withLockedValue { $0.tunnels.count } }
 
     /// Starts a tunnel for a caller that has the role `peer`.
-    func accept(_ call: FlightCall) -> RelayedConnection {
+    ///
+    /// - Parameter freeConnectionCount: Limits the tunnels, whose sockets would otherwise take the descriptors that the log needs.
+    func accept(_ call: FlightCall, freeConnectionCount: Int) -> RelayedConnection {
         let tunnel = RelayedConnection(call.stream) { [state] tunnel in
             state.withLockedValue { $0.tunnels[ObjectIdentifier(tunnel)] = nil }
         }
@@ -37,6 +44,8 @@ final class RelayService: Sendable {
         }
         if isStopped {
             tunnel.end(Self.stopping)
+        } else if tunnelCount > max(freeConnectionCount, Self.reservedTunnelCount) {
+            tunnel.end(Self.full)
         } else if let target = peers?.target(of: call.metadata) {
             tunnel.connect(to: target)
         } else {

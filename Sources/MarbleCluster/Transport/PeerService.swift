@@ -14,7 +14,8 @@ struct PeerService: Sendable {
 
     func streamDelegate(for call: FlightCall) -> (any FlightStreamDelegate)? {
         if call.metadata.bytes(RelayWire.targetHeader) != nil {
-            return transport.relay.accept(call)
+            let freeCount: Int = transport.connections.map { $0.max - $0.open } ?? 0
+            return transport.relay.accept(call, freeConnectionCount: freeCount)
         }
         return transport.inboundStream(call.stream)
     }
