@@ -218,14 +218,30 @@ package struct SQLService: Sendable {
         }
     }
 
+    /// Runs a statement that may call `commitImplicitly`. A failure after that must not make the client repeat the transaction.
+    func reportingImplicitCommit<Result>(
+        of transaction: SQLTransaction?, _ body: () async throws -> Result
+    ) async throws -> Result {
+        guard let transaction else { return try await body() }
+        let commitCount: Int = transaction.commitCount
+        do { return try await body() } catch {
+            guard transaction.commitCount > commitCount,
+                let status = error as? FlightError ?? (error as? DatabaseError)?.status
+            else { throw error }
+            throw status.afterEffect("the transaction's earlier statements were committed")
+        }
+    }
+
     private func commit(_ transaction: SQLTransaction, _ context: FlightCallContext) async throws
         -> Int64
     {
         guard let commit = try await transaction.takeCommit() else { return 0 }
         try StatementAccess(host).check(commit)
-        return try await showingOwnNames {
+        let rowCount: Int64 = try await showingOwnNames {
             try await host.commit(commit, reservation: nil, context)
         }
+        transaction.recordCommit()
+        return rowCount
     }
 }
 

@@ -53,7 +53,9 @@ struct ChangeRun: Sendable {
                 let run = TableChangeRun(
                     sql: sql, parameters: ticket.parameters, transaction: transaction,
                     context: context)
-                return SQLChangeResult(rowCount: try await run.perform(statement.change))
+                return try await sql.reportingImplicitCommit(of: transaction) {
+                    SQLChangeResult(rowCount: try await run.perform(statement.change))
+                }
             default:
                 return try await write(in: ticket.transaction) { scope in
                     let (sql, statement) = try rebind(statement, ticket, in: scope)

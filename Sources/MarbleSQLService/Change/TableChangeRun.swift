@@ -117,7 +117,12 @@ struct TableChangeRun: Sendable {
                 ? try await createEmpty(creation, publication, replaces: old != nil)
                 : try await createFromQuery(creation, publication)
             if publication.name != creation.table {
-                try await host.apply(.rename(table: publication.name, to: creation.table), context)
+                do {
+                    try await host.apply(
+                        .rename(table: publication.name, to: creation.table), context)
+                } catch let error as FlightError {
+                    throw error.afterEffect("table \"\(publication.name)\" was replaced")
+                }
             }
             return rowCount
         } catch let error as FlightError where creation.ifNotExists && error.reason == .tableExists

@@ -55,6 +55,14 @@ struct IngestRun: Sendable {
         try sql.resources.transactions.checkUser(of: ingest.transaction, context)
         let transaction = try ingest.transaction.map { try sql.resources.transactions.find($0) }
         try transaction?.checkWritable()
+        return try await sql.reportingImplicitCommit(of: transaction) {
+            try await write(messages, in: transaction)
+        }
+    }
+
+    private func write(
+        _ messages: some AsyncSequence<FlightData, any Error>, in transaction: SQLTransaction?
+    ) async throws -> Int64 {
         let isThere = (try? sql.host.database.table(named: ingest.table)) != nil
         if !isThere, let other = try? sql.table(ingest.table) {
             throw SQLService.tableExists(other.name, wanted: ingest.table)

@@ -12,6 +12,14 @@ extension FlightError {
         return error
     }
 
+    /// The error of a statement that has partly taken effect. Clients repeat a statement after the reasons that this replaces.
+    func afterEffect(_ effect: String) -> FlightError {
+        guard code == .unavailable || reason == .overloaded else { return self }
+        return FlightError(
+            .unavailable, "\(effect), but the statement then failed: \(message)",
+            reason: .outcomeUnknown, cause: self)
+    }
+
     /// DuckDB's error without its excerpt of the statement.
     var withoutExcerpt: FlightError {
         var error = self

@@ -23,6 +23,7 @@ final class SQLTransaction: Sendable {
         var reads: ReadSet?
         /// Whether statements are refused. A statement may have found the transaction just before it ended.
         var isClosed = false
+        var commitCount: Int = 0
     }
 
     let name: String
@@ -101,6 +102,11 @@ final class SQLTransaction: Sendable {
 
     /// Refuses all statements that haven't installed their changes yet.
     func close() { state.withLockedValue { $0.isClosed = true } }
+
+    /// How often its changes were committed. It continues after the implicit commit of DDL.
+    var commitCount: Int { state.withLockedValue { $0.commitCount } }
+
+    func recordCommit() { state.withLockedValue { $0.commitCount += 1 } }
 
     func record(_ reads: ReadSet) {
         state.withLockedValue { state in
