@@ -43,7 +43,9 @@ struct FileDamage {
             ? original.count
             : original.ranges(of: Array("MBAT".utf8)).dropLast().last.map { $0.lowerBound - 4 } ?? 0
         guard end > 0 else { return nil }
-        let offset: UInt64 = world.random.next(below: UInt64(end))
+        // An index ends with three bytes of padding, which have neither a meaning nor a checksum.
+        let last: Int = kind == .indexFile ? max(end - 4, 0) : end - 1
+        let offset: UInt64 = min(world.random.next(below: UInt64(end)), UInt64(last))
         let manner: ShardSituation = world.random.pick([.bitFlipped, .fileTruncated, .fileRemoved])
         switch manner {
         case .bitFlipped:
