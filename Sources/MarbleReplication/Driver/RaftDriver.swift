@@ -150,6 +150,8 @@ package final class RaftDriver {
     /// What the node's `StallDetector` has found.
     var nodeStalledSince: RaftInstant?
     var isDiskHung: Bool = false
+    /// `StallDetector.isLogProgressing`.
+    var isLogProgressing: Bool = false
     var stalledLeadership: StalledLeadership = StalledLeadership()
     /// Since when the log's writes, and what is being applied, have come no further.
     var writeWaitsSince: RaftInstant?

@@ -14,6 +14,7 @@ struct SlowDiskDetector: Sendable {
     let limit: Duration
     private var persisting: Probe?
     private var committing: Probe?
+    private var persistedIndex: RaftIndex = 0
     /// The consecutive slow writes, and the longest wait for a commit among them.
     private var slowCount: Int = 0
     private var commitWait: Duration = .zero
@@ -38,6 +39,9 @@ struct SlowDiskDetector: Sendable {
         } else {
             committing = Probe(index: sample.lastIndex, wait: .zero)
         }
+        // A write that began and ended between two samples was fast.
+        if persisting == nil, sample.persistedIndex > persistedIndex { slowCount = 0 }
+        persistedIndex = sample.persistedIndex
         if let probe = persisting, !sample.isSpaceLow {
             persisting?.wait += elapsed
             guard sample.persistedIndex >= min(probe.index, sample.lastIndex) else { return }

@@ -27,18 +27,22 @@ package struct StallDetector: Sendable {
     /// `NodeCondition.diskWait`.
     package private(set) var diskWait: Duration = .zero
 
-    /// How long the log may complete no write.
+    /// How long the log may complete no write before the node should lead no group.
     private let limit: Duration
+    /// The same before clients are turned away. One write can need several syncs, each of which can take seconds on a busy disk.
+    private let hangLimit: Duration
     private var pace: SlowDiskDetector
     private var previous: Sample = Sample()
     private var logWait: Duration = .zero
     private var fileWait: Duration = .zero
     private var applyWait: Duration = .zero
     private var diskWaitAge: Duration = .zero
-    private var recoveredTime: Duration = .zero
+    /// How much longer the disk must keep up before it is trusted again.
+    private var probation: Duration = .zero
 
     package init(electionTimeout: Duration) {
         limit = max(electionTimeout * 2, .seconds(3))
+        hangLimit = max(limit, .seconds(8))
         pace = SlowDiskDetector(limit: max(electionTimeout / 2, .milliseconds(500)))
     }
 
@@ -48,31 +52,35 @@ package struct StallDetector: Sendable {
     /// Whether a disk operation is overdue right now.
     package var isHung: Bool {
         // An operation on a table file or snapshot can be much larger than a write to the log.
-        logWait >= limit || fileWait >= limit * 2
+        logWait >= hangLimit || fileWait >= hangLimit * 2
     }
+
+    /// Whether the log is idle or has recently completed a write. A group's write may then only be queued behind other groups'.
+    var isLogProgressing: Bool { logWait < limit * 3 / 4 }
+
+    /// Whether other nodes are better leaders. The log itself reports a full disk to the drivers.
+    var isImpaired: Bool { probation > .zero || stall != nil && stall?.cause != .fullDisk }
 
     /// Samples a node's drivers, and tells them the result. To be called after each `interval`.
     package mutating func step(_ root: RaftDriver, isFileWaiting: Bool, now: RaftInstant) {
         var sample: Sample = Sample(root)
         sample.isFileWaiting = isFileWaiting
         observe(sample)
-        // The log itself tells the drivers about a full disk.
-        let isStalled: Bool = stall != nil && stall?.cause != .fullDisk
-        root.setNodeStalled(isStalled, isHung: isHung, now: now)
-        for shard in root.shards { shard.setNodeStalled(isStalled, isHung: isHung, now: now) }
+        root.setNodeStalled(by: self, now: now)
+        for shard in root.shards { shard.setNodeStalled(by: self, now: now) }
     }
 
     mutating func observe(_ sample: Sample) {
         let elapsed: Duration = interval
         measure(sample, after: elapsed)
         stall?.duration += elapsed
+        let isLate: Bool = logWait >= limit || isHung || probation > .zero && fileWait >= limit
+        // Long enough to notice that the next operation is late too.
+        probation = isLate ? limit + pace.limit * 2 : max(probation - elapsed, .zero)
         if let cause = cause(in: sample) {
             stall = NodeCondition.Stall(cause, for: stall?.duration ?? .zero)
-            recoveredTime = .zero
-        } else {
-            recoveredTime += elapsed
-            // Long enough to notice that the next write hangs too.
-            if stall?.cause != .hungDisk || recoveredTime > limit + pace.limit { stall = nil }
+        } else if stall?.cause != .hungDisk || probation == .zero {
+            stall = nil
         }
     }
 

@@ -27,9 +27,45 @@ import Testing
         #expect(causes(own: 800, quorum: 5) == [.slowDisk])
         #expect(causes(own: 100, quorum: 5).isEmpty)
         #expect(causes(own: 100_000, quorum: 5) == [.hungDisk])
-        for time in stride(from: 100 as UInt64, to: 2700, by: 130) {
+        for time in stride(from: 100 as UInt64, to: 7500, by: 130) {
             #expect(causes(own: time, quorum: time, phase: time * 9 / 10).isEmpty)
         }
+    }
+
+    @Test(arguments: [false, true])
+    func `slow syncs don't add up across fast ones`(hasFastOnes: Bool) {
+        var detector = StallDetector(electionTimeout: .milliseconds(300))
+        var sample = StallDetector.Sample()
+        func write(taking time: Duration) {
+            sample.lastIndex += 1
+            (sample.commitIndex, sample.appliedIndex) = (sample.lastIndex, sample.lastIndex)
+            var left: Duration = time
+            while left > .zero {
+                left -= detector.interval
+                detector.observe(sample)
+            }
+            sample.persistedIndex = sample.lastIndex
+            detector.observe(sample)
+        }
+        for _ in 0..<10 {
+            if hasFastOnes { write(taking: .zero) }
+            write(taking: .seconds(1))
+        }
+        #expect(detector.stall?.cause == (hasFastOnes ? nil : .slowDisk))
+    }
+
+    @Test func `a waiting log gives up leadership well before it counts as hung`() {
+        var detector = StallDetector(electionTimeout: .milliseconds(300))
+        func pass(seconds: Int, isWaiting: Bool) {
+            for _ in 0..<seconds * 4 { detector.observe(.init(isLogWaiting: isWaiting)) }
+        }
+        pass(seconds: 7, isWaiting: true)
+        #expect(detector.isImpaired && !detector.isHung && detector.stall == nil)
+        pass(seconds: 2, isWaiting: true)
+        pass(seconds: 1, isWaiting: false)
+        #expect(detector.stall?.cause == .hungDisk)
+        pass(seconds: 4, isWaiting: false)
+        #expect(!detector.isImpaired && detector.stall == nil)
     }
 
     @Test(arguments: [false, true])
@@ -49,6 +85,28 @@ import Testing
         let waits = watch.run { (0..<3).map { _ in watch.run(watch.isWaiting) } }
         #expect(waits == [false, true, true])
         #expect((0..<3).allSatisfy { _ in !watch.run(watch.isWaiting) })
+    }
+
+    @Test(arguments: [false, true])
+    func `a leader's write may wait while the log serves other groups`(isProgressing: Bool) {
+        let leader = DriverFixture()
+        leader.lead()
+        leader.persist()
+        leader.accept(through: 1, from: 2)
+        leader.applyAll()
+        leader.propose(byteCount: 1)
+        leader.accept(through: 2, from: 2)
+        var detector = StallDetector(electionTimeout: .seconds(1))
+        for step: UInt64 in 1...16 {
+            leader.now = leader.now.advanced(by: detector.interval)
+            detector.observe(
+                .init(persistedSequence: isProgressing ? step / 8 : 0, isLogWaiting: true))
+            leader.driver.setNodeStalled(by: detector, now: leader.now)
+            leader.hear(.heartbeatResponse(readSequence: 0, lastIndex: 2, countsForQuorum: true))
+            leader.driver.tick(now: leader.now)
+            leader.flush()
+        }
+        #expect(leader.ports.sent.contains { $0.message.body == .timeoutNow } == !isProgressing)
     }
 
     @Test(arguments: [false, true])
