@@ -32,7 +32,8 @@ struct PlacementState {
         var view = ClusterView()
         for id in members.members.map(\.nodeID) {
             var node = latest?.nodes[id] ?? ClusterView.Node(report: nil, isLive: false)
-            if !isCurrent {
+            // A release without placement has shards, but never reports.
+            if !isCurrent || node.report == nil && members.shardPool?.placements == nil {
                 node.isLive = reachable.contains(id)
             } else if !node.isLive, node.silence < lifetime, reachable.contains(id) {
                 // The leader or the member is new, and the first report is on its way.
