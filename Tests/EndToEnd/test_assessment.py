@@ -15,6 +15,7 @@ from rig.placement import CALL_ERRORS, FLAGS, balance_of
 from rig.processes import wait_until
 from test_distributed_operations import at, change_setting, marble
 from test_health import readiness
+from test_sql_permissions import DENIED, SharedCluster
 
 
 def gauges(node):
@@ -87,6 +88,22 @@ def test_the_tools_agree_in_a_cluster_without_shards(make_cluster):
     hung.kill()
     leader.kill()
     agree([other], 1, 0, "no leader", healthy=False)
+
+
+def test_a_reader_of_one_schema_sees_the_assessment_but_no_scrub(tmp_path):
+    cluster = SharedCluster(tmp_path)
+    cluster.token("limited", "reader", "sales.*")
+    cluster.token("reader", "reader")
+    with cluster:
+        limited, reader = cluster.caller("limited"), cluster.caller("reader")
+        # Without shards, this requires the nodes to query each other.
+        wait_until(lambda: "\ncluster_copies 3" in reader.http("/metrics"), 60, "all copies are counted")
+        wait_until(lambda: act(limited, "balance")["assessment"]["copies"] == 3, 60, "all copies are shown")
+        assert act(limited, "health")["condition"]["damaged_files"] == 0
+        assert act(reader, "scrub")["error"] is None
+        for caller, action in [(limited, "scrub"), (limited, "start_scrub"), (reader, "start_scrub")]:
+            with pytest.raises(DENIED):
+                act(caller, action)
 
 
 def test_the_tools_agree_on_whether_replicas_will_be_rebuilt(make_cluster):

@@ -44,7 +44,7 @@ def use_tools(node, names, folder):
     for command in ("status", "balance", "members", "config"):
         marble(command, *at)
     # Its findings include those about the machine.
-    assert marble("doctor", *at, codes=(0, 1))
+    assert marble("doctor", *at, codes=(0, 2))
     marble("top", "--count", 1, *at)
     marble("store", "scrub", *at)
     assert str(COUNT) in marble("sql", "SELECT count(*) FROM information_schema.tables", *at)
