@@ -4,20 +4,14 @@ internal import MarbleRaft
 ///
 /// If all disks are slow, or the quorum needs this one, commits are slow too, and it finds nothing.
 struct SlowDiskDetector: Sendable {
-    /// An entry that is being timed.
-    private struct Probe {
-        var index: RaftIndex
-        var wait: Duration
-    }
-
     /// A write that takes less time is never slow.
     let limit: Duration
-    private var persisting: Probe?
-    private var committing: Probe?
-    private var persistedIndex: RaftIndex = 0
-    /// The consecutive slow writes, and the longest wait for a commit among them.
+    /// The write that is being timed. Indexes can't identify it, because a snapshot or a truncation moves them without a write.
+    private var persisting: (write: UInt64, wait: Duration)?
+    private var commits: CommitTimer = CommitTimer()
+    private var startedWrite: UInt64 = 0
+    /// The consecutive slow writes.
     private var slowCount: Int = 0
-    private var commitWait: Duration = .zero
     private var idleTime: Duration = .zero
 
     private static let slowCountMin: Int = 6
@@ -33,29 +27,26 @@ struct SlowDiskDetector: Sendable {
     var isSuspicious: Bool { slowCount > 0 }
 
     mutating func observe(_ sample: StallDetector.Sample, after elapsed: Duration) {
-        if let probe = committing, sample.commitIndex < min(probe.index, sample.lastIndex) {
-            committing?.wait += elapsed
-            commitWait = max(commitWait, probe.wait + elapsed)
-        } else {
-            committing = Probe(index: sample.lastIndex, wait: .zero)
-        }
+        commits.observe(sample, after: elapsed)
         // A write that began and ended between two samples was fast.
-        if persisting == nil, sample.persistedIndex > persistedIndex { slowCount = 0 }
-        persistedIndex = sample.persistedIndex
+        if sample.completedWrite > startedWrite { (slowCount, persisting) = (0, nil) }
+        startedWrite = sample.startedWrite
         if let probe = persisting, !sample.isSpaceLow {
             persisting?.wait += elapsed
-            guard sample.persistedIndex >= min(probe.index, sample.lastIndex) else { return }
-            let isSlow: Bool = probe.wait >= max(limit, commitWait * Self.ratioMin)
+            guard sample.completedWrite >= probe.write else { return }
+            commits.writeCompleted()
+            let isSlow: Bool = probe.wait >= max(limit, commits.longestWait * Self.ratioMin)
             (slowCount, idleTime) = (isSlow ? slowCount + 1 : 0, .zero)
         }
-        idleTime += elapsed
+        if !sample.isInstalling { idleTime += elapsed }
         // Without writes, nothing would show that the disk has recovered.
         if idleTime > limit * 20 { slowCount = 0 }
-        if slowCount % Self.slowCountMin == 0 { commitWait = .zero }
+        if slowCount % Self.slowCountMin == 0 { commits.resetLongestWait() }
         let excused: Duration = .milliseconds(
             sample.unpersistedByteCount / Self.bytesPerMillisecond)
-        persisting =
-            sample.persistedIndex < sample.lastIndex
-            ? Probe(index: sample.lastIndex, wait: .zero - excused) : nil
+        // A vote alone has no commit to be compared with.
+        let isWritingEntries: Bool =
+            sample.persistedIndex < sample.lastIndex && sample.completedWrite < startedWrite
+        persisting = isWritingEntries ? (startedWrite, .zero - excused) : nil
     }
 }

@@ -11,6 +11,10 @@ package struct StallDetector: Sendable {
         var commitIndex: RaftIndex = 0
         var persistedIndex: RaftIndex = 0
         var appliedIndex: RaftIndex = 0
+        /// The root's last write to the log, and its last completed one.
+        var startedWrite: UInt64 = 0
+        var completedWrite: UInt64 = 0
+        var isInstalling: Bool = false
         /// Of all groups: changes whenever the log completes a write.
         var persistedSequence: UInt64 = 0
         var isLogWaiting: Bool = false
@@ -114,7 +118,9 @@ extension StallDetector.Sample {
         self.init()
         (lastIndex, commitIndex) = (root.core.lastIndex, root.core.commitIndex)
         (persistedIndex, appliedIndex) = (root.core.persistedIndex, root.appliedIndex)
-        isReceiving = root.installing != nil || root.isReceivingLinkedEntry
+        (startedWrite, completedWrite) = (root.lastWriteSequence, root.persistedSequence)
+        isInstalling = root.installing != nil
+        isReceiving = isInstalling || root.isReceivingLinkedEntry
         isLogUnreadable = root.isLogUnreadable
         add(root)
         for shard in root.shards { add(shard) }

@@ -15,6 +15,7 @@ import Testing
             sample.lastIndex += UInt64(detector.interval / .milliseconds(1))
             sample.persistedSequence = (sample.lastIndex - phase) / own
             sample.persistedIndex = (sample.persistedSequence - 1) * own + phase
+            (sample.startedWrite, sample.completedWrite) = (sample.lastIndex, sample.persistedIndex)
             sample.commitIndex = (sample.lastIndex / quorum - 1) * quorum
             sample.appliedIndex = sample.commitIndex
             detector.observe(sample)
@@ -38,6 +39,7 @@ import Testing
         var sample = StallDetector.Sample()
         func write(taking time: Duration) {
             sample.lastIndex += 1
+            sample.startedWrite += 1
             (sample.commitIndex, sample.appliedIndex) = (sample.lastIndex, sample.lastIndex)
             var left: Duration = time
             while left > .zero {
@@ -45,6 +47,7 @@ import Testing
                 detector.observe(sample)
             }
             sample.persistedIndex = sample.lastIndex
+            sample.completedWrite = sample.startedWrite
             detector.observe(sample)
         }
         for _ in 0..<10 {
@@ -52,6 +55,52 @@ import Testing
             write(taking: .seconds(1))
         }
         #expect(detector.stall?.cause == (hasFastOnes ? nil : .slowDisk))
+    }
+
+    @Test(arguments: [100, 1500], [1000, 20_000])
+    func `snapshots neither hide a slow disk nor make one slow`(syncTime: Int, installTime: Int) {
+        var detector = StallDetector(electionTimeout: .seconds(1))
+        var sample = StallDetector.Sample()
+        func pass(milliseconds: Int) {
+            var left: Duration = .milliseconds(milliseconds)
+            while left > .zero {
+                left -= detector.interval
+                detector.observe(sample)
+            }
+        }
+        for round in 1...12 {
+            sample.lastIndex += 1
+            sample.startedWrite += 1
+            pass(milliseconds: 1)
+            sample.isInstalling = true
+            pass(milliseconds: syncTime)
+            (sample.persistedIndex, sample.completedWrite) = (sample.lastIndex, sample.startedWrite)
+            pass(milliseconds: installTime)
+            sample.lastIndex += 100
+            (sample.commitIndex, sample.appliedIndex) = (sample.lastIndex, sample.lastIndex)
+            (sample.persistedIndex, sample.isInstalling) = (sample.lastIndex, false)
+            pass(milliseconds: 1)
+            #expect(detector.stall?.cause == (syncTime > 500 && round >= 6 ? .slowDisk : nil))
+        }
+    }
+
+    /// An entry is proposed every millisecond, but the follower gets the next append only after its sync of a second.
+    @Test(arguments: [5, 300, 1000, 5000] as [UInt64])
+    func `a full window doesn't make the quorum look slow`(quorumTime: UInt64) {
+        var detector = StallDetector(electionTimeout: .seconds(1))
+        var (sample, causes) = (StallDetector.Sample(), Set<NodeCondition.Stall.Cause>())
+        var time: UInt64 = 10_000
+        while time < 70_000 {
+            time += UInt64(detector.interval / .milliseconds(1))
+            (sample.startedWrite, sample.completedWrite) = (time / 1000, time / 1000 - 1)
+            sample.lastIndex = sample.startedWrite * 1000
+            sample.persistedIndex = sample.completedWrite * 1000
+            sample.commitIndex = sample.lastIndex - quorumTime
+            sample.appliedIndex = sample.commitIndex
+            detector.observe(sample)
+            if let stall = detector.stall { causes.insert(stall.cause) }
+        }
+        #expect(causes == (quorumTime == 5 ? [.slowDisk] : []))
     }
 
     @Test func `a waiting log gives up leadership well before it counts as hung`() {

@@ -31,8 +31,13 @@ final class SharedLog {
     private func scheduleRun(in process: ShardProcess) {
         let world = process.world
         isBusy = true
+        // A job that arrives during a slow sync needs the next one.
+        let countMax: Int =
+            if case .delayed = process.machine.diskState { jobs.count } else { .max }
         process.onDisk(within: world.profile.base.diskDelayMax) { [self] in
-            isSpaceLow = runner.run(exchange(&jobs, with: []))
+            let batch: [LogJob] = Array(jobs.prefix(countMax))
+            jobs.removeFirst(batch.count)
+            isSpaceLow = runner.run(batch)
             if isSpaceLow { scheduleRetry(in: process) }
             world.within(.microseconds(100), in: process) { [self] in
                 for replica in process.replicas { replica.takeLogReports() }
