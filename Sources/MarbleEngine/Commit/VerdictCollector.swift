@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
+internal import NIOConcurrencyHelpers
 internal import NIOCore
 
 /// Gets the verdicts of shards on writes: asks one holder of each on the root's leader, and answers on a holder.
@@ -34,6 +35,7 @@ struct VerdictCollector: Sendable {
     private let node: NodeContext
     private let database: Database
     private let thread: any BlockingWorker
+    private let overdue: NIOLockedValueBox<OverdueHolders> = NIOLockedValueBox(OverdueHolders())
 
     init(_ node: NodeContext) {
         (self.node, database) = (node, node.database)
@@ -44,65 +46,63 @@ struct VerdictCollector: Sendable {
 
     // MARK: The leader
 
-    /// - Returns: the verdicts of all shards that have answered, with nil for a write that must wait for an earlier one; and
-    ///   the shards that haven't.
-    func collect(_ questions: [Question], from shards: ShardSet, at index: RaftIndex) async -> (
-        verdicts: [Verdict?], unavailable: ShardSet
-    ) {
+    func collect(_ questions: [Question], from shards: ShardSet, at index: RaftIndex) async
+        -> VerdictPoll.Outcome
+    {
         let request = Request(
             questions: questions, index: index, shardCount: database.shardLayout?.shardCount ?? 0)
-        var verdicts: [Verdict?] = questions.map { _ in .accepted(rowCount: 0) }
-        var left = shards
-        var asked: [RaftNodeID: ShardSet] = [:]
-        while case let round = assign(left, asked: asked), !round.isEmpty {
-            asked.merge(round) { $0.union($1) }
-            await withTaskGroup(of: (ShardSet, [Verdict?]?).self) { tasks in
-                for (holder, shards) in round.sorted(by: { $0.key < $1.key }) {
-                    tasks.addTask { (shards, try? await ask(holder, request, shards: shards)) }
-                }
-                for await case (let shards, let answers?) in tasks
-                where answers.count == questions.count {
-                    left.subtract(shards)
-                    verdicts = zip(verdicts, answers).map { known, answer in
-                        answer.flatMap { known?.merged(with: $0) }
-                    }
-                }
-            }
-        }
-        return (verdicts, left)
+        let leaders: [RaftNodeID?] = node.raft.shards?.leaders ?? []
+        let skipped: ShardSet = database.skippedShards ?? []
+        return await VerdictPoll(
+            writeCount: questions.count, localNode: node.id,
+            holders: { (skipped[$0] ? [] : [node.id]) + otherHolders(of: $0, leaders: leaders) },
+            ask: { try await ask($0, request, shards: $1) },
+            waitUntilOverdue: { try await waitUntilOverdue($0, request) }
+        ).outcome(for: shards)
     }
 
-    /// Prefers this node, and then a shard's leader, which certainly has the pieces.
-    private func assign(_ shards: ShardSet, asked: [RaftNodeID: ShardSet]) -> [RaftNodeID: ShardSet]
-    {
-        let leaders = node.raft.shards?.leaders ?? []
-        let skipped = database.skippedShards ?? []
-        var round: [RaftNodeID: ShardSet] = [:]
-        for shard in shards.shards {
-            let likely = node.directory.likelyHolders(of: shard)
-            let leader = likely.filter { leaders.dropFirst(shard).first == $0 }
-            let nodes = (skipped[shard] ? [] : [node.id]) + leader + likely
-            guard let holder = nodes.first(where: { asked[$0]?[shard] != true }) else { continue }
-            round[holder, default: []][shard] = true
+    /// Prefers the shard's leader, which certainly has the pieces.
+    private func otherHolders(of shard: Int, leaders: [RaftNodeID?]) -> [RaftNodeID] {
+        let likely: [RaftNodeID] = node.directory.likelyHolders(of: shard)
+        let leader: [RaftNodeID] = likely.filter {
+            leaders.dropFirst(shard).first == $0
+                && node.directory.view?.nodes[$0]?.isStalled != true
         }
-        return round
+        return overdue.withLockedValue { $0.ranked(leader + likely, now: node.runtime.now) }
+    }
+
+    /// The delay is generous, because asking a second holder doubles the work of a check that is merely long.
+    private func waitUntilOverdue(_ holder: RaftNodeID, _ request: Request) async throws {
+        try await node.runtime.sleep(for: max(node.electionTimeout * 2, .seconds(1)))
+        let body: ByteBuffer = try body(of: request, shards: [])
+        try await node.runtime.sleep(
+            for: extraTime(for: request, body: body) + node.raft.longestRoundTrip * 2)
+        // By then, a holder that still hangs counts as stalled.
+        overdue.withLockedValue { $0.insert(holder, until: node.runtime.now + patience * 12) }
     }
 
     private func ask(_ holder: RaftNodeID, _ request: Request, shards: ShardSet) async throws
         -> [Verdict?]
     {
         guard holder != node.id else { return try await verdicts(on: request, shards: shards) }
-        var body = try encode(request, shards: shards, widensReads: false)
-        if body.readableBytes + 1024 > node.messageByteCountMax {
-            body = try encode(request, shards: shards, widensReads: true)
-        }
-        // A second for each 256 KiB suffices on a shared link of 10 Mbit/s.
-        let timeout: Duration = patience + .seconds(body.readableBytes >> 18) + rewriteTime(request)
+        let body: ByteBuffer = try body(of: request, shards: shards)
         let answer: ByteBuffer = try await node.peers.call(
-            .check, body, at: holder, timeout: timeout)
+            .check, body, at: holder, timeout: patience + extraTime(for: request, body: body))
+        overdue.withLockedValue { $0.remove(holder) }
         return try ShardMessages.items(in: answer).map {
             $0.number == 0 ? nil : try Verdict(decoding: $0.bytes)
         }
+    }
+
+    private func body(of request: Request, shards: ShardSet) throws -> ByteBuffer {
+        let body: ByteBuffer = try encode(request, shards: shards, widensReads: false)
+        guard body.readableBytes + 1024 > node.messageByteCountMax else { return body }
+        return try encode(request, shards: shards, widensReads: true)
+    }
+
+    /// A second for each 256 KiB suffices on a shared link of 10 Mbit/s.
+    private func extraTime(for request: Request, body: ByteBuffer) -> Duration {
+        .seconds(body.readableBytes >> 18) + rewriteTime(request)
     }
 
     /// A holder tries a change of columns on its rows.
