@@ -118,6 +118,11 @@ def test_the_tools_agree_on_whether_replicas_will_be_rebuilt(make_cluster):
     change_setting(cluster, "repair_after_ms", 3000)
     agree([second], 3, 1)
 
+    def has_left():
+        return all(learner.number not in each["replicas"] + each["learners"] for each in balance_of(second)["shards"])
+
+    # Until a shard has committed its new replicas, it still needs a majority of the old ones.
+    wait_until(has_left, 90, "the repairs are finished")
     third.kill()
     agree([first], 2, 0, r"under-replicated: node 3 \S+ is down", "no spare node")
 

@@ -33,13 +33,14 @@ def unready(node, component):
     return answer["components"].get(component, {}).get("reason") if status == 503 else None
 
 
+def run_status(node, *flags):
+    command = [binary("marble"), "status", "--endpoint", node.endpoint, *flags]
+    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+
 def overview(node):
-    """The exit code of `marble status`, its table, and its JSON."""
-    command = [binary("marble"), "status", "--endpoint", node.endpoint]
-    table, facts = (
-        subprocess.run(each, capture_output=True, text=True, timeout=60, check=False)
-        for each in (command, [*command, "--json"])
-    )
+    """The exit code of `marble status`, its table, and its JSON. The cluster's health must not change meanwhile."""
+    table, facts = run_status(node), run_status(node, "--json")
     assert table.returncode == facts.returncode, (table, facts)
     return table.returncode, table.stdout, json.loads(facts.stdout)
 
@@ -74,7 +75,11 @@ def test_a_node_whose_peers_are_frozen_is_not_ready(make_cluster):
     for node in others:
         node.resume()
     wait_ready(cluster)
-    wait_until(lambda: overview(leader)[0] == 0, 60, "the cluster is well again")
+    wait_until(
+        lambda: run_status(leader).returncode == run_status(leader, "--json").returncode == 0,
+        60,
+        "the cluster is well again",
+    )
 
 
 def test_one_frozen_node_is_shown_and_the_others_are_ready(make_cluster):

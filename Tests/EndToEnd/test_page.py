@@ -303,11 +303,14 @@ def test_shards_and_partition_keys_are_shown(make_cluster, open_page):
     assert page.text("#shards-note") == "12 of 12 shards have a leader."
     assert page.nodes("Replicas") == {1: "12", 2: "12", 3: "12"}
     page.click("#shards summary")
-    expected = [
-        [str(each["shard"]), f"node {each['leader']}", str(each["rows"]), "healthy"]
-        for each in read_system(node, "shards").to_pylist()
-    ]
-    page.wait(lambda: [[*row[:3], row[4]] for row in shards()] == expected, "the shards")
+
+    def expected():
+        return [
+            [str(each["shard"]), f"node {each['leader']}", str(each["rows"]), "healthy"]
+            for each in read_system(node, "shards").to_pylist()
+        ]
+
+    page.wait(lambda: [[*row[:3], row[4]] for row in shards()] == expected(), "the shards")
     assert sum(int(row[2]) for row in shards()) == 600
     assert all(re.fullmatch(r"[1-9][\d.]* (B|KiB)", row[3]) for row in shards())
 

@@ -50,9 +50,21 @@ def newest_snapshot(node):
     return max((int(path.name.split("-")[1]) for path in names), default=0)
 
 
+def wait_written(cluster):
+    """Waits until every node has finished the flushes and merges of all committed writes."""
+
+    def is_done(node):
+        return set(read_system(node, "compactions")["state"].to_pylist()) <= {"done"}
+
+    cluster.wait_applied()
+    wait_until(lambda: all(map(is_done, cluster.nodes)), 60, "all files are written")
+
+
 def name_files_in_snapshots(cluster):
     """Writes until each node has made two more snapshots: the second one was begun after this was called."""
     create_table(cluster.nodes[0], "others", SCHEMA)
+    # A lagging node's next snapshots could end before the last rows.
+    cluster.wait_applied()
     for _ in range(2):
         before = [newest_snapshot(node) for node in cluster.nodes]
 
@@ -89,7 +101,8 @@ def check(cluster, expected):
 def test_files_are_arrow_files_that_all_replicas_have_alike(filled):
     cluster, expected = filled
     check(cluster, expected)
-    # Merges go on, and remove what they have replaced.
+    wait_written(cluster)
+    # Each node removes replaced files in its own time.
     for node in cluster.nodes:
         node.terminate()
     names = [{path.name for path in files(node)} for node in cluster.nodes]
@@ -121,6 +134,12 @@ def test_a_node_that_lacks_files_gets_them_from_the_others(filled):
 
 def test_nodes_that_lack_each_others_files_start_together(filled):
     cluster, expected = filled
+    # Only one file of "rows" has live rows, and the others may be gone at any time.
+    small = pa.table({"id": range(ROWS)})
+    for table in ("second", "third"):
+        create_table(cluster.nodes[0], table, small.schema, ["id"])
+        write(cluster.nodes[0], table, small)
+        act(cluster.nodes[0], "compact", {"table": table})
     name_files_in_snapshots(cluster)
     for node in cluster.nodes:
         node.terminate()
@@ -133,10 +152,15 @@ def test_nodes_that_lack_each_others_files_start_together(filled):
                 pathlib.Path(node.data_directory, "tables", name).unlink()
     cluster.start()
     check(cluster, expected)
+    for node in cluster.nodes:
+        for table in ("second", "third"):
+            assert read(node, table)["id"].to_pylist() == list(range(ROWS))
 
 
 def test_a_damaged_file_is_named_and_replaced_by_another_nodes(filled):
     cluster, expected = filled
+    # A merge that resumed after the start would find the damage before the read does.
+    wait_written(cluster)
     name_files_in_snapshots(cluster)
     node = cluster.nodes[2]
     node.terminate()
