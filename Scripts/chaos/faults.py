@@ -59,6 +59,7 @@ class Faults:
         self.replacement: Replacement | None = None
         self.past: list[Past] = []
         self.repair: RepairWatch | None = None
+        self.damaged_file_counts = dict.fromkeys(damage.FILES, 0)
         #: The kinds of file that are damaged next.
         self._file_kinds: list[str] = []
 
@@ -94,7 +95,7 @@ class Faults:
     @property
     def damaged(self) -> IsolatedNode | None:
         """The node whose files are not known to be repaired."""
-        return self.repair.node if self.repair and self.repair.is_alive() else None
+        return self.repair.node if self.repair and not self.repair.is_done else None
 
     @property
     def leaving(self) -> IsolatedNode | None:
@@ -273,7 +274,9 @@ class Faults:
         done = []
         for kind in kinds:
             how = self.random.choice((damage.flip, damage.truncate, damage.remove))
-            done.append(f"{how.__name__} {damage.damage(node, kind, how, self.random)} {kind}")
+            count = damage.damage(node, kind, how, self.random)
+            self.damaged_file_counts[kind] += count
+            done.append(f"{how.__name__} {count} {kind}")
         self.repair = RepairWatch(self.cluster, node, self.say)
         self.repair.start()
         yield f"damage files of node {node.number}, which {'is killed' if is_killed else 'runs'}: {', '.join(done)}"

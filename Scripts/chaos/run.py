@@ -282,6 +282,8 @@ class Run:
         for node in self.cluster.nodes:
             if not repairs.has_cold_rows(node):
                 raise Failure(f"node {node.number} returns wrong rows of the cold tables")
+            if not repairs.has_cold_changes(node):
+                raise Failure(f"node {node.number} returns wrong changes of the cold tables")
 
     def _stop_clients(self) -> None:
         """Each client must first complete further operations."""
@@ -391,7 +393,7 @@ class Run:
             return 0
         print(f"verdict      FAILED with --seed {self.options.seed}")
         print("\n".join(problems))
-        for node in self.cluster.nodes:
+        for node in (*self.cluster.nodes, *self.cluster.abandoned):
             kept = self.directory / f"node{node.number}-data"
             run("cp", "--archive", "--sparse=always", node.data_directory, kept)
         print(f"history, logs and data directories: {self.directory}")
@@ -407,6 +409,8 @@ class Run:
         )
         faults = Counter(each.name for each in self.faults.past)
         print(f"faults       {', '.join(f'{name} {count}' for name, count in faults.items())}")
+        damaged = self.faults.damaged_file_counts
+        print(f"damaged      {', '.join(f'{kind} {count}' for kind, count in damaged.items())}")
         print(
             f"resizing     {self.resizing.joined} nodes joined, {self.resizing.removed} left; "
             f"{', then '.join(map(str, self.shard_counts)) or 'no'} shards"

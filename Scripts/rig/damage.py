@@ -8,9 +8,11 @@ from pathlib import Path
 
 from .cluster import Node
 
-#: What a node repairs without an operator, which excludes `identity.json`. Journals are stored in table files.
+#: What a node repairs without an operator, which excludes `identity.json`.
 FILES = {
     "table": ("tables/*.arrow",),
+    # The table files whose table ID is 2**62 plus a log index.
+    "journal": ("tables/t4611686018*.arrow",),
     "index": ("tables/*.index",),
     "snapshot": ("snapshots/*[0-9]",),
     "shard snapshot": ("shards/*/*[0-9]",),
@@ -40,9 +42,13 @@ def remove(path: Path, _: random.Random) -> None:
     path.unlink()
 
 
+def files(node: Node, kind: str) -> list[Path]:
+    return sorted(path for pattern in FILES[kind] for path in node.data_directory.glob(pattern))
+
+
 def damage(node: Node, kind: str, how: Callable[[Path, random.Random], None], source: random.Random) -> int:
     """Damages some of the node's files of a kind, and returns their number."""
-    paths = sorted(path for pattern in FILES[kind] for path in node.data_directory.glob(pattern))
+    paths = files(node, kind)
     count = 0
     for path in source.sample(paths, source.randint(min(len(paths), 1), len(paths))):
         with contextlib.suppress(FileNotFoundError):
