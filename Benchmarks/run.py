@@ -210,7 +210,7 @@ def main():
         elif name == "partitions":
             run_partitions(arguments.rounds)
         elif name == "failover":
-            run_failover(min(arguments.rounds, 2))
+            run_failover(min(arguments.rounds, 3))
         elif name == "sql":
             run_sql(min(arguments.rounds, 3))
         elif name == "import":

@@ -30,8 +30,13 @@ from .failover import ELECTION_TIMEOUT_MS, HEARTBEAT_MS
 
 TIMEOUT_S = ELECTION_TIMEOUT_MS / 1000
 INTERVAL_S = 0.05
-#: In election timeouts: the goal, and the least and the most time for which a failure is observed.
-GOAL, OBSERVED_MIN, OBSERVED_MAX = 5, 7, 15
+#: In election timeouts, as are the next two.
+GOAL = 5
+#: Outlasts the late responses, which can pause writes too: a slow disk shows after six syncs, and a node with a damaged
+#: log may restart after 18 timeouts.
+LONG_OBSERVATION = 25
+#: How long to wait for the end of a pause that outlasts the observation.
+PATIENCE = 10
 ROWS = pa.table({"id": range(200)})
 TABLES = {"ordinary": ROWS.schema, "partitioned": partitioned(ROWS.schema, "id")}
 
@@ -75,6 +80,8 @@ class Failure:
     name: str
     begin: Callable[[Scene], object]
     disk: Callable[..., Any] | None = None
+    #: In election timeouts.
+    observation: int = 7
 
 
 FAILURES = (
@@ -84,11 +91,13 @@ FAILURES = (
     Failure("leader can't receive", lambda s: s.network.silence(b=s.leader.number, one_way=True)),
     Failure("link to the leader broken", lambda s: s.network.silence(s.gateway.number, s.leader.number)),
     Failure("link between followers broken", lambda s: s.network.silence(s.gateway.number, s.follower.number)),
-    Failure("leader's syncs take two timeouts", lambda s: s.disk.slow(2 * ELECTION_TIMEOUT_MS), FaultyDisk),
-    Failure("leader's disk hangs", lambda s: s.disk.hang(), FaultyDisk),
+    Failure(
+        "leader's syncs take two timeouts", lambda s: s.disk.slow(2 * ELECTION_TIMEOUT_MS), FaultyDisk, LONG_OBSERVATION
+    ),
+    Failure("leader's disk hangs", lambda s: s.disk.hang(), FaultyDisk, LONG_OBSERVATION),
     Failure("leader's disk full", Scene.fill_disk, SmallDisk),
-    Failure("leader's table files truncated", lambda s: s.damage_files("table", damage.truncate)),
-    Failure("leader's log removed", lambda s: s.damage_files("log", damage.remove)),
+    Failure("leader's table files truncated", lambda s: s.damage_files("table", damage.truncate), None, LONG_OBSERVATION),
+    Failure("leader's log removed", lambda s: s.damage_files("log", damage.remove), None, LONG_OBSERVATION),
 )
 
 
@@ -112,10 +121,12 @@ class Writer(threading.Thread):
             write(self.node, self.table, ROWS, timeout=GOAL * TIMEOUT_S)
             self.acknowledged.append(time.monotonic())
 
-    def longest_pause(self, start: float, end: float) -> float:
-        """In election timeouts."""
-        times = [start, *(each for each in sorted(self.acknowledged) if start < each < end), end]
-        return max(after - before for before, after in pairwise(times)) / TIMEOUT_S
+    def longest_pause(self, start: float, end: float) -> float | None:
+        """In election timeouts, of the pauses that overlap the period; None if the last one hasn't ended."""
+        times = sorted(self.acknowledged)
+        if times[-1] <= end:
+            return None
+        return max(after - before for before, after in pairwise(times) if after > start and before <= end) / TIMEOUT_S
 
 
 def measure(scene: Scene, failure: Failure) -> dict[str, float | None]:
@@ -127,20 +138,16 @@ def measure(scene: Scene, failure: Failure) -> dict[str, float | None]:
         wait_until(lambda: all(each.acknowledged for each in writers), 30, "writes are acknowledged")
         start = time.monotonic()
         failure.begin(scene)
-        time.sleep(OBSERVED_MIN * TIMEOUT_S)
-        for _ in range(OBSERVED_MAX - OBSERVED_MIN):
-            now = time.monotonic()
-            if all(each.longest_pause(now - TIMEOUT_S, now) < 0.5 for each in writers):
-                break
-            time.sleep(TIMEOUT_S)
+        time.sleep(failure.observation * TIMEOUT_S)
         end = time.monotonic()
-        return {
-            each.table: each.longest_pause(start, end) if end - each.acknowledged[-1] < GOAL * TIMEOUT_S else None
-            for each in writers
-        }
+        with contextlib.suppress(TimeoutError):
+            wait_until(lambda: all(each.acknowledged[-1] > end for each in writers), PATIENCE * TIMEOUT_S, "writes resume")
+        return {each.table: each.longest_pause(start, end) for each in writers}
     finally:
         for writer in writers:
             writer.stopping.set()
+        for writer in writers:
+            writer.join()
 
 
 def run() -> dict[str, dict[str, float | None]]:
