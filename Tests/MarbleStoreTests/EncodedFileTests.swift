@@ -234,6 +234,20 @@ private func fingerprint(_ batch: ArrowRecordBatch) throws -> [UInt32] {
         #expect(names[0].count == 1 && names[0] == names[1])
     }
 
+    @Test func `an open file stays unreadable if a write has read its damage`() throws {
+        let copies = try Self.tradeCopies(keyColumns: [1])
+        let (damaged, name) = (copies.plain, copies.plain.file.name)
+        let bytes: [UInt8] = try damaged.directory.read(name, at: 0, byteCountMax: .max)
+        for byte in 0..<damaged.file.content.indexOffset + 64 { damaged.flip(byte) }
+        damaged.directory.lookups.note(damaged.file, batches: [0])
+
+        try bytes.withUnsafeBytes { try damaged.directory.receive($0, of: name, at: 0) }
+        try damaged.directory.finishReceiving(name, byteCount: UInt64(bytes.count))
+
+        #expect(damaged.directory.lookups.failure != nil)
+        #expect(throws: StoreError.self) { try damaged.file.chunks[0].read(columns: nil) }
+    }
+
     @Test(arguments: [true, false])
     func `an open file is repaired with a copy that has other bytes`(isEncoded: Bool) throws {
         let copies = try Self.tradeCopies(keyColumns: [1])

@@ -382,7 +382,8 @@ package final class TableDirectory: Sendable {
         let content = try TableFileContent(mapping, name: name)
         try names.withLock { (names) throws(StoreError) in
             // The former copy is never patched in place: it may be truncated, unlinked or on bad sectors.
-            try names.open[name]?.file?.replace(with: content)
+            // If a write has read the damage, open scans must keep failing: they may have rows that it should have replaced.
+            if lookups.failure == nil { try names.open[name]?.file?.replace(with: content) }
             do throws(FileSystemError) {
                 try fileSystem.rename(part, to: FilePaths.join(path, name))
                 try unmark(name)
