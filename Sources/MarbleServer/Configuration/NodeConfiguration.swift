@@ -53,7 +53,7 @@ public struct NodeConfiguration: Sendable {
     public var network = PeerNetworkSettings()
     /// The number of replicas of each shard, from 1 to 7. The cluster uses the highest value among its live nodes.
     public var shardReplicaCount = Self.shardReplicaCountDefault
-    /// How long a node may be unreachable before its shard replicas are rebuilt on other nodes.
+    /// How long a node may be unreachable, stalled or out of disk space before its shard replicas are rebuilt on other nodes.
     public var repairDelay = Self.repairDelayDefault
     /// The rate limit for shard data that this node copies from other nodes, in bytes per second; 0 for no limit.
     public var moveBytesPerSecond = Self.moveBytesPerSecondDefault

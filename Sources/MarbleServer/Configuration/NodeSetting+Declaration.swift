@@ -225,7 +225,7 @@ extension NodeSetting {
                 kind: .number(1...Int(Int32.max)), placeholder: "MS",
                 standard: "\(NodeConfiguration.repairDelayDefault.wholeMilliseconds)",
                 text:
-                    "How long a node may be unreachable before its shard replicas are rebuilt on other nodes.",
+                    "How long a node may be unreachable, stalled or out of disk space before its shard replicas are rebuilt on other nodes.",
                 details: "Set the same value on all nodes; the cluster uses the leader's value",
                 canChange: true)
         case .moveBytesPerSecond:

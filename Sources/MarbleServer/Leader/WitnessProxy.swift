@@ -5,7 +5,10 @@ internal import MarbleFlight
 /// What a witness, which has no tables, does with calls that need some: it has the leader answer them, or says who can.
 struct WitnessProxy: Sendable {
     /// A specific reason shows clients that the request had no effect, so that they can send a write to another node.
-    private static let refusal: ErrorReason? = ErrorReason(rawValue: "witness")
+    static let refusal: (reason: String, status: String, remedy: String) = (
+        "witness", "UNAVAILABLE",
+        "The request needs tables, which a witness lacks, and had no effect. Retry on another node."
+    )
 
     let router: LeaderRouter
 
@@ -34,7 +37,7 @@ struct WitnessProxy: Sendable {
         return FlightError(
             .unavailable,
             "node \(router.nodeID) is a witness, which has no tables: \(what) must use \(others)",
-            reason: Self.refusal)
+            reason: ErrorReason(rawValue: Self.refusal.reason))
     }
 
     /// Has the leader do something that can be done again, and waits for another one where it can't be reached.

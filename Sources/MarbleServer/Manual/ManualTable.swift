@@ -17,7 +17,10 @@ package struct ManualTable: Sendable {
         rows: TicketKey.allCases.map { ["`\($0.rawValue)`", $0.meaning] })
     private static let reasons = ManualTable(
         name: "reasons", columns: ["reason", "status", "meaning and remedy"],
-        rows: ErrorReason.catalog.map { ["`\($0.reason)`", "`\($0.status)`", $0.remedy] })
+        rows: allReasons.map { ["`\($0.reason)`", "`\($0.status)`", $0.remedy] })
+    private static let allReasons: [(reason: String, status: String, remedy: String)] =
+        ErrorReason.catalog.map { ($0.reason.rawValue, $0.status, $0.remedy) }
+        + [WitnessProxy.refusal]
 
     package var markdown: String {
         func line(_ cells: [String]) -> String { "| \(cells.joined(separator: " | ")) |" }
