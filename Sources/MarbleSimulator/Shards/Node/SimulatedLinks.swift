@@ -40,7 +40,12 @@ final class SimulatedLinks {
     }
 
     func accepts(_ sender: ShardProcess) -> Bool {
-        !isHalted && callers[sender.id] == ObjectIdentifier(sender)
+        !isHalted && !hasSuperseded(sender)
+    }
+
+    /// A delayed greeting of an earlier process also ends the current one's stream, as in `InboundFence`.
+    private func hasSuperseded(_ caller: ShardProcess) -> Bool {
+        callers[caller.id] != ObjectIdentifier(caller)
     }
 
     /// To be called once per heartbeat interval, before the drivers are flushed.
@@ -124,6 +129,10 @@ final class SimulatedLinks {
         }
         let server: ShardProcess? = world.process(of: peer)
         if let link = links[peer], server == nil || link.server !== server { breakLink(to: peer) }
+        if links[peer]?.isOpen == true, server?.links?.hasSuperseded(process) == true {
+            world.note("node \(peer) has fenced off node \(process.id), which reconnects")
+            breakLink(to: peer)
+        }
         if links[peer] == nil, let server { greet(server) }
         links[peer]?.lastHeard = world.now
     }
