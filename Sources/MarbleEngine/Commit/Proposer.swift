@@ -54,6 +54,9 @@ final class Proposer: RaftProposalOwner {
 
     private static let earlierFailure = RaftError(
         .superseded, "an earlier write of the same stream has failed, so this one had no effect")
+    private static let earlierDoubt = RaftError(
+        .superseded,
+        "earlier writes are not committed yet; this one had no effect, so it is safe to retry")
     private static let outdatedLayout = RaftError(
         .superseded,
         "the shards were split before the write was committed; it had no effect, so it is safe to retry"
@@ -198,6 +201,11 @@ final class Proposer: RaftProposalOwner {
             guard let payloads else {
                 return refuse(tokens, RaftError(refusal: .outdatedDefinition))
             }
+            guard !pipeline.latch.isInDoubt(term) else {
+                fail(from: tokens.lowerBound)
+                node.runtime.spawn { self.proposalsFailed(Array(tokens), Self.earlierDoubt) }
+                return
+            }
             guard followsFailure(tokens.lowerBound) else {
                 return node.raft.propose(
                     payloads, owner: self, firstToken: tokens.lowerBound, in: sequence,
@@ -242,6 +250,7 @@ final class Proposer: RaftProposalOwner {
 
     func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
         guard let first = tokens.min(), let last = tokens.max() else { return }
+        if error.code == .outcomeUnknown { pipeline.latch.noteUnknownOutcome(error, in: term) }
         settle(first...last, count: tokens.count)
         report(error, of: tokens)
     }

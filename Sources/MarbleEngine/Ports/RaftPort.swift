@@ -20,6 +20,9 @@ package protocol RaftPort: Sendable {
     @discardableResult
     func readIndex() async throws -> RaftIndex
 
+    /// The end of this node's log, including entries that aren't durable or committed.
+    func lastIndex() async throws -> RaftIndex
+
     /// Appends commands to the log in the order of the calls. The owner is never called within the call. Only `Proposer` uses it.
     func propose(
         _ payloads: [ByteBuffer], owner: any RaftProposalOwner, firstToken: UInt64,

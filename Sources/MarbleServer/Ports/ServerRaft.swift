@@ -29,6 +29,8 @@ final class ServerRaft: RaftPort {
         server.load()?.distance(to: member) ?? PeerDistance()
     }
 
+    func lastIndex() async throws -> RaftIndex { try await started().status.lastIndex }
+
     func readIndex() async throws -> RaftIndex { try await started().readIndex() }
 
     /// The pipeline admits no proposal before this node has led, so the server exists.

@@ -20,6 +20,10 @@ struct SimulatedRaft: RaftPort {
 
     func distance(to member: RaftNodeID) -> PeerDistance { PeerDistance() }
 
+    func lastIndex() async throws -> RaftIndex {
+        try await process.onLoop { driver.core.lastIndex }
+    }
+
     func readIndex() async throws -> RaftIndex {
         try await withUnsafeThrowingContinuation { continuation in
             process.loop.execute {

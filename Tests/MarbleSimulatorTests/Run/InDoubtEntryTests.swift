@@ -1,0 +1,51 @@
+import MarbleDB
+import MarbleEngine
+import MarbleRaft
+import MarbleReplication
+import Testing
+
+@testable import MarbleSimulator
+
+/// A leader that has given up on a proposal may still commit it, so it can't check later writes until then.
+@Suite struct InDoubtEntryTests {
+    /// Nil if the command was applied.
+    private func commit(on leader: ShardProcess) throws -> RaftError.Code? {
+        let engine: Engine = try leader.runningEngine()
+        // Unsafe: a simulation has one thread.
+        nonisolated(unsafe) var code: RaftError.Code?
+        nonisolated(unsafe) var isAnswered: Bool = false
+        leader.executor.spawn {
+            do {
+                try await engine.pipeline.commit(
+                    engine.node.database.commands.unpinCommand(index: 0))
+            } catch {
+                code = (error as? RaftError)?.code
+            }
+            isAnswered = true
+        }
+        leader.world.wait(until: "the command is answered") { isAnswered }
+        return code
+    }
+
+    @Test func `no write is proposed until the entries in doubt are applied`() throws {
+        let world = ShardWorld(seed: 91, hasPartialFailures: true, onTraceLine: nil) {
+            ShardProfile(distributed: &$0, plantedBug: nil)
+        }
+        defer { world.end() }
+        world.startFounders()
+        world.wait(until: "a node leads") { world.leader != nil }
+        let leader: ShardProcess = try #require(world.leader)
+        #expect(try commit(on: leader) == nil)
+
+        for machine in world.machines where machine.id != leader.id { machine.diskState = .hung }
+        #expect(try commit(on: leader) == .outcomeUnknown)
+        let index: RaftIndex = leader.root.driver.core.lastIndex
+        #expect(try commit(on: leader) == .outcomeUnknown)
+        #expect(leader.root.driver.core.lastIndex == index)
+
+        for machine in world.machines { machine.diskState = .healthy }
+        #expect(try commit(on: leader) == nil)
+        #expect(leader.root.driver.appliedIndex > index)
+        #expect(world.violation == nil)
+    }
+}
