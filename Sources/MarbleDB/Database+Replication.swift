@@ -32,11 +32,18 @@ extension Database: RaftFileStateMachine {
     }
 
     package func receivedByteCount(of file: RaftStateFile) throws -> UInt64 {
-        try files?.directory.receivedByteCount(of: file.name) ?? 0
+        try reportingFullDisk { try files?.directory.receivedByteCount(of: file.name) ?? 0 }
     }
 
     package func receive(_ bytes: ByteBuffer, of file: RaftStateFile, at offset: UInt64) throws {
-        try files?.receive(bytes, of: file, at: offset)
+        try reportingFullDisk { try files?.receive(bytes, of: file, at: offset) }
+    }
+
+    /// Raft doesn't know the store's errors.
+    private func reportingFullDisk<Value>(_ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch let error as StoreError where error.code == .noSpace {
+            throw RaftError(.noSpace, error.message, cause: error.cause)
+        }
     }
 
     package func finishReceiving(_ file: RaftStateFile) throws {

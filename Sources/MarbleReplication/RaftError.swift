@@ -1,3 +1,5 @@
+internal import MarbleEnvironment
+
 /// An error from a Raft group, its log, or its transport.
 public struct RaftError: Error, Sendable, CustomStringConvertible {
     /// The kind of error, for programmatic handling.
@@ -104,6 +106,14 @@ public struct RaftError: Error, Sendable, CustomStringConvertible {
                 """
         }
         return advised
+    }
+
+    /// Whether a full disk is the cause of an error.
+    static func isLackOfSpace(_ error: (any Error)?) -> Bool {
+        guard let error = error as? RaftError else {
+            return (error as? FileSystemError)?.code == .noSpace
+        }
+        return error.code == .noSpace || isLackOfSpace(error.cause)
     }
 
     public var description: String {

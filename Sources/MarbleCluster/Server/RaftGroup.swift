@@ -603,6 +603,7 @@ final class RaftGroup: @unchecked Sendable {
                 metadata: ["index": "\(name.index)", "error": "\(error)"])
             published.withLockedValue { $0.installFailure = "\(error)" }
             installFailureCount += 1
+            driver.noteInstallError(error, index: name.index)
             // The leader offers it again as soon as it hears of this.
             eventLoop.scheduleTask(in: .nanoseconds(installPause.wholeNanoseconds)) {
                 self.input { $0.snapshotInstallFailed(now: Self.now()) }

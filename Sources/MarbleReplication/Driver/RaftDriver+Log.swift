@@ -711,6 +711,11 @@ extension RaftDriver {
         reads.complete(applied: appliedIndex, now: now)
     }
 
+    /// A node that waits for a snapshot appends nothing, so its log wouldn't notice that the disk is full.
+    package func noteInstallError(_ error: any Error, index: RaftIndex) {
+        if RaftError.isLackOfSpace(error) { oversizedSnapshotIndex = index }
+    }
+
     package func snapshotInstallFailed(now: RaftInstant) {
         self.now = now
         guard installing != nil else { return }

@@ -139,6 +139,8 @@ package final class RaftDriver {
 
     // The log's troubles.
     var isSpaceLow = false
+    /// The index of the last snapshot of a peer that the disk had no space for.
+    var oversizedSnapshotIndex: RaftIndex = 0
     var spaceRecovery = SpaceRecovery()
     /// The log couldn't read the next entries to apply.
     var isLogUnreadable = false

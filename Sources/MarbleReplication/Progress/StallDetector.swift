@@ -122,6 +122,7 @@ extension StallDetector.Sample {
         isInstalling = root.installing != nil
         isReceiving = isInstalling || root.isReceivingLinkedEntry
         isLogUnreadable = root.isLogUnreadable
+        isSpaceLow = root.appliedIndex < root.oversizedSnapshotIndex
         add(root)
         for shard in root.shards { add(shard) }
     }

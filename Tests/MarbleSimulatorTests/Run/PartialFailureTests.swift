@@ -37,6 +37,11 @@ import Testing
         #expect(simulation.run(stepCount: 15_000).violation == nil)
     }
 
+    @Test func `the replicas of a node without space for a snapshot are rebuilt`() {
+        let simulation = ShardSimulation(seed: 207, mode: .distributed(), hasPartialFailures: true)
+        #expect(simulation.run(stepCount: 15_000).violation == nil)
+    }
+
     @Test func `a run is determined by its seed`() {
         let hashes = (0..<2).map { _ in
             ShardSimulation(seed: 1, hasPartialFailures: true).run(stepCount: 5000).traceHash

@@ -73,6 +73,7 @@ final class SnapshotInstall: @unchecked Sendable {
             if replica.shard == nil { process.machine.fetchedSnapshotIndex = name.index }
             try receiver.adopt()
         } catch {
+            replica.driver.noteInstallError(error, index: name.index)
             return fail()
         }
         restore()
