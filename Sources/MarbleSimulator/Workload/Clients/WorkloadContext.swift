@@ -35,7 +35,10 @@ final class WorkloadContext: @unchecked Sendable {
     private var lastUnknownStep: Int?
     private var lastID: Int = 0
 
-    init(_ cluster: SimulatedCluster) { self.cluster = cluster }
+    init(_ cluster: SimulatedCluster) {
+        self.cluster = cluster
+        history.hasFullDisks = cluster.world.profile.hasPartialFailures
+    }
 
     func makeID() -> Int {
         lastID += 1
