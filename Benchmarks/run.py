@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [index] [space] [soak] [idle] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [cost] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [index] [space] [soak] [idle] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [rounds] [cost] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import cost, failover, files, idle, index, memory, nodes, partitions, pauses, python_client, scale, soak, space, sql, store, tables, transactions, wan  # noqa: E402
+from bench import cost, failover, files, idle, index, memory, nodes, partitions, pauses, python_client, round_goals, scale, soak, space, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -34,6 +34,8 @@ COST = "cost"
 SPACE = "space"
 # Writes 100 million rows, and runs only when it is named.
 INDEX = "index"
+# Has its own options, and runs only when it is named.
+ROUNDS = "rounds"
 NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "python", "failover", "soak", "idle", *(name for name in BENCHMARKS if name != "flight"))
 
 
@@ -166,6 +168,11 @@ def run_index(options):
     write(INDEX, {"benchmark": INDEX, "machine": machine(), **index.run(options)})
 
 
+def run_rounds(options):
+    print("\n## Cost of a consensus round\n")
+    write(ROUNDS, {"benchmark": ROUNDS, "machine": machine(), **round_goals.run(options)})
+
+
 def run_cost(options):
     print("\n## Cost of a committed entry\n")
     report = cost.run(options)
@@ -188,8 +195,10 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(NAMES))
     parser.add_argument("--rounds", type=int, default=5, help="runs of each row and side")
-    # Both have options named --scenarios and --seconds.
-    (wan if WAN in sys.argv else nodes).add_options(parser)
+    if ROUNDS in sys.argv and {NODES, WAN, COST} & set(sys.argv):
+        parser.error(f"the options of {ROUNDS} conflict with those of {NODES}, {WAN} and {COST}; run it separately")
+    # Each has an option named --seconds.
+    (round_goals if ROUNDS in sys.argv else wan if WAN in sys.argv else nodes).add_options(parser)
     if COST in sys.argv:
         cost.add_options(parser)
     if SPACE in sys.argv:
@@ -197,11 +206,13 @@ def main():
     if INDEX in sys.argv:
         index.add_options(parser)
     arguments = parser.parse_args()
+    if arguments.rounds < 1:
+        parser.error("--rounds must be at least 1")
     if {NODES, WAN} <= set(arguments.names):
         parser.error(f"{NODES} and {WAN} have different options; run them separately")
-    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX}
+    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX, ROUNDS}
     if unknown:
-        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX))}")
+        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX, ROUNDS))}")
     for name in arguments.names or NAMES:
         if name == "memory":
             run_memory(min(arguments.rounds, 3))
@@ -225,6 +236,8 @@ def main():
             run_nodes(arguments)
         elif name == WAN:
             run_wan(arguments)
+        elif name == ROUNDS:
+            run_rounds(arguments)
         elif name == COST:
             run_cost(arguments)
         elif name == "soak":

@@ -72,6 +72,15 @@ LOADS = (
         is_partitioned=True,
         checked_metrics=METRICS[:2],
     ),
+    Load(
+        "partitioned-single",
+        1024,
+        entries_per_round=1,
+        warm_up_rounds=20,
+        rounds_per_interval=30,
+        is_partitioned=True,
+        checked_metrics=METRICS[:2],
+    ),
 )
 
 

@@ -7,7 +7,6 @@ HTTP/2 itself.
 import socket
 import struct
 from collections.abc import Sequence
-from contextlib import closing
 
 import hpack
 import pyarrow as pa
@@ -48,13 +47,13 @@ class PutStream:
         host, _, port = endpoint.rpartition(":")
         self._socket = socket.create_connection((host, int(port)), timeout=TIMEOUT_S)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._input = self._socket.makefile("rb")
+        self._input = bytearray()
         self._decoder = hpack.Decoder()
         self._settings: dict[int, int] = {INITIAL_WINDOW_SIZE: DEFAULT_WINDOW, MAX_FRAME_SIZE: 16_384}
         #: The bytes granted by WINDOW_UPDATE less those sent, for the connection and for the stream.
         self._credit = {0: 0, STREAM: 0}
         self._responses = bytearray()
-        self._outstanding = 0
+        self.outstanding = 0
         self._is_finished = False
         headers = {
             ":method": "POST",
@@ -75,19 +74,19 @@ class PutStream:
 
     def send(self, messages: Sequence[bytes]) -> None:
         """Sends the messages in one write, if flow control allows it."""
-        self._outstanding += len(messages)
+        self.outstanding += len(messages)
         self._send(b"".join(messages))
 
     def wait_for_results(self) -> None:
-        while self._outstanding:
-            self._receive_frame()
+        while self.outstanding:
+            self.receive()
 
     def finish(self) -> None:
         """Ends the stream, waits for its status, and closes the connection."""
-        with closing(self._socket), closing(self._input):
+        with self._socket:
             self._socket.sendall(_frame(DATA, END_STREAM, STREAM))
             while not self._is_finished:
-                self._receive_frame()
+                self.receive()
 
     def _window(self) -> int:
         return min(DEFAULT_WINDOW + self._credit[0], self._settings[INITIAL_WINDOW_SIZE] + self._credit[STREAM])
@@ -95,7 +94,7 @@ class PutStream:
     def _send(self, data: bytes) -> None:
         while data:
             while self._window() <= 0:
-                self._receive_frame()
+                self.receive()
             part, data = data[: self._window()], data[self._window() :]
             size = self._settings[MAX_FRAME_SIZE]
             frames = (_frame(DATA, 0, STREAM, part[start : start + size]) for start in range(0, len(part), size))
@@ -103,16 +102,22 @@ class PutStream:
             for stream in self._credit:
                 self._credit[stream] -= len(part)
 
-    def _read(self, count: int) -> bytes:
-        data = self._input.read(count)
-        if len(data) < count:
-            raise ConnectionError("the node closed the connection")
-        return data
+    def fileno(self) -> int:
+        return self._socket.fileno()
 
-    def _receive_frame(self) -> None:
-        length = int.from_bytes(self._read(3), "big")
-        kind, flags, stream = struct.unpack(">BBI", self._read(6))
-        payload = self._read(length)
+    def receive(self) -> None:
+        """Reads once and handles every complete frame, so that a selector can drive many streams."""
+        data = self._socket.recv(1 << 16)
+        if not data:
+            raise ConnectionError("the node closed the connection")
+        self._input += data
+        while not self._is_finished and len(self._input) >= (size := 9 + int.from_bytes(self._input[:3], "big")):
+            kind, flags, stream = struct.unpack_from(">BBI", self._input, 3)
+            payload = bytes(self._input[9:size])
+            del self._input[:size]
+            self._handle_frame(kind, flags, stream, payload)
+
+    def _handle_frame(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
         if kind == DATA:
             self._count_results(payload)
         elif kind == WINDOW_UPDATE:
@@ -134,4 +139,4 @@ class PutStream:
         self._responses += data
         while len(self._responses) >= (size := 5 + int.from_bytes(self._responses[1:5], "big")):
             del self._responses[:size]
-            self._outstanding -= 1
+            self.outstanding -= 1

@@ -40,6 +40,16 @@ def tcp_peer():
     return binary
 
 
+def floor_peer():
+    """Bare processes that forward, write and sync, in C."""
+    source, binary = SOURCES / "floor" / "floor.c", BUILD / "floor"
+    if _stale(binary, source):
+        BUILD.mkdir(parents=True, exist_ok=True)
+        compiler = shutil.which("gcc") or "cc"
+        subprocess.run([compiler, "-O2", "-Wall", "-Wextra", "-pthread", source, "-o", binary], check=True)
+    return binary
+
+
 def flight_peer():
     """The C++ Flight peer, against the headers and libraries that pyarrow's wheel carries."""
     source, binary = SOURCES / "flight" / "flight_peer.cc", BUILD / "flight-peer"

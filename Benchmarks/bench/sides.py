@@ -26,17 +26,18 @@ class Side:
     """Something that serves, and a load generator for it."""
 
     name = ""
+    directory = DATA
     environment = {}
 
     def __enter__(self):
-        shutil.rmtree(DATA, ignore_errors=True)
-        DATA.mkdir(parents=True)
+        shutil.rmtree(self.directory, ignore_errors=True)
+        self.directory.mkdir(parents=True)
         self.start()
         return self
 
     def __exit__(self, *_):
         self.stop()
-        shutil.rmtree(DATA, ignore_errors=True)
+        shutil.rmtree(self.directory, ignore_errors=True)
 
     def measure(self, arguments):
         """Runs a load; its JSON, and what it cost in the load generator and in all servers."""
@@ -80,7 +81,7 @@ class FlightSide(Side):
     def start(self):
         self.port = free_ports(1)[0]
         server = [*self.server_command(), "--port", self.port]
-        self.process = Process(server, DATA / "server.log", environment=self.environment)
+        self.process = Process(server, self.directory / "server.log", environment=self.environment)
         self.process.wait_for_line("ready")
 
     def stop(self):
@@ -117,7 +118,7 @@ class WithTLS(FlightSide):
     """The same with TLS, by a certificate that is made for each start."""
 
     def start(self):
-        self.certificate, self.key = DATA / "certificate.pem", DATA / "key.pem"
+        self.certificate, self.key = self.directory / "certificate.pem", self.directory / "key.pem"
         subprocess.run(
             [
                 "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
@@ -164,7 +165,7 @@ class MarbleCommits(Side):
     name = "MarbleDB"
 
     def start(self):
-        self.cluster = Cluster(DATA, flags=["--log-level", "error"], cluster_id="benchmark")
+        self.cluster = Cluster(self.directory, flags=["--log-level", "error"], cluster_id="benchmark")
         self.cluster.start()
 
     def stop(self):
@@ -185,7 +186,7 @@ class EtcdCommits(Side):
     name = "etcd"
 
     def start(self):
-        self.cluster = EtcdCluster(DATA).start()
+        self.cluster = EtcdCluster(self.directory).start()
 
     def stop(self):
         self.cluster.stop()
