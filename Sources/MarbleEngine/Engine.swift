@@ -16,6 +16,7 @@ package final class Engine: Sendable {
     package let history: HistoryService
     package let jobs: PeriodicJobs
     package let scrubber: Scrubber
+    private let shardWrites: ShardWriteService
     private let shardReads: ShardReadService
     private let replicas: ReplicaManager
     private let maintenance: Maintenance
@@ -26,7 +27,9 @@ package final class Engine: Sendable {
         commits = CommitRouter(pipeline: pipeline)
         shardSetup = ShardSetup(pipeline)
         catalog = CatalogService(pipeline, shardSetup: shardSetup)
-        streams = WriteStreams(pipeline: pipeline, catalog: catalog)
+        shardWrites = ShardWriteService(pipeline)
+        streams = WriteStreams(
+            pipeline: pipeline, catalog: catalog, shards: ShardRouter(shardWrites))
 
         reads = ReadView(node)
         scans = ScanService(reads)
@@ -71,8 +74,7 @@ package final class Engine: Sendable {
     package func answer(_ request: PeerRequest, _ body: ByteBuffer) async throws -> ByteBuffer {
         switch request {
         case .commit, .reserve, .release: try await commits.answer(request, body)
-        case .park, .commitPieces, .holdPieces:
-            try await ShardRouter(pipeline: pipeline).answer(request, body)
+        case .park, .commitPieces, .holdPieces: try await shardWrites.answer(request, body)
         case .check: try await pipeline.verdicts.collector.answer(body)
         case .openCut, .fixCut, .renewCut, .closeCut: try await shardReads.answer(request, body)
         case .holdChanges: try await history.holds.answer(body)

@@ -621,7 +621,16 @@ import Testing
                     }
                     return entry
                 }
-                #expect(other.apply(entries) == entries.flatMap { one.apply([$0]) })
+                // Records that carry their pieces have the same effect too.
+                let mixed = entries.map { entry in
+                    var entry = entry
+                    guard !isDistributed, entry.index % 3 != 0 else { return entry }
+                    for piece in exchange(&entry.attachments, with: []) {
+                        RaftLinks.inline(piece, into: &entry.payload)
+                    }
+                    return entry
+                }
+                #expect(other.apply(mixed) == entries.flatMap { one.apply([$0]) })
                 #expect(try Self.state(of: other) == Self.state(of: one))
             }
             index += 40
@@ -649,6 +658,18 @@ import Testing
                 "\($0.index) \($0.byteCount) \($0.batchShards) \($0.missingShards) \($0.shardCount) "
                     + "\($0.batches.map { DatabaseFixtures.rows($0).map(\.id) })"
             }
+    }
+
+    @Test func `a distributed database refuses a record that carries its piece`() throws {
+        let cluster = try Cluster()
+        let links = RaftLinks(rootTerm: 1, links: [])
+        let write = try cluster.record(Self.rows(0..<1), "upsert")
+        let inlined = links.appended(to: write.command, inlining: write.pieces[0].payload)
+        let empty = links.appended(to: try cluster.record([], "upsert").command)
+        #expect(!WriteChecker(cluster.any).isOutdated(inlined))
+        try cluster.distribute()
+        #expect(WriteChecker(cluster.any).isOutdated(inlined))
+        #expect(!WriteChecker(cluster.any).isOutdated(empty))
     }
 
     @Test func `a stream that is open across a snapshot follows a later split`() throws {

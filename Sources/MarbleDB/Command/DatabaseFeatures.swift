@@ -38,10 +38,14 @@ extension RaftFeatures {
     /// Forwarded `do_put` streams that continue a stream of another leader.
     package static let resumedStreams = RaftFeatures(rawValue: 1 << 17)
 
+    /// Commit requests with the records of several streams, and records that carry their piece.
+    package static let sharedCommits = RaftFeatures(rawValue: 1 << 18)
+
     /// All features of this release's database.
     package static let database: RaftFeatures = [
         .writeStreams, .pins, .conditionalWrites, .transactions, .unkeyedCompaction,
         .tableReplacement, .streamTables, .sqlObjects, .ticketTableIDs, .resumedStreams,
+        .sharedCommits,
     ]
 }
 

@@ -76,11 +76,14 @@ package struct WriteChecker: Sendable {
         [.rewrite, .addedUnique].contains(CommandFormat.operation(of: payload)?.traits.verdict)
     }
 
-    /// Whether a record's batch was divided among fewer shards than there are now.
+    /// Whether a record's batch was divided among fewer shards than there are now, or was inlined before the database
+    /// was distributed.
     package func isOutdated(_ record: ByteBuffer) -> Bool {
         guard let layout = database.shardLayout, let summary = BatchPieces.Summary(record: record)
         else { return false }
         return summary.shardCount != layout.shardCount
+            || RaftLinks.linkCount(in: record) == 0
+                && (try? CommandDecoder.prefix(of: ArrowBuffer(record)))?.rowCount != 0
     }
 
     /// Empty for a database that isn't distributed, and for a command that will be refused anyway.

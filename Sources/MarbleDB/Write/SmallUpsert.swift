@@ -69,18 +69,25 @@ struct SmallUpsert {
         origin = .init(streamID: prefix.streamID, session: session, sequence: prefix.sequence)
         (bytes, header, body) = (command, prefix.header, prefix.body)
         guard let store = table.partitioned else { return }
-        guard entry.attachments.count == 1, body.isEmpty, prefix.rowCount > 0,
+        guard entry.attachments.count == (body.isEmpty ? 1 : 0), prefix.rowCount > 0,
             let summary = BatchPieces.Summary(
                 command.slice(offset: header.lowerBound, count: header.count)),
             summary.shardCount == store.shardCount
         else { return nil }
         recordedSize = .init(rowCount: prefix.rowCount, byteCount: summary.byteCount)
-        if let missing = RaftLink.shard(ofPlaceholder: entry.attachments[0]) {
+        if !body.isEmpty {
+            // The body must be exactly one inlined piece, after its length.
+            guard body.count > 8, body.count.isMultiple(of: 8),
+                command.load(UInt64.self, at: body.lowerBound / 8) == body.count - 8
+            else { return nil }
+            bytes = command.slice(offset: body.lowerBound + 8, count: body.count - 8)
+        } else if let missing = RaftLink.shard(ofPlaceholder: entry.attachments[0]) {
             guard missing < summary.shardCount, !store.isFollowing(missing) else { return nil }
             (shard, bytes) = (missing, .empty)
             return
+        } else {
+            bytes = ArrowBuffer(entry.attachments[0])
         }
-        bytes = ArrowBuffer(entry.attachments[0])
         guard let piece = Self.prefix(of: bytes, for: table, hasPieces: false), piece.text.isEmpty,
             piece.sequence < summary.shardCount, store.holds(Int(piece.sequence))
         else { return nil }

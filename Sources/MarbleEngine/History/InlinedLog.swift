@@ -55,9 +55,7 @@ package struct InlinedLog {
             _ = pending.popFirst()
             for position in range {
                 guard let piece = slots[position].piece.take(), isComplete else { continue }
-                entry.payload.writeInteger(UInt64(piece.readableBytes), endianness: .little)
-                entry.payload.writeImmutableBuffer(piece)
-                entry.payload.writeRepeatingByte(0, count: -piece.readableBytes & 7)
+                RaftLinks.inline(piece, into: &entry.payload)
             }
             guard isComplete else { continue }
             byteCount += entry.payload.readableBytes

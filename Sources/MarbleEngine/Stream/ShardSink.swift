@@ -14,6 +14,8 @@ final class ShardSink: BatchSink, @unchecked Sendable {
     private let node: NodeContext
     private let router: ShardRouter
     private let seed: UInt64
+    /// Whether all members know records that carry their piece.
+    private let isInliningKnown: Bool
     private var writes = LinkedWriteQueue()
     /// `StreamDivider.Group.rowCounts` of each write.
     private var groups = CircularBuffer<[Int]>()
@@ -27,15 +29,17 @@ final class ShardSink: BatchSink, @unchecked Sendable {
     private var isPausing: Bool = false
     private var isRedividing: Bool = false
     private var holdTimer: Task<Void, Never>?
-    private var parkCalls: [ShardRouter.ParkCall] = []
     private var answeredCount: Int = 0
     private var knownLayout: ShardLayout?
 
     private static let retryPause = Duration.milliseconds(10)
+    /// A stream with more bytes in flight parks its pieces.
+    private static let inlinedByteCountMax: Int = 16 << 10
 
-    init(_ validator: BatchValidator) {
+    init(_ validator: BatchValidator, router: ShardRouter) {
         (self.validator, stream, node) = (validator, validator.stream, validator.stream.node)
-        (router, seed) = (ShardRouter(pipeline: stream.pipeline), stream.request.seed ?? 0)
+        (self.router, seed) = (router, stream.request.seed ?? 0)
+        isInliningKnown = node.database.membersHave(.sharedCommits)
     }
 
     var load: SinkLoad {
@@ -68,11 +72,19 @@ final class ShardSink: BatchSink, @unchecked Sendable {
         } accept: { [self] divided in
             if let error = divided.failure { validator.failure = EngineError(error) }
             isGrouping = divided.isGrouping
+            let isInlining: Bool = mayInline(divided.groups)
             for group in divided.groups {
                 groups.append(group.rowCounts)
-                writes.append(group.write)
+                writes.append(group.write, isInlined: isInlining)
             }
         }
+    }
+
+    /// While every node has every shard, parking only spreads the leader's work. For a few bytes, its round costs more than that.
+    private func mayInline(_ groups: [StreamDivider.Group]) -> Bool {
+        isInliningKnown && !node.database.isDistributed
+            && groups.reduce(writes.byteCount) { $0 + $1.write.byteCount }
+                <= Self.inlinedByteCountMax
     }
 
     private func send() {
@@ -81,15 +93,19 @@ final class ShardSink: BatchSink, @unchecked Sendable {
         else { return retry(since: &parkingFailsSince, "this node knows no leader") }
         let parcels: [LinkedWriteQueue.Parcel] = writes.takeParcels(rootTerm: term)
         if !parcels.isEmpty {
-            parkCalls += router.park(parcels, in: shards) { [self] parcels, results in
+            let submission = PieceSender.Submission(parcels: parcels, shards: shards) {
+                [self] parcels, results in
                 stream.enqueue { self.parked(parcels, results, shardCount: shards.count) }
             }
+            router.park(submission, on: stream.queue)
         }
         let commits: [ByteBuffer] = writes.takeCommits()
         if !commits.isEmpty {
-            router.commit(commits, preparedAt: validator.preparedAt) { [self] results in
+            let records = StreamRecords(payloads: commits, preparedAt: validator.preparedAt)
+            let submission = RecordSender.Submission(records: records) { [self] results in
                 stream.enqueue { self.committed(results) }
             }
+            router.commit(submission, table: validator.writer.writeID, on: stream.queue)
         }
         if holdTimer == nil { scheduleHold(in: shards) }
     }
@@ -197,9 +213,9 @@ final class ShardSink: BatchSink, @unchecked Sendable {
         holdTimer = node.runtime.after(node.electionTimeout / 2) { [self] in
             stream.enqueue { [self] in
                 holdTimer = nil
-                parkCalls.removeAll(where: \.hasEnded)
-                let leaders: [RaftNodeID?] = shards.targets
-                for call in parkCalls { call.cancelIfOutdated(leaders: leaders) }
+                if writes.count > 0 {
+                    router.pieceSender.cancelOutdatedCalls(leaders: shards.targets)
+                }
                 if answeredCount < appendedCount { router.hold(writes.earliestLinks) }
             }
         }

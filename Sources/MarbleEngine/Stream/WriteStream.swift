@@ -213,7 +213,9 @@ package final class WriteStream: @unchecked Sendable {
             guard writer.preparation == nil else { return sink = FirstBatchSink(validator) }
             if !writer.isContinued { request.tableID = writer.writeID }
             (isAcceptedHere, isRenamed) = (true, writer.tableName != request.table)
-            sink = writer.isPartitioned ? ShardSink(validator) : RootSink(validator, term: term)
+            sink =
+                writer.isPartitioned
+                ? ShardSink(validator, router: streams.shards) : RootSink(validator, term: term)
         }
     }
 

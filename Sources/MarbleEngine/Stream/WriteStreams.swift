@@ -10,14 +10,16 @@ package final class WriteStreams: Sendable {
     }
 
     let router: StreamRouter
+    let shards: ShardRouter
     let budget = WriteBudget()
     private let state: Mutex<State>
 
     /// How long streams may continue after the node was told to stop.
     private static let gracePeriod = Duration.seconds(2)
 
-    init(pipeline: CommitPipeline, catalog: CatalogService) {
+    init(pipeline: CommitPipeline, catalog: CatalogService, shards: ShardRouter) {
         router = StreamRouter(pipeline: pipeline, catalog: catalog)
+        self.shards = shards
         state = Mutex(State(lastNumber: pipeline.node.runtime.random() >> 32))
     }
 

@@ -56,7 +56,8 @@ extension RaftDriver {
             let term = core.term
             sequence?.taken(in: term)
             // A client's next write to shards reaches the root only after a round in the shards.
-            core.commitNoticeDelayFactor = haveLinks ? 3 : 1
+            core.commitNoticeDelayFactor =
+                haveLinks && RaftLinks.linkCount(in: payloads[0]) != 0 ? 3 : 1
             proposals.truncated(from: first)
             if tail.endIndex != first { makeTailEnd(at: first) }
             for (offset, payload) in payloads.enumerated() {

@@ -39,10 +39,13 @@ package struct LinkedWriteQueue: Sendable {
         var links: [RaftLink?]
         var unparkedCount: Int
 
-        init(_ write: Write) {
+        /// The piece that travels in the root's entry instead of being parked.
+        var inlined: ByteBuffer? { links.isEmpty ? write.pieces.first?.payload : nil }
+
+        init(_ write: Write, isInlined: Bool = false) {
             self.write = write
-            links = write.pieces.map { _ in nil }
-            unparkedCount = write.pieces.count
+            links = isInlined && write.pieces.count == 1 ? [] : write.pieces.map { _ in nil }
+            unparkedCount = links.count
         }
     }
 
@@ -78,8 +81,9 @@ package struct LinkedWriteQueue: Sendable {
     /// Whether a commit request is outstanding.
     package var isCommitting: Bool { committingCount > 0 }
 
-    package mutating func append(_ write: Write) {
-        pending.append(Pending(write))
+    /// - Parameter isInlined: a write with one piece carries it in its entry. If a leader refuses that, the piece is parked.
+    package mutating func append(_ write: Write, isInlined: Bool = false) {
+        pending.append(Pending(write, isInlined: isInlined))
         byteCount += write.byteCount
     }
 
@@ -94,8 +98,8 @@ package struct LinkedWriteQueue: Sendable {
             rootTerm = term
         }
         while unsentNumber < firstNumber + UInt64(pending.count) {
-            let pieces = pending[Int(unsentNumber - firstNumber)].write.pieces
-            for (position, piece) in pieces.enumerated() {
+            let next: Pending = pending[Int(unsentNumber - firstNumber)]
+            for (position, piece) in zip(next.links.indices, next.write.pieces) {
                 waitingParcels.append(
                     Parcel(
                         shard: piece.shard, payload: piece.payload, write: unsentNumber,
@@ -144,7 +148,7 @@ package struct LinkedWriteQueue: Sendable {
         for write in pending.prefix(Int(unsentNumber - firstNumber)) {
             guard write.unparkedCount == 0, byteCount < Self.commitByteCountMax else { break }
             let links = RaftLinks(rootTerm: rootTerm, links: write.links.compactMap { $0 })
-            payloads.append(links.appended(to: write.write.command))
+            payloads.append(links.appended(to: write.write.command, inlining: write.inlined))
             byteCount += payloads[payloads.count - 1].readableBytes
         }
         committingCount = payloads.count
@@ -168,7 +172,7 @@ package struct LinkedWriteQueue: Sendable {
         precondition(!isCommitting, "the outstanding request links to the present pieces")
         let writes = try pending.map { try transform($0.write) }
         beginRound()
-        pending = Deque(writes.map(Pending.init))
+        pending = Deque(writes.map { Pending($0) })
         byteCount = writes.reduce(0) { $0 + $1.byteCount }
     }
 

@@ -14,7 +14,10 @@ package struct RaftLink: Sendable, Equatable {
     }
 
     /// What a state machine gets instead of the entry, on a node that doesn't have it: the shard's number.
-    package var placeholder: ByteBuffer { ByteBuffer(integer: UInt8(truncatingIfNeeded: shard)) }
+    package var placeholder: ByteBuffer { Self.placeholders[shard & 0xFF] }
+
+    /// A node of a large cluster needs one for most links.
+    private static let placeholders: [ByteBuffer] = (0...UInt8.max).map { ByteBuffer(integer: $0) }
 
     /// The shard that an attachment is the placeholder for; nil if it is an entry.
     package static func shard(ofPlaceholder attachment: ByteBuffer) -> Int? {
@@ -46,10 +49,12 @@ package struct RaftLinks: Sendable, Equatable {
     }
 
     /// The payload of an entry with these links.
-    package func appended(to command: ByteBuffer) -> ByteBuffer {
+    package func appended(to command: ByteBuffer, inlining piece: ByteBuffer? = nil) -> ByteBuffer {
+        let byteCount: Int = command.readableBytes + (piece.map { $0.readableBytes + 16 } ?? 0)
         var payload = ByteBufferAllocator().buffer(
-            capacity: command.readableBytes + links.count * Self.linkByteCount + Self.endByteCount)
+            capacity: byteCount + links.count * Self.linkByteCount + Self.endByteCount)
         payload.writeImmutableBuffer(command)
+        if let piece { Self.inline(piece, into: &payload) }
         for link in links {
             payload.writeMultipleIntegers(
                 UInt64(link.shard), link.index, link.term, endianness: .little)
@@ -57,6 +62,18 @@ package struct RaftLinks: Sendable, Equatable {
         payload.writeMultipleIntegers(
             rootTerm, UInt32(links.count), kind.rawValue, endianness: .little)
         return payload
+    }
+
+    /// Appends a piece to the body of a record that has no trailer.
+    package static func inline(_ piece: ByteBuffer, into record: inout ByteBuffer) {
+        record.writeInteger(UInt64(piece.readableBytes), endianness: .little)
+        record.writeImmutableBuffer(piece)
+        record.writeRepeatingByte(0, count: -piece.readableBytes & 7)
+    }
+
+    /// What the trailer of a payload claims, without validating it.
+    package static func linkCount(in payload: ByteBuffer) -> UInt32? {
+        payload.getInteger(at: payload.writerIndex - 8, endianness: .little)
     }
 
     /// Separates a payload into its command and its trailer; nil if it has no valid trailer.

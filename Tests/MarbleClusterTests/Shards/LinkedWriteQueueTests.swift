@@ -53,6 +53,20 @@ import Testing
         #expect(takeCommits() == ["empty 5"])
     }
 
+    @Test mutating func `an inlined write keeps its place, and is parked if it is refused`() {
+        append("a", shards: [0])
+        let piece = ByteBuffer(string: "row")
+        queue.append(.init(command: ByteBuffer(string: "b"), pieces: [(1, piece)]), isInlined: true)
+        let parcels = queue.takeParcels(rootTerm: 5)
+        #expect(parcels.map(\.shard) == [0])
+        #expect(takeCommits() == [])
+        park(parcels, at: 1)
+        #expect(takeCommits() == ["a 5 0:1", "b\u{3}\0\0\0\0\0\0\0row\0\0\0\0\0 5"])
+        queue.commitEnded(appliedCount: 1)
+        park(queue.takeParcels(rootTerm: 5), at: 2)
+        #expect(takeCommits() == ["b 5 1:2"])
+    }
+
     @Test mutating func `only a failed piece is sent again`() {
         append("a", shards: [0, 1])
         let parcels = queue.takeParcels(rootTerm: 5)

@@ -1,3 +1,4 @@
+internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
 internal import NIOCore
@@ -41,10 +42,24 @@ struct CommittedLogs {
 
     func entries(of shard: Int?) -> [RaftEntry] { committed[shard] ?? [] }
 
-    /// Nil unless all attachments of a resolved entry are from one transmission.
+    /// The piece that a committed record carries instead of links.
+    func inlinedPiece(at index: RaftIndex) -> (shard: Int, payload: ByteBuffer)? {
+        let entry: RaftEntry = entries(of: nil)[Int(index) - 1]
+        guard entry.hasLinks, let (command, trailer) = RaftLinks.split(entry.payload),
+            trailer.links.isEmpty
+        else { return nil }
+        return CommandValidator.inlinedPiece(of: command)
+    }
+
+    /// Of a resolved entry.
+    func pieces(of entry: RaftEntry) -> [ByteBuffer] {
+        inlinedPiece(at: entry.index).map { [$0.payload] } ?? entry.attachments
+    }
+
+    /// Nil unless all pieces of a resolved entry are from one transmission.
     func batch(of entry: RaftEntry) -> LinkedBatch? {
         let transmissions: Set<Int> = Set(
-            entry.attachments.map { SimulatedBatch.transmission(of: $0) ?? 0 })
+            pieces(of: entry).map { SimulatedBatch.transmission(of: $0) ?? 0 })
         return transmissions.count == 1 ? transmissions.first.flatMap { batches[$0] } : nil
     }
 

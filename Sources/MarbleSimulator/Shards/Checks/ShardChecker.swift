@@ -56,14 +56,16 @@ final class ShardChecker {
             world.meet(.verdictLogged)
         }
         if resolved.attachments.count > 1 { world.meet(.batchInSeveralShards) }
+        let inlinedShard: Int? = log.inlinedPiece(at: entry.index)?.shard
+        if inlinedShard != nil { world.meet(.batchInlined) }
         if let workload = world.workload { return workload.committed(resolved) }
-        guard !resolved.attachments.isEmpty else { return model.skipEntry() }
+        guard !log.pieces(of: resolved).isEmpty else { return model.skipEntry() }
         guard let linked = log.batch(of: resolved) else {
             throw .init(
                 invariant: .linksResolve,
                 detail: "entry \(entry.index) links to pieces of several batches")
         }
-        let shard = RaftLinks.split(entry.payload)?.trailer.links.first?.shard
+        let shard = inlinedShard ?? RaftLinks.split(entry.payload)?.trailer.links.first?.shard
         switch try model.apply(linked, in: shard) {
         case .applied:
             world.meet(.batchCommitted)
@@ -90,21 +92,27 @@ final class ShardChecker {
         }
     }
 
-    /// - Parameter request: of `commitPieces`, which begins with a number, a length and the first record.
-    func countOutdatedLayout(in request: ByteBuffer, on process: ShardProcess) {
+    /// - Parameter request: of `commitPieces`. Each item is a number, a length and a record, or is empty between two streams.
+    func countSituations(in request: ByteBuffer, on process: ShardProcess) {
         var request: ByteBuffer = request
-        request.moveReaderIndex(forwardBy: 8)
-        guard let record = request.readLengthPrefixedSlice(endianness: .little, as: UInt64.self),
-            let database = process.tables?.database, WriteChecker(database).isOutdated(record)
-        else { return }
-        world.meet(.batchOutdated)
+        while request.readSlice(length: 8) != nil,
+            let record = request.readLengthPrefixedSlice(endianness: .little, as: UInt64.self)
+        {
+            if record.readableBytes == 0 {
+                world.meet(.commitShared)
+            } else if let database = process.tables?.database,
+                WriteChecker(database).isOutdated(record)
+            {
+                world.meet(.batchOutdated)
+            }
+        }
     }
 
     // MARK: Tables
 
     private func checkApplied(_ entry: RaftEntry, outcome: ByteBuffer, on process: ShardProcess) {
         let expected: RaftEntry = log.resolved(at: entry.index)
-        guard !expected.attachments.isEmpty else { return }
+        guard !log.pieces(of: expected).isEmpty else { return }
         let maySkip: Bool = process.tables?.database.isDistributed == true
         guard entry.attachments.count == expected.attachments.count,
             zip(entry.attachments, expected.attachments).allSatisfy({

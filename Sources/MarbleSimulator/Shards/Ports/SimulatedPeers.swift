@@ -19,7 +19,7 @@ struct SimulatedPeers: PeerPort {
             request == .park ? .shards : request == .report ? .reports : .root
         world.traffic?.count(kind, from: process.id, to: node, byteCount: body.readableBytes)
         let answer: ByteBuffer = try await call(at: node, timeout: timeout) { server in
-            if request == .commitPieces { world.checker.countOutdatedLayout(in: body, on: server) }
+            if request == .commitPieces { world.checker.countSituations(in: body, on: server) }
             defer { if request != .report { world.didStep(server.machine) } }
             return try await server.runningEngine().answer(request, body)
         }

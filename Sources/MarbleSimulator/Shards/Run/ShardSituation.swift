@@ -2,6 +2,8 @@
 package enum ShardSituation: String, CaseIterable, Sendable {
     case batchCommitted = "batch committed"
     case batchInSeveralShards = "batch in several shards"
+    case batchInlined = "batch inlined in its record"
+    case commitShared = "commit request of several streams"
     case batchRepeated = "session's batch committed again"
     case batchRefused = "insert refused"
     case readAnswered = "read answered"

@@ -1,12 +1,25 @@
 internal import MarbleDB
+internal import MarbleRaft
 internal import MarbleReplication
 internal import NIOCore
+
+/// Consecutive records of one stream, with their trailers.
+struct StreamRecords: Sendable, Equatable {
+    var payloads: [ByteBuffer]
+    var preparedAt: RaftIndex
+
+    /// In a request.
+    var byteCount: Int { payloads.reduce(0) { $0 + $1.readableBytes + ShardMessages.itemOverhead } }
+}
 
 /// The bodies of the actions by which nodes write to shards (`docs/formats/shards.md`).
 ///
 /// Each is a list of items: a number, a length, that many bytes, and padding to a multiple of eight.
 enum ShardMessages {
     typealias Item = (number: UInt64, bytes: ByteBuffer)
+
+    /// At most so many bytes surround those of an item.
+    static let itemOverhead: Int = 24
 
     static let malformed = EngineError(
         .invalidArgument, "a message about shards from another node is malformed")
@@ -21,7 +34,7 @@ enum ShardMessages {
 
     static func encode(_ items: [Item]) -> ByteBuffer {
         var body = ByteBufferAllocator().buffer(
-            capacity: items.reduce(0) { $0 + $1.bytes.readableBytes + 24 })
+            capacity: items.reduce(0) { $0 + $1.bytes.readableBytes + itemOverhead })
         for (number, bytes) in items {
             body.writeMultipleIntegers(number, UInt64(bytes.readableBytes), endianness: .little)
             body.writeImmutableBuffer(bytes)
@@ -44,6 +57,26 @@ enum ShardMessages {
             items.append((number, bytes))
         } while body.readableBytes > 0
         return items
+    }
+
+    /// An empty item separates the streams of a commit request.
+    static func items(of streams: [StreamRecords]) -> [Item] {
+        var items: [Item] = []
+        for stream in streams {
+            if !items.isEmpty { items.append((0, ByteBuffer())) }
+            for payload in stream.payloads { items.append((stream.preparedAt, payload)) }
+        }
+        return items
+    }
+
+    static func streams(in items: [Item]) throws(EngineError) -> [StreamRecords] {
+        try items.split(omittingEmptySubsequences: false) {
+            $0.number == 0 && $0.bytes.readableBytes == 0
+        }.map { (records) throws(EngineError) in
+            guard let index = records.first?.number, records.allSatisfy({ $0.number == index })
+            else { throw malformed }
+            return StreamRecords(payloads: records.map(\.bytes), preparedAt: index)
+        }
     }
 
     static func encode(_ results: ProposalResults.Results) -> ByteBuffer {
