@@ -23,6 +23,10 @@ package struct LocalShards: Sendable {
         package var staleIndexes: [Int: RaftIndex] = [:]
         /// By shard.
         package var sizes: [(rowCount: Int, byteCount: Int)] = []
+
+        /// The shards that a restart may lose. A copy is held shortly before its fetch ends.
+        package var volatile: ShardSet { unsecured.union(fetched) }
+        package var secured: ShardSet { held.subtracting(volatile) }
     }
 
     let database: Database

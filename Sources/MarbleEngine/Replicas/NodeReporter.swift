@@ -60,7 +60,7 @@ final class NodeReporter: Sendable {
         } else if !node.raft.isWitness, pool?.placements == nil {
             report.held = own
         }
-        report.secured = report.held.subtracting(inventory.unsecured).subtracting(inventory.fetched)
+        report.secured = report.held.subtracting(inventory.volatile)
         let running = ShardSet(shards: report.shards.map(\.shard))
         report.shards += inventory.present.subtracting(running).shards.map(NodeReport.Shard.init)
         for (position, var copy) in report.shards.enumerated() {

@@ -224,7 +224,7 @@ final class ShardChecker {
         let before = process.machine.securedShards?.shards ?? []
         if inventory.staleIndexes.keys.contains(where: { before[$0] }) { world.meet(.copyStale) }
         process.machine.securedShards = ShardSelection(
-            inventory.held.subtracting(inventory.unsecured), of: layout.shardCount)
+            inventory.secured, of: layout.shardCount)
         return inventory
     }
 

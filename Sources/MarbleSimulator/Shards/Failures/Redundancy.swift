@@ -54,7 +54,7 @@ struct Redundancy {
             let layout = inventory.layout
         else { return false }
         return !inventory.hasTables
-            || inventory.held.subtracting(inventory.unsecured).converted(
+            || inventory.secured.converted(
                 from: layout.shardCount, to: count)[shard]
     }
 }
