@@ -47,6 +47,10 @@ struct SimulatedTables {
                     configuration: configuration, fileSystem: machine.disk,
                     directory: Self.directory, sealedRowCount: $0, hasThreads: false)
             } ?? Database(configuration: configuration)
+        guard !world.profile.sharesCommits else { return }
+        database.setMemberFeatures {
+            RaftFeatures.database.union(.replication).subtracting(.sharedCommits)
+        }
     }
 
     func has(_ table: Table) -> Bool { database.catalog.isPartitioned(table: table.rawValue) }

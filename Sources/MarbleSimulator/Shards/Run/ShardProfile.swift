@@ -28,6 +28,8 @@ struct ShardProfile {
     private(set) var faultAtStepPerMille: UInt64
     /// The kinds of fault in this run; frequent kinds are repeated.
     private(set) var faults: [ShardFaults.Kind]
+    /// False as during an upgrade: every piece is then parked, and each stream commits by itself.
+    var sharesCommits: Bool = true
     /// Nil unless the run has partial failures.
     private(set) var ending: LivenessCheck.Ending?
 

@@ -62,6 +62,7 @@ final class ShardWorld: @unchecked Sendable {
     ) {
         random = SplitMix64(seed: seed)
         var drawn: ShardProfile = draw(&random)
+        drawn.sharesCommits = seed % 5 >= 2
         if hasPartialFailures { drawn.addPartialFailures(seed: seed, random: &random) }
         (profile, isEndingPending) = (drawn, hasPartialFailures)
         network = VirtualNetwork(
