@@ -9,6 +9,7 @@ import signal
 import struct
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from itertools import accumulate, pairwise
 
 import partitioning
 import pyarrow as pa
@@ -304,16 +305,20 @@ def test_a_delete_counts_the_rows_of_all_shards_also_when_it_is_repeated(cluster
     assert ids(cluster.nodes[2], table) == list(range(100, 30_000, 200))
 
 
-@pytest.mark.parametrize("schema", [KEYED, partitioned(EVENTS)], ids=["keyed", "keyless"])
-def test_a_sessions_batch_takes_effect_once_through_any_node(cluster, table, schema):
+@pytest.mark.parametrize(
+    ("schema", "count"),
+    [(KEYED, 100), (partitioned(EVENTS), 100), (partitioned(EVENTS), 2500)],
+    ids=["keyed", "keyless inlined", "keyless parked"],
+)
+def test_a_sessions_batch_takes_effect_once_through_any_node(cluster, table, schema, count):
     def write_batch(node, sequence, first):
-        batch = events(first, 100).cast(schema)
+        batch = events(first, count).cast(schema)
         return send(node, table, (batch, {"session": table, "sequence": sequence}))[0]
 
-    originals = [write_batch(node, number, 100 * number) for number, node in enumerate(cluster.nodes)]
+    originals = [write_batch(node, number, count * number) for number, node in enumerate(cluster.nodes)]
     for node in cluster.nodes:
-        assert [write_batch(node, number, 5000) for number in range(3)] == originals
-        assert ids(node, table) == list(range(300))
+        assert [write_batch(node, number, 10_000) for number in range(3)] == originals
+        assert ids(node, table) == list(range(3 * count))
     assert act(cluster.nodes[0], "session", {"session": table})["last_sequence"] == 2
 
 
@@ -351,9 +356,14 @@ def test_a_change_in_any_shard_fails_a_conditional_write(cluster, table):
 def test_a_table_without_a_key_keeps_the_order_of_each_stream(cluster, table):
     schema = partitioned(pa.schema([("stream", pa.int64()), ("id", pa.int64())]))
     create_table(cluster.nodes[0], table, schema)
+    # The small batches can be inlined in their records, and the large ones are parked.
+    bounds = list(accumulate(([3] * 9 + [1100]) * 5, initial=0))
 
     def stream(number):
-        sent = [pa.record_batch([[number] * 3, range(first, first + 3)], schema=schema) for first in range(0, 150, 3)]
+        sent = [
+            pa.record_batch([[number] * (end - first), range(first, end)], schema=schema)
+            for first, end in pairwise(bounds)
+        ]
         write(cluster.nodes[number % 3], table, sent)
 
     with ThreadPoolExecutor() as pool:
@@ -361,7 +371,7 @@ def test_a_table_without_a_key_keeps_the_order_of_each_stream(cluster, table):
     found = [read(node, table).to_pylist() for node in cluster.nodes]
     assert found[0] == found[1] == found[2]
     for number in range(6):
-        assert [each["id"] for each in found[0] if each["stream"] == number] == list(range(150))
+        assert [each["id"] for each in found[0] if each["stream"] == number] == list(range(bounds[-1]))
 
 
 @pytest.mark.parametrize("by", ["id", "part"], ids=["all shards", "one shard"])

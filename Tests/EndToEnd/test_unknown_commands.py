@@ -17,7 +17,9 @@ KIND, OPERATION, FLAGS, TRAILER = 13, 41, 42, -4
 
 def rows(key, text, is_partitioned):
     metadata = {"marble.primary_key": "id"} | ({"marble.partition_by": "id"} if is_partitioned else {})
-    return pa.record_batch({"id": [key], "text": [text]}, metadata=metadata)
+    # A smaller piece would be inlined in its record, and bypass the shard's log.
+    filler = bytes(17 << 10 if is_partitioned else 0)
+    return pa.record_batch({"id": [key], "text": [text], "filler": [filler]}, metadata=metadata)
 
 
 def crc32c(seed, data):
