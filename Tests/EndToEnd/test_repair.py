@@ -236,6 +236,14 @@ def test_a_voter_that_is_being_filled_is_not_one_that_may_fail(make_cluster):
     wait_until(lambda: "catching up" in json.dumps(act(away, "health")), 60, "it is catching up")
     assert "2 of 3 voters are healthy" in marble("status", "--endpoint", cluster.leader().endpoint).stdout
 
+    def received():
+        assert "catching up" in json.dumps(act(away, "health"))
+        return sum(each.stat().st_size for each in away.data_directory.glob("tables/*.part"))
+
+    # Meanwhile the node's own reads time out several times.
+    first = received()
+    wait_until(lambda: received() > first + 5000, 60, "more of the file has come")
+
 
 @pytest.mark.parametrize("by_sql", [False, True])
 def test_a_node_that_cannot_read_a_table_does_not_skip_its_new_columns(make_cluster, by_sql):

@@ -33,9 +33,14 @@ struct PendingReads {
         self.timeout = timeout
     }
 
+    /// What the last reads that timed out had waited for. The node is still behind while no read waits.
+    private var missedIndex: RaftIndex = 0
+
     var progress: ReadProgress {
         ReadProgress(
-            lastSuccess: lastSuccess, awaitedIndex: confirmed.lazy.map(\.index).max())
+            lastSuccess: lastSuccess,
+            awaitedIndex: confirmed.lazy.map(\.index).max()
+                ?? (missedIndex > appliedIndex ? missedIndex : nil))
     }
 
     var nextDeadline: RaftInstant? {
@@ -108,6 +113,7 @@ struct PendingReads {
         let late = confirmed
         confirmed = []
         for (index, round) in late {
+            missedIndex = max(missedIndex, index)
             let error = Self.notApplied(index, appliedIndex)
             for completion in round.completions { completion(.failure(error)) }
         }

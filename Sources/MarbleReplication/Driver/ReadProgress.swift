@@ -4,7 +4,7 @@ package import MarbleRaft
 package struct ReadProgress: Sendable, Equatable {
     /// When the newest read that succeeded was asked for.
     package var lastSuccess: RaftInstant?
-    /// The last entry that reads wait for which the leader has confirmed; nil while none waits.
+    /// The last entry that the leader has confirmed for a read, until it is applied.
     package var awaitedIndex: RaftIndex?
 
     package init(lastSuccess: RaftInstant? = nil, awaitedIndex: RaftIndex? = nil) {
