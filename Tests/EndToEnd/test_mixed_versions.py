@@ -337,6 +337,21 @@ def test_five_nodes_with_all_shards_are_distributed_by_a_rolling_upgrade(make_cl
 
 
 @pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "0177f23"], ids=name)
+def test_a_node_that_is_taken_back_replays_records_that_carry_their_rows(make_cluster, earlier):
+    cluster = make_cluster()
+    create_table(cluster.leader(), "rows", partitioned(keyed(EVENTS, "id")), ["id"])
+    node = cluster.followers()[0]
+    for number in range(20):
+        if number == 10:
+            node.kill()
+        write(cluster.leader(), "rows", events(number, 1))
+    node.program = earlier
+    node.start()
+    wait_until(node.is_serving, 60, f"{node.endpoint} serves")
+    assert ids(node) == list(range(20))
+
+
+@pytest.mark.parametrize("earlier", [each for each in EARLIER if name(each) == "0177f23"], ids=name)
 def test_both_versions_serve_a_distributed_table(make_cluster, earlier):
     cluster = make_cluster(size=5, flags=["--election-timeout-ms", "3000"], start=False)
     for node in cluster.nodes[:3]:
