@@ -28,9 +28,13 @@ final class LayoutLatch: Sendable {
     init(_ node: NodeContext) { self.node = node }
 
     /// Admits writes if that needs no waiting. They must then `leave`.
-    func tryEnter(_ count: Int, in term: RaftTerm) -> Bool {
+    func tryEnter(_ count: Int, in term: RaftTerm, despiteDoubt: @autoclosure () -> Bool = false)
+        -> Bool
+    {
         state.withLock { state in
-            guard state.term == term, !state.isChanging, !isInDoubt(term) else { return false }
+            guard state.term == term, !state.isChanging, !isInDoubt(term) || despiteDoubt() else {
+                return false
+            }
             state.writeCount += count
             return true
         }

@@ -125,7 +125,9 @@ final class Proposer: RaftProposalOwner {
     /// Like `check`, returns false if later proposals must wait.
     private func admit(_ proposal: Proposal) -> Bool {
         let count: Int = proposal.payloads.count
-        guard let latch, !latch.tryEnter(count, in: term) else { return check(proposal) }
+        guard let latch,
+            !latch.tryEnter(count, in: term, despiteDoubt: Self.onlyDropsTables(proposal.payloads))
+        else { return check(proposal) }
         suspend(until: nil)
         node.runtime.spawn { [self] in
             do {
@@ -137,6 +139,12 @@ final class Proposer: RaftProposalOwner {
             }
         }
         return false
+    }
+
+    /// Entries can be in doubt because the followers' disks are full, and only a command that frees space ends that. Dropping a
+    /// table depends on no rows and no layout, so it need not wait for them.
+    private static func onlyDropsTables(_ payloads: [ByteBuffer]) -> Bool {
+        payloads.allSatisfy { CommandOperation.all(in: $0) == [.dropTable] }
     }
 
     private func check(_ proposal: Proposal) -> Bool {
@@ -201,7 +209,7 @@ final class Proposer: RaftProposalOwner {
             guard let payloads else {
                 return refuse(tokens, RaftError(refusal: .outdatedDefinition))
             }
-            guard !pipeline.latch.isInDoubt(term) else {
+            guard !pipeline.latch.isInDoubt(term) || Self.onlyDropsTables(payloads) else {
                 fail(from: tokens.lowerBound)
                 node.runtime.spawn { self.proposalsFailed(Array(tokens), Self.earlierDoubt) }
                 return

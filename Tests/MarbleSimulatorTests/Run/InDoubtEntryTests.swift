@@ -1,15 +1,18 @@
-import MarbleDB
 import MarbleEngine
 import MarbleRaft
 import MarbleReplication
+import NIOCore
 import Testing
 
+@testable import MarbleDB
 @testable import MarbleSimulator
 
 /// A leader that has given up on a proposal may still commit it, so it can't check later writes until then.
 @Suite struct InDoubtEntryTests {
     /// Nil if the command was applied.
-    private func commit(on leader: ShardProcess) throws -> RaftError.Code? {
+    private func commit(_ command: ByteBuffer? = nil, on leader: ShardProcess) throws -> RaftError
+        .Code?
+    {
         let engine: Engine = try leader.runningEngine()
         // Unsafe: a simulation has one thread.
         nonisolated(unsafe) var code: RaftError.Code?
@@ -17,7 +20,7 @@ import Testing
         leader.executor.spawn {
             do {
                 try await engine.pipeline.commit(
-                    engine.node.database.commands.unpinCommand(index: 0))
+                    command ?? engine.node.database.commands.unpinCommand(index: 0))
             } catch {
                 code = (error as? RaftError)?.code
             }
@@ -42,6 +45,9 @@ import Testing
         let index: RaftIndex = leader.root.driver.core.lastIndex
         #expect(try commit(on: leader) == .outcomeUnknown)
         #expect(leader.root.driver.core.lastIndex == index)
+        // Followers with full disks need this entry to free space.
+        #expect(try commit(CommandEncoder.dropTable(name: "t"), on: leader) == .outcomeUnknown)
+        #expect(leader.root.driver.core.lastIndex == index + 1)
 
         for machine in world.machines { machine.diskState = .healthy }
         #expect(try commit(on: leader) == nil)
