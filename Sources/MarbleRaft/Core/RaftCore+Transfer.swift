@@ -81,6 +81,13 @@ extension RaftCore {
         _ = transferLeadership(to: successor, now: now)
     }
 
+    /// Makes an impaired leader a follower, if the other members can commit without it. Unlike a transfer, this needs no entry from
+    /// its log.
+    package mutating func stepDownIfDispensable(now: RaftInstant) {
+        guard role == .leader, isImpaired, hasWritingQuorum else { return }
+        becomeFollower(term: term, leader: nil, now: now)
+    }
+
     /// Whether an impaired node, or a witness, leaves this election to the others. After two timeouts without any
     /// leader none of them seems to be able to win one.
     mutating func postponesCampaign() -> Bool {

@@ -286,6 +286,12 @@ package final class RaftDriver {
         if core.role == .leader, waitsSince != nil || nodeStalledSince != nil {
             stalledLeadership.observe(peers, in: core, now: now)
             if isStalled || nodeStalledSince != nil { updateImpairment() }
+            // A transfer never ends if the successor lacks entries that only the hung disk has.
+            if isDiskHung, let since = nodeStalledSince,
+                since.advanced(by: configuration.core.electionTimeout * 3) <= now
+            {
+                core.stepDownIfDispensable(now: now)
+            }
         }
         noteCommitWait()
     }

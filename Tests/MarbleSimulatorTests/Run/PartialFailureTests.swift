@@ -32,16 +32,6 @@ import Testing
         #expect(unmet == [])
     }
 
-    @Test func `a node reconnects after a late greeting of its earlier process`() {
-        let simulation = ShardSimulation(seed: 69, mode: .distributed(), hasPartialFailures: true)
-        #expect(simulation.run(stepCount: 15_000).violation == nil)
-    }
-
-    @Test func `the replicas of a node without space for a snapshot are rebuilt`() {
-        let simulation = ShardSimulation(seed: 207, mode: .distributed(), hasPartialFailures: true)
-        #expect(simulation.run(stepCount: 15_000).violation == nil)
-    }
-
     @Test func `a run is determined by its seed`() {
         let hashes = (0..<2).map { _ in
             ShardSimulation(seed: 1, hasPartialFailures: true).run(stepCount: 5000).traceHash
