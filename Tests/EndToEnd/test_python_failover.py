@@ -1,12 +1,15 @@
 """The package marbledb while the node that it uses is killed."""
 
+import itertools
+import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import marbledb
 import numpy as np
 import pyarrow as pa
 import pytest
-from marbledb import _cluster, _stream
+from marbledb import _cluster, _stream, _writing
 from rig.client import read_system
 from rig.cluster import Cluster
 from rig.processes import wait_until
@@ -192,3 +195,37 @@ def test_a_read_leaves_a_node_that_hangs(cluster, table):
             assert db.read(table).num_rows == 1
         finally:
             node.resume()
+
+
+def rows_until(condition, monkeypatch):
+    """Like a slow source, which takes long to fill the window of unacknowledged batches."""
+    monkeypatch.setattr(_writing, "_WINDOW_BATCHES", sys.maxsize)
+    deadline = time.monotonic() + 60
+    for number in itertools.count():
+        if condition(number):
+            return
+        assert time.monotonic() < deadline, "the write has not noticed the end of its stream"
+        yield pa.record_batch({"id": [number]})
+        time.sleep(0.1)
+
+
+def test_a_write_from_a_slow_source_fails_over_before_the_source_ends(cluster, table, monkeypatch):
+    node, other = cluster.followers()
+
+    def has_resumed(number):
+        if number == 3:
+            node.kill()
+        return number > 3 and observer.read(table).num_rows > 5
+
+    with connect(cluster, node) as db, connect(cluster, other) as observer:
+        db.sql(f"create table {table} (id bigint)")
+        result = db.write(table, rows_until(has_resumed, monkeypatch))
+        assert db.read(table)["id"].to_pylist() == list(range(result.rows))
+
+
+def test_a_rejected_batch_ends_a_write_from_a_slow_source(cluster, table, monkeypatch):
+    with connect(cluster, cluster.leader()) as db:
+        db.sql(f"create table {table} (id bigint check (id < 2))")
+        with pytest.raises(marbledb.CheckViolationError):
+            db.write(table, rows_until(lambda _: False, monkeypatch))
+        assert db.read(table)["id"].to_pylist() == [0, 1]

@@ -86,6 +86,10 @@ class _Put:
                 self._failure = cause
                 self.end()
 
+    @property
+    def has_failed(self) -> bool:
+        return self._failure is not None
+
     def end(self) -> None:
         with suppress(*FAILURES):
             self._writer.done_writing()
@@ -171,12 +175,13 @@ class Writer:
 
     def _advance(self, *, finishes: bool) -> None:
         """Reads results until the window has room, or until the stream has ended. Fails over as necessary."""
+        drains = finishes
         while True:
             try:
                 put = self._put or self._open()
                 if finishes:
                     put.end()
-                while self._pending and (finishes or self._is_window_full()):
+                while self._pending and (drains or put.has_failed or self._is_window_full()):
                     self._acknowledge(put.result())
                 if finishes:
                     put.close()
@@ -185,6 +190,8 @@ class Writer:
             except Error as error:
                 self._discard_stream()
                 self._recover(error)
+                # Only a result proves that the new stream works, and restarts the time limit for the next outage.
+                drains = True
 
     def _is_window_full(self) -> bool:
         return self._pending_bytes > _WINDOW_BYTES or len(self._pending) >= _WINDOW_BATCHES
