@@ -225,7 +225,33 @@ final class ShardChecker {
         if inventory.staleIndexes.keys.contains(where: { before[$0] }) { world.meet(.copyStale) }
         process.machine.securedShards = ShardSelection(
             inventory.secured, of: layout.shardCount)
+        checkDurability(of: inventory, shardCount: layout.shardCount, on: process)
         return inventory
+    }
+
+    /// A crash rarely falls between a premature claim and the next snapshot, so this check doesn't wait for one.
+    private func checkDurability(
+        of inventory: LocalShards.Inventory, shardCount: Int, on process: ShardProcess
+    ) {
+        process.durableCopies.noteLosses(in: inventory)
+        let durable: DurableCopies = process.durableCopies
+        let lost: ShardSet = inventory.secured.intersection(durable.lacking(of: shardCount))
+        guard !lost.isEmpty, !replaysDrop(after: durable.snapshotIndex) else { return }
+        world.fail(
+            .securedCopiesStay,
+            """
+            node \(process.id) considers \(lost) secured, but its snapshot at \
+            \(durable.snapshotIndex) has no current copy
+            """)
+    }
+
+    /// To be called once a snapshot of the root is durable.
+    func noteSnapshot(with copies: DurableCopies, of process: ShardProcess) {
+        guard isEnabled, process.isAlive else { return }
+        // What the node has claimed until now must hold without this snapshot.
+        noteCopies(of: process)
+        guard copies.snapshotIndex >= process.durableCopies.snapshotIndex else { return }
+        process.durableCopies = copies
     }
 
     /// A node's own snapshot has every shard that the node considered secured.
@@ -236,18 +262,18 @@ final class ShardChecker {
         else { return }
         let lost = secured.shards.subtracting(
             held.shards.converted(from: held.shardCount, to: secured.shardCount))
-        guard !lost.isEmpty else { return }
-        // Once the last partitioned table is gone, the next one has all shards without a snapshot, also in a replay of the log.
-        let replaysDrop: Bool = log.entries(of: nil).dropFirst(
-            Int(process.root.driver.appliedIndex)
-        ).contains { entry in
+        guard !lost.isEmpty, !replaysDrop(after: process.root.driver.appliedIndex) else { return }
+        world.fail(.securedCopiesStay, "node \(process.id) restarts without \(lost)")
+    }
+
+    /// Once the last partitioned table is gone, the next one has all shards without a snapshot, also in a replay of the log.
+    private func replaysDrop(after index: RaftIndex) -> Bool {
+        log.entries(of: nil).dropFirst(Int(index)).contains { entry in
             entry.kind == .command
                 && CommandOperation.all(in: entry.payload).contains {
                     $0 == .dropTable || $0 == .publishTable
                 }
         }
-        guard !replaysDrop else { return }
-        world.fail(.securedCopiesStay, "node \(process.id) restarts without \(lost)")
     }
 
     // MARK: Retention
@@ -266,9 +292,16 @@ final class ShardChecker {
     func checkInstalling(through index: RaftIndex, by replica: GroupReplica) {
         // A node of a distributed database fetches the rows instead.
         guard replica.shard != nil, !isDistributed else { return }
-        let covered = (try? replica.process.root.snapshots.current())?.index ?? 0
         let firstIndex = replica.process.root.driver.core.firstIndex
+        let covered: RaftIndex = coveredIndex(of: replica.process)
         check(replica, losesThrough: index, needsFrom: min(covered + 1, firstIndex))
+    }
+
+    /// The index of a node's durable root snapshot. One that a fault has removed still counts, because the node can't know that.
+    func coveredIndex(of process: ShardProcess) -> RaftIndex {
+        let stored: RaftIndex = (try? process.root.snapshots.current())?.index ?? 0
+        guard process.machine.damage?.kind == .rootSnapshot else { return stored }
+        return max(stored, process.durableCopies.snapshotIndex)
     }
 
     private func check(

@@ -149,6 +149,7 @@ final class GroupReplica: RaftDriverPorts {
         world.checker.checkDiscarding(through: index, by: self)
         let members = driver.members(at: index)
         let capture = Result { try stateMachine.snapshot() }
+        let copies = DurableCopies(snapshotIndex: index, inventory: tables?.inventory)
         process.onDisk(within: 4 * world.profile.base.diskDelayMax) { [self] in
             let name = SnapshotStore.Name(index: index, term: term)
             do {
@@ -157,6 +158,7 @@ final class GroupReplica: RaftDriverPorts {
                 try snapshots.write(
                     name, capture.get(), members: members, keeping: driver.offeredIndices)
                 world.note("\(self.name) has a snapshot at \(index)")
+                if shard == nil { world.checker.noteSnapshot(with: copies, of: process) }
                 input { $0.snapshotMade(index: index, now: $1) }
                 try snapshots.removeOlder(
                     than: name, keeping: driver.offeredIndices, keepsPrevious: false)

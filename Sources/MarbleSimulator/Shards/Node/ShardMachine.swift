@@ -23,7 +23,11 @@ final class ShardMachine: @unchecked Sendable {
     /// The index of the last root snapshot that it took from a peer, which has none of its shards.
     var fetchedSnapshotIndex: RaftIndex?
     var diskState: DiskState = .healthy {
-        didSet { diskState == .full ? disk.fill(leaving: 0) : disk.setCapacity(byteCount: .max) }
+        didSet {
+            guard diskState == .full else { return disk.setCapacity(byteCount: .max) }
+            disk.fill(leaving: 0)
+            world.hasHadFullDisk = true
+        }
     }
     /// Nil once it is repaired.
     var damage: FileDamage?

@@ -30,6 +30,7 @@ final class ShardProcess: @unchecked Sendable {
     var router = SimulatedRouter()
     /// The open calls, which end with the process.
     var streams: [SimulatedStream] = []
+    var durableCopies: DurableCopies
     var observer = PlacementObserver()
     private(set) var isRunning = true
     var frozenUntil: VirtualNanoseconds = 0
@@ -67,6 +68,8 @@ final class ShardProcess: @unchecked Sendable {
                     store: log.store, snapshots: snapshots, stateMachine: stateMachine,
                     groupID: NodeProcess.groupID),
             now: machine.clock.instant(at: world.now))
+        durableCopies = DurableCopies(
+            snapshotIndex: root.driver.appliedIndex, inventory: tables?.inventory)
         root.process = self
         executor.process = self
         links = opened.map { SimulatedLinks(PeerRecords($0, settings: machine.settings), of: self) }

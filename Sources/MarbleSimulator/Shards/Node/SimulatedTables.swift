@@ -55,10 +55,12 @@ struct SimulatedTables {
 
     func has(_ table: Table) -> Bool { database.catalog.isPartitioned(table: table.rawValue) }
 
+    var inventory: LocalShards.Inventory { database.localShards.inventory }
+
     /// The shards that are current in both tables; nil unless the database is distributed.
     var heldShards: ShardSelection? {
         guard let layout = database.shardLayout else { return nil }
-        return ShardSelection(database.localShards.inventory.held, of: layout.shardCount)
+        return ShardSelection(inventory.held, of: layout.shardCount)
     }
 
     /// Those of the keyed table's keys whose shards are held.

@@ -94,7 +94,11 @@ final class SnapshotInstall: @unchecked Sendable {
                     return world.fail(.recovery, "\(replica.name) can't restore: \(error)")
                 }
                 count(isSkipping: name.index <= driver.core.commitIndex)
-                if replica.shard == nil { world.checker.checkState(of: process, at: name.index) }
+                if let tables = replica.tables {
+                    process.durableCopies = DurableCopies(
+                        snapshotIndex: name.index, inventory: tables.inventory, isOwn: false)
+                    world.checker.checkState(of: process, at: name.index)
+                }
             }
             world.note("\(replica.name) has installed snapshot \(name.index)")
             replica.input {

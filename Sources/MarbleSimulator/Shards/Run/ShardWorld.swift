@@ -30,6 +30,7 @@ final class ShardWorld: @unchecked Sendable {
     var machines: [ShardMachine] = []
     var isHealed = false
     var wantsHealing: Bool = false
+    var hasHadFullDisk: Bool = false
     /// Whether the `LivenessCheck` has yet to break its minority.
     var isEndingPending: Bool = false
     /// Those that stay broken, and that clients avoid.

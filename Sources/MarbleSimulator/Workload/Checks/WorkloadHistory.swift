@@ -81,23 +81,6 @@ struct WorkloadHistory {
                 : "unexpected [\(unexpected.text)], missing [\(expected.subtracting(rows).text)]"
         }
     }
-
-    /// Whether full disks are among the faults of the run.
-    var hasFullDisks: Bool = false
-
-    /// Records an error, unless a fault accounts for it.
-    mutating func observe(
-        _ error: EngineError, of text: String, at indexes: ClosedRange<RaftIndex>,
-        reasons: @escaping (ModelCatalog) -> [ErrorReason]
-    ) {
-        guard !error.isCausedByFault, !(hasFullDisks && error.reason == .diskFull) else { return }
-        observe("\(text), which failed with \(error.reason) (\(error.message))", at: indexes) {
-            catalog in
-            let allowed: [ErrorReason] = reasons(catalog)
-            return allowed.contains(error.reason)
-                ? nil : "expected \(allowed.isEmpty ? "success" : "\(allowed)")"
-        }
-    }
 }
 
 extension EngineError {

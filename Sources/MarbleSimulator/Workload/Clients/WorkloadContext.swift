@@ -35,10 +35,7 @@ final class WorkloadContext: @unchecked Sendable {
     private var lastUnknownStep: Int?
     private var lastID: Int = 0
 
-    init(_ cluster: SimulatedCluster) {
-        self.cluster = cluster
-        history.hasFullDisks = cluster.world.profile.hasPartialFailures
-    }
+    init(_ cluster: SimulatedCluster) { self.cluster = cluster }
 
     func makeID() -> Int {
         lastID += 1
@@ -116,7 +113,7 @@ final class WorkloadContext: @unchecked Sendable {
         let isCommit: Bool = request is CommitRequest || request is PublicationRequest
         if error.reason == .conflict, isCommit, isConcurrent || lastUnknownStep != nil { return }
         let moment = ModelMoment(index: cluster.committedIndex, step: history.step)
-        history.observe(error, of: request.description, at: indexes(since: start)) { catalog in
+        observe(error, of: request.description, since: start) { catalog in
             request.variants(in: catalog).reduce(into: request.excuses(in: catalog)) {
                 reasons, variant in
                 var trial: ModelCatalog = catalog
@@ -124,6 +121,22 @@ final class WorkloadContext: @unchecked Sendable {
                     reasons += (error as? ModelRefusal)?.reasons ?? []
                 }
             }
+        }
+    }
+
+    /// Records an error for the model to explain, unless a fault accounts for it.
+    func observe(
+        _ error: EngineError, of text: String, since start: WorkloadHistory.Start,
+        reasons: @escaping (ModelCatalog) -> [ErrorReason]
+    ) {
+        guard !error.isCausedByFault else { return }
+        // A node notices free space only with its next write, which other faults can delay.
+        if error.reason == .diskFull, cluster.world.hasHadFullDisk { return }
+        let failure: String = "\(text), which failed with \(error.reason) (\(error.message))"
+        history.observe(failure, at: indexes(since: start)) { catalog in
+            let allowed: [ErrorReason] = reasons(catalog)
+            return allowed.contains(error.reason)
+                ? nil : "expected \(allowed.isEmpty ? "success" : "\(allowed)")"
         }
     }
 
@@ -136,9 +149,7 @@ final class WorkloadContext: @unchecked Sendable {
         let start: WorkloadHistory.Start = start(on: node)
         let answer: Answer<Value> = await node.perform(timeout: Self.timeout, body)
         if case .failure(let error) = answer {
-            history.observe(
-                error, of: "\(text) on node \(node.id)", at: indexes(since: start), reasons: reasons
-            )
+            observe(error, of: "\(text) on node \(node.id)", since: start, reasons: reasons)
         }
         return try? answer?.get()
     }

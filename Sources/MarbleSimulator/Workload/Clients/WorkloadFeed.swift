@@ -68,7 +68,7 @@ final class WorkloadFeed: @unchecked Sendable {
         case .success: compare(at: max(index ?? 0, start.seenIndex), on: node)
         case .failure(let error):
             hasEnded = hasEnded || !error.isCausedByFault
-            context.history.observe(error, of: text, at: context.indexes(since: start)) {
+            context.observe(error, of: text, since: start) {
                 [table, filter] in Self.reasons(toEnd: table, filter, in: $0)
             }
         case nil: break
