@@ -31,7 +31,10 @@ struct LogRepair: Sendable {
             try await node.runtime.sleep(for: node.electionTimeout * pause)
         }
         if await evacuate(number) { return true }
-        if try await isDispensable() { await host.abandonLog(damage) }
+        guard try await isDispensable() else { return false }
+        // The peers can take minutes, in which a snapshot may have replaced the damaged entries.
+        if await evacuate(number) { return true }
+        await host.abandonLog(damage)
         return false
     }
 
