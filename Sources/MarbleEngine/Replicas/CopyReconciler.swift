@@ -18,7 +18,8 @@ final class CopyReconciler: Sendable {
     }
 
     /// Begins what is due.
-    func reconcile(_ inventory: LocalShards.Inventory, _ host: any ShardHost) async throws {
+    func reconcile(_ holdings: NodeReporter.Holdings, _ host: any ShardHost) async throws {
+        let inventory: LocalShards.Inventory = holdings.inventory
         guard let layout = inventory.layout, let pool = node.directory.pool else { return }
         let own: ShardSet = pool.shards(of: node.id)
         let lacking: ShardSet = own.subtracting(inventory.held)
@@ -32,7 +33,9 @@ final class CopyReconciler: Sendable {
         guard pool.count == layout.shardCount else { return }
         local.keepFiles(of: lacking)
         fetches.cancel(except: own)
-        try await drop(inventory.present.subtracting(own), of: layout, inventory.staleIndexes, host)
+        // Until the next inventory, the reports vouch for the copies that were placed here.
+        let foreign: ShardSet = inventory.present.subtracting(own).subtracting(holdings.placed)
+        try await drop(foreign, of: layout, inventory.staleIndexes, host)
         guard let view = node.directory.view, !lacking.isEmpty else { return }
         fetches.leaveStalledSources(in: view)
         let following: [Int] = try await host.duties { duties in

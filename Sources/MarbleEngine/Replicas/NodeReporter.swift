@@ -6,11 +6,14 @@ internal import Synchronization
 
 /// Exchanges this node's report for the cluster's view, and collects all reports while the node leads the root.
 final class NodeReporter: Sendable {
+    /// The copies, and the shards that were placed on this node before the copies were examined.
+    typealias Holdings = (inventory: LocalShards.Inventory, placed: ShardSet)
+
     private let node: NodeContext
     private let worker: any BlockingWorker
     private let began: Instant
     /// The latest inventory, and a report with the fields that were measured together with it.
-    private let latest = Mutex<(NodeReport, LocalShards.Inventory)?>(nil)
+    private let latest = Mutex<(NodeReport, Holdings)?>(nil)
     private let collector = Mutex<(term: RaftTerm, reports: ReportCollector)?>(nil)
 
     init(_ node: NodeContext) {
@@ -19,30 +22,47 @@ final class NodeReporter: Sendable {
     }
 
     /// Waits for the apply thread and the disk. It is separate from `report`, so that a busy node doesn't count as down.
-    func takeInventory(_ host: any ShardHost) async throws -> LocalShards.Inventory {
+    func takeInventory(_ host: any ShardHost) async throws -> Holdings {
         var report = NodeReport(nodeID: node.id)
         // What a restart would reach again. It must not be newer than the inventory.
-        report.appliedIndex = try await host.withDrivers { root, _, _ in
-            min(root.appliedIndex, root.core.persistedIndex)
+        let (index, placed): (RaftIndex, ShardSet) = try await host.withDrivers {
+            [self] root, _, _ in
+            (
+                min(root.appliedIndex, root.core.persistedIndex),
+                shards(in: root.members(at: root.appliedIndex)).intersection(
+                    shards(in: root.members))
+            )
         }
+        report.appliedIndex = index
         let (inventory, disk) = try await worker.run { [node] in
             (node.database.localShards.inventory, node.replicas.disk)
         }
         (report.diskByteCount, report.diskFreeByteCount) = disk ?? (0, 0)
-        latest.withLock { $0 = (report, inventory) }
-        return inventory
+        latest.withLock { $0 = (report, (inventory, placed)) }
+        return (inventory, placed)
+    }
+
+    private func shards(in members: RaftMembers?) -> ShardSet {
+        members?.shardPool?.shards(of: node.id) ?? []
     }
 
     func report(_ fetches: [Int: ShardFetch.Progress], _ host: any ShardHost) async throws {
-        guard case (var report, let inventory)? = latest.withLock({ $0 }),
+        guard case (var report, let holdings)? = latest.withLock({ $0 }),
             let leader = node.raft.leaderID
         else { return }
         (report.zone, report.replicaCount) = (node.replicas.zone, node.replicas.replicaCount)
-        (report.isEligible, report.shards) = try await host.withDrivers { root, coordinator, _ in
-            (root.votesInAllGroups && !host.isSpaceLow, coordinator?.duties.reports ?? [])
+        let placed: ShardSet
+        (report.isEligible, report.shards, placed) = try await host.withDrivers {
+            [self] root, coordinator, _ in
+            (
+                root.votesInAllGroups && !host.isSpaceLow, coordinator?.duties.reports ?? [],
+                shards(in: root.members)
+            )
         }
         report.condition = node.condition
-        add(inventory, fetches, to: &report)
+        add(holdings.inventory, fetches, to: &report)
+        // A copy from before this node joined its shard may be stale or dropped by now, so it must not complete the move.
+        report.secured.subtract(placed.subtracting(holdings.placed))
         guard let view = try await exchange(report, at: leader) else { return }
         node.directory.update(view)
         host.observe(view)
