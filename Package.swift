@@ -398,7 +398,8 @@ let package = Package(
         .testTarget(
             name: "MarbleEngineTests",
             dependencies: [
-                "MarbleArrow", "MarbleDB", "MarbleEngine", "MarbleReplication", nioCore,
+                "MarbleArrow", "MarbleDB", "MarbleEngine", "MarbleReplication", "MarbleStore",
+                nioCore,
             ],
             swiftSettings: testSettings),
         .testTarget(

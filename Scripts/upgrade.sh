@@ -22,4 +22,5 @@ for release in $releases; do
 done
 MARBLE_EARLIER=$(IFS=:; echo "${earlier[*]}") \
     .venv/bin/python -m pytest Tests/EndToEnd/test_mixed_versions.py \
+    Tests/EndToEnd/test_large_catalog.py::test_a_cut_spans_two_releases \
     Tests/EndToEnd/test_sql_isolation.py::test_writes_are_atomic_while_the_leader_runs_the_release_before

@@ -13,7 +13,10 @@ extension Database: RaftFileStateMachine {
     package var isWritingFiles: Bool { storage.isWritingFiles }
 
     package func maintain() -> Bool {
-        progress.betweenEntries { storage.releaseDeadRows(at: lastApplied) }
+        progress.betweenEntries {
+            storage.releaseDeadRows(at: lastApplied)
+            catalog.releaseOutdatedCaptures()
+        }
         if !damagedFiles.isEmpty { progress.betweenEntries { storage.cancelAbandonedMerges() } }
         return storage.maintain(at: lastApplied, pins: pins)
     }

@@ -151,6 +151,8 @@ package struct SQLStateRequest: Codable, Sendable {
     package var transaction: String?
     /// Whether `SQLState.catalog` is wanted.
     package var wantsCatalog: Bool = false
+    /// Whether that catalog needs the tables' row counts.
+    package var wantsRowCounts: Bool = false
     /// Whether `SQLState.Table.definition` is wanted.
     package var wantsDefinitions: Bool = false
 }

@@ -158,13 +158,15 @@ package final class SQLTables: FlightService {
             request.wantsCatalog ? try captured.only(request.tables) : captured
         var catalog: SQLCatalog?
         if request.wantsCatalog {
-            var builder = CatalogBuilder(sql: sql)
+            var builder = CatalogBuilder(sql: sql, countsRemoteRows: request.wantsRowCounts)
             // A statement that is only described needs no columns of views, and binding a view is such a statement.
             if case .definitions = source { builder.rebindsViews = false }
             catalog = try await builder.catalog(of: captured)
         }
         let rows = SnapshotRows(snapshot, of: database)
-        let tables = try host.access.readableTables(of: snapshot).map { table in
+        let readable: [DatabaseState.TableOutline] = host.access.readableTables(of: snapshot)
+        await snapshot.remote?.fetchRowCounts(of: readable.map(\.name))
+        let tables = try readable.map { table in
             let (rowCount, isExact) = try rows.knownRowCount(of: table.askedName)
             var opened = SQLState.Table(
                 name: table.askedName,

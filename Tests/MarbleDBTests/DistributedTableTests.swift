@@ -123,6 +123,7 @@ import Testing
             }
             #expect(Set(outcomes).count == 1)
             #expect(present.allSatisfy { $0.database.failure == nil })
+            for node in present { try node.database.expectCurrentCaptures() }
             return try WriteOutcome(decoding: outcomes[0])
         }
 

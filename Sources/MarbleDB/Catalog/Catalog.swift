@@ -4,6 +4,7 @@ import MarbleRaft
 /// The tables and catalog objects that there are.
 struct Catalog: Sendable {
     private(set) var byName: [String: Table] = [:]
+    private(set) var spellings = TableSpellings()
     /// By every ID that writes name a table by.
     private(set) var byID: [UInt64: Table] = [:]
     /// The durable change feeds, by the names of their tables.
@@ -58,6 +59,13 @@ struct Catalog: Sendable {
         return table
     }
 
+    /// The table with a name, or else the only one whose name differs in case.
+    func resolve(_ name: String) -> (key: String, value: Table)? {
+        if let index = byName.index(forKey: name) { return byName[index] }
+        let alike: [String] = spellings[name]
+        return alike.count == 1 ? byName.index(forKey: alike[0]).map { byName[$0] } : nil
+    }
+
     /// Throws if a view has the name that a table is to get.
     func checkNoView(named name: String) throws(DatabaseError) {
         if let view = objects.object(.view, named: name) { throw ObjectPlan.exists(view) }
@@ -92,7 +100,7 @@ struct Catalog: Sendable {
             journalSegments[table.id] = table
         } else {
             versions.define(table.name, isNewName: byName[table.name] == nil)
-            byName[table.name] = table
+            if byName.updateValue(table, forKey: table.name) == nil { spellings.insert(table.name) }
         }
         for id in table.writeIDs { byID[id] = table }
     }
@@ -122,6 +130,7 @@ struct Catalog: Sendable {
             journalSegments[table.id] = nil
         } else {
             versions.remove(table.name)
+            spellings.remove(table.name)
             (byName[table.name], supersededIDs[table.name]) = (nil, nil)
         }
         for id in table.writeIDs { byID[id] = nil }

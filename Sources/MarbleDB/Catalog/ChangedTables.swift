@@ -2,7 +2,7 @@ import Synchronization
 
 /// Tells each kind of periodic work which tables have changed since its last turn, so that it needn't examine the others.
 final class ChangedTables: Sendable {
-    enum Reader: Int, CaseIterable { case census, copies, deadRows }
+    enum Reader: Int, CaseIterable { case census, copies, deadRows, captures }
 
     /// A table's entry in the bookkeeping.
     struct Mark: ~Copyable, Sendable {
@@ -26,6 +26,7 @@ final class ChangedTables: Sendable {
     private let round = Atomic<Int>(1)
 
     /// To be called after a change of a table's rows, files or copies. Changes of the catalog need no call.
+    /// Without the call, transactions would read the table's earlier rows from the `CaptureCache`.
     @inline(__always)
     func note(_ table: Table) {
         if table.mark.round.load(ordering: .relaxed) != round.load(ordering: .relaxed) {

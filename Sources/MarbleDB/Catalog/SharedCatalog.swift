@@ -9,6 +9,7 @@ package final class SharedCatalog: Sendable {
     let changes = ChangedTables()
     private let tableCensus = Mutex(TableCensus())
     private let copyCensus = Mutex(CopyCensus())
+    private let captures = Mutex(CaptureCache())
 
     var current: Catalog { catalog.withLock { $0 } }
 
@@ -60,6 +61,21 @@ package final class SharedCatalog: Sendable {
         }
     }
 
+    /// Some tables as they are now. Only between entries.
+    ///
+    /// - Parameter names: as for `TableReader.state(of:)`.
+    func capture(_ names: [String]?) throws(DatabaseError) -> CapturedTables {
+        guard let names else { return captures.withLock { $0.current(in: self) } }
+        return .named(
+            try DatabaseState.tables(names, in: current).mapValues { ($0, $0.store.capture()) })
+    }
+
+    /// Only between entries.
+    func releaseOutdatedCaptures() { captures.withLock { $0.releaseOutdated(in: self) } }
+
+    /// How many tables have been captured for states of the whole catalog.
+    var captureCount: Int { captures.withLock { $0.captureCount } }
+
     /// The tables of a set in the census, in the order of their creation.
     func tables(_ selection: (TableCensus) -> Set<UInt64>) -> [Table] {
         let ids: Set<UInt64> = census(selection)
@@ -71,7 +87,8 @@ package final class SharedCatalog: Sendable {
     /// - Throws: `notFound`.
     package func outline(of name: String) throws(DatabaseError) -> DatabaseState.TableOutline {
         guard
-            let table = try DatabaseState.select([name], from: withLock { $0.byName })[name]
+            let table = try DatabaseState.select(
+                [name], by: { name in withLock { $0.resolve(name) } })[name]
         else { throw objects.noTable(name) }
         return DatabaseState.TableOutline((table, table.store.capture()), askedName: name)
     }

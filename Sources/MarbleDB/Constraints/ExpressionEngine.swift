@@ -105,6 +105,6 @@ extension DatabaseState {
         try withTableErrors(name) {
             if rows.rowCount > 0 { try capture.upsert(rows, keyColumns: []) }
         }
-        self.init(index: 0, tables: [name: (table, capture)])
+        self.init(index: 0, tables: .named([name: (table, capture)]))
     }
 }

@@ -28,11 +28,9 @@ struct BeforeImages: Sendable {
         }
     }
 
-    private typealias Tables = [String: DatabaseState.Captured]
-
     private enum Image {
         case table(DatabaseState.Captured)
-        case all(Result<Tables, DatabaseError>, CatalogObjects)
+        case all(Result<CapturedTables, DatabaseError>, CatalogObjects)
     }
 
     /// Bounds the memory of a watch that is never used.
@@ -58,7 +56,7 @@ struct BeforeImages: Sendable {
 
     /// Saves what the entry at `index` is about to change.
     mutating func save(
-        before index: RaftIndex, _ effect: Effect, lastApplied: RaftIndex, catalog: Catalog
+        before index: RaftIndex, _ effect: Effect, lastApplied: RaftIndex, catalog: SharedCatalog
     ) {
         // The applied index skips entries only when a snapshot is restored.
         guard lastIndex == lastApplied, images.count < Self.imageCountMax else {
@@ -69,7 +67,7 @@ struct BeforeImages: Sendable {
         switch effect {
         case .rows(let ids):
             for id in Set(ids) {
-                guard let table = catalog.byID[id], includes(table),
+                guard let table = catalog.withLock({ $0.byID[id] }), includes(table),
                     lowercasedNames?.contains(table.name.lowercased()) ?? true
                 else { continue }
                 images.append((index, .table((table, table.store.capture()))))
@@ -81,34 +79,35 @@ struct BeforeImages: Sendable {
     }
 
     /// The watched tables as they are now.
-    func capture(_ catalog: Catalog) throws(DatabaseError) -> [String: DatabaseState.Captured] {
-        try DatabaseState.tables(names, in: catalog).filter { includes($0.value) }
-            .mapValues { ($0, $0.store.capture()) }
+    func capture(_ catalog: SharedCatalog) throws(DatabaseError) -> CapturedTables {
+        let tables: CapturedTables = try catalog.capture(names)
+        return includesOrdinaryTables ? tables : tables.onlyPartitioned
     }
 
     /// The watched tables as of an index; nil if the images don't cover it.
     func state(
-        at index: RaftIndex, lastApplied: RaftIndex, catalog: Catalog
+        at index: RaftIndex, lastApplied: RaftIndex, catalog: SharedCatalog
     ) throws(DatabaseError) -> DatabaseState? {
         guard lastIndex == lastApplied, index >= firstIndex else {
             return nil
         }
         // A table's first image after the index has its rows at the index.
-        var earliest: [UInt64: TableCapture] = [:]
-        var all: Tables?
+        var earliest: [UInt64: DatabaseState.Captured] = [:]
+        var all: CapturedTables?
         var objects: CatalogObjects = catalog.objects
         for (_, image) in images.drop(while: { $0.index <= index }) where all == nil {
             switch image {
             case .table(let (table, capture)):
-                earliest[table.id] = earliest[table.id] ?? capture
+                earliest[table.id] = earliest[table.id] ?? (table, capture)
             case .all(let tables, let earlier): (all, objects) = (try tables.get(), earlier)
             }
         }
-        let tables = if let all { all } else { try capture(catalog) }
-        return DatabaseState(
-            index: index,
-            tables: tables.mapValues { ($0.table, earliest[$0.table.id] ?? $0.capture) },
-            objects: objects)
+        var tables: CapturedTables = if let all { all } else { try capture(catalog) }
+        for name in names ?? earliest.values.map(\.table.name) {
+            guard let id = tables[name]?.table.id, let image = earliest[id] else { continue }
+            tables.replace(name, with: image.capture)
+        }
+        return DatabaseState(index: index, tables: tables, objects: objects)
     }
 
     private func includes(_ table: Table) -> Bool {

@@ -9,7 +9,12 @@ package protocol RemoteShards: Sendable {
     /// Whether a table has shards that this node doesn't hold.
     func hasShards(of table: String) -> Bool
 
-    /// The number of rows in a table's remote shards; nil if one of them is unavailable.
+    /// Requests the row counts of some tables from their holders, unless they are known.
+    ///
+    /// - Parameter tables: nil for all.
+    func fetchRowCounts(of tables: [String]?) async
+
+    /// The number of rows in a table's remote shards; nil if one of them is unavailable, or its count hasn't been fetched.
     func rowCount(of table: String) -> Int?
 
     /// Calls `body` with the remote rows that meet the request's condition, one batch at a time. They come in any order,

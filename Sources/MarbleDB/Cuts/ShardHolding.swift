@@ -1,4 +1,4 @@
-package import MarbleReplication
+import MarbleReplication
 import MarbleStore
 
 /// What one node holds of a partitioned table at one index.
@@ -14,8 +14,9 @@ package struct ShardHolding: Sendable, Equatable, Codable {
     package var sizes: [Size?]
 
     package var shardCount: Int { sizes.count }
-    package var held: ShardSet { ShardSet(shards: sizes.indices.lazy.filter { sizes[$0] != nil }) }
-    package var missing: ShardSet { ShardSet.all(shardCount).subtracting(held) }
+    package var coverage: ShardCoverage {
+        ShardCoverage(shardCount: shardCount) { sizes[$0] != nil }
+    }
 
     /// Whether values from another node are in range, so that their sums can't overflow.
     package var isWellFormed: Bool {
@@ -34,9 +35,12 @@ package struct ShardHolding: Sendable, Equatable, Codable {
 
 extension DatabaseState {
     /// What this node holds of the partitioned tables, by their own names.
-    package var holdings: [String: ShardHolding] {
+    package var holdings: [String: ShardHolding] { holdings(of: nil) }
+
+    /// The same for the tables with exactly these names; nil for all.
+    package func holdings(of names: [String]?) -> [String: ShardHolding] {
         var holdings: [String: ShardHolding] = [:]
-        for (table, capture) in tables.values {
+        for (table, capture) in names?.compactMap({ tables[$0] }) ?? tables.values {
             guard let shards = capture.shards else { continue }
             holdings[table.name] = ShardHolding(
                 tableID: table.writeID,
@@ -45,11 +49,6 @@ extension DatabaseState {
                 })
         }
         return holdings
-    }
-
-    /// Whether this node lacks a shard of one of the tables.
-    package var hasMissingShards: Bool {
-        tables.values.contains { !$0.capture.missingShards.isEmpty }
     }
 }
 

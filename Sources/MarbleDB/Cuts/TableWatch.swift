@@ -73,9 +73,9 @@ package final class TableWatches: Sendable {
 
     /// Runs `body` while no entry is being applied. If one is, a single offloaded job waits for it on behalf of all callers.
     fileprivate func betweenEntries<Value: Sendable>(
-        _ offload: Offload, _ body: @escaping @Sendable (RaftIndex, Catalog) throws -> Value
+        _ offload: Offload, _ body: @escaping @Sendable (RaftIndex, SharedCatalog) throws -> Value
     ) async throws -> Value {
-        let run = { @Sendable [self] in Result { try body(progress.lastApplied, catalog.current) } }
+        let run = { @Sendable [self] in Result { try body(progress.lastApplied, catalog) } }
         if let result = progress.ifIdle(run) { return try result.get() }
         return try await withCheckedThrowingContinuation { continuation in
             let isFirst: Bool = waiting.withLock { waiting in
@@ -94,7 +94,7 @@ package final class TableWatches: Sendable {
     /// Called before each entry is applied, while `ApplyProgress`'s lock is held.
     func willApply(_ entry: RaftEntry, after lastApplied: RaftIndex, catalog: SharedCatalog) {
         guard isWatched.load(ordering: .relaxed) else { return }
-        let (catalog, effect) = (catalog.current, BeforeImages.Effect(of: entry))
+        let effect = BeforeImages.Effect(of: entry)
         watches.withLock { watches in
             for id in Array(watches.images.keys) {
                 watches.images[id]?.save(

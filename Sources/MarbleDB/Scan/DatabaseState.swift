@@ -11,7 +11,7 @@ package struct DatabaseState: Sendable {
     /// The last entry that counts.
     package var index: RaftIndex
     /// By the names that they were asked for by.
-    var tables: [String: Captured] = [:]
+    var tables: CapturedTables = .named([:])
     /// The shards that are on other nodes; nil if `tables` has all rows. They are released with the last copy of the state.
     package var remote: (any RemoteShards)?
     /// All schemas, views and types, whichever tables were asked for.
@@ -46,16 +46,14 @@ package struct DatabaseState: Sendable {
 
     /// The tables, by the names that they were asked for by.
     package var outlines: [TableOutline] {
-        tables.keys.sorted().compactMap { name in
+        tables.names.sorted().compactMap { name in
             tables[name].map { TableOutline($0, askedName: name) }
         }
     }
 
     /// The table that a name of SQL stands for. Throws `notFound`.
     package func outline(of name: String) throws(DatabaseError) -> TableOutline {
-        guard
-            let captured = tables[name] ?? Self.alike(name, in: tables.keys).flatMap({ tables[$0] })
-        else { throw objects.noTable(name) }
+        guard let captured = tables.resolve(name)?.value else { throw objects.noTable(name) }
         return TableOutline(captured, askedName: name)
     }
 
@@ -68,9 +66,7 @@ package struct DatabaseState: Sendable {
     /// The same tables by their own names, whatever names they were asked for by.
     package var byOwnNames: DatabaseState {
         DatabaseState(
-            index: index,
-            tables: Dictionary(tables.values.map { ($0.table.name, $0) }) { first, _ in first },
-            remote: remote, objects: objects)
+            index: index, tables: tables.byOwnNames, remote: remote, objects: objects)
     }
 
     /// Some of the tables.
@@ -79,7 +75,8 @@ package struct DatabaseState: Sendable {
     package func only(_ names: [String]?) throws(DatabaseError) -> DatabaseState {
         guard let names else { return self }
         return DatabaseState(
-            index: index, tables: try Self.select(names, from: tables), remote: remote,
+            index: index, tables: .named(try Self.select(names, by: tables.resolve)),
+            remote: remote,
             objects: objects)
     }
 
@@ -88,17 +85,14 @@ package struct DatabaseState: Sendable {
     ///
     /// - Throws: `invalidArgument` if two whose names differ only in case are wanted at once.
     static func select<Value>(
-        _ names: [String], from tables: [String: Value]
+        _ names: [String], by resolve: (String) -> (key: String, value: Value)?
     ) throws(DatabaseError) -> [String: Value] {
         var selected: [String: Value] = [:]
         var known: [String: String] = [:]
         for name in names {
-            guard let found = tables[name] != nil ? name : alike(name, in: tables.keys),
-                let table = tables[found]
-            else { continue }
+            guard let (found, table) = resolve(name) else { continue }
             // A name that only looks like the table's, with an accent encoded differently, is another name.
-            let own = tables.index(forKey: found).map { tables[$0].key } ?? found
-            guard own.lowercased().exact == name.lowercased().exact else { continue }
+            guard found.lowercased().exact == name.lowercased().exact else { continue }
             guard let other = known.updateValue(found, forKey: name.lowercased()) else {
                 selected[name] = table
                 continue
@@ -118,12 +112,6 @@ package struct DatabaseState: Sendable {
         _ names: [String]?, in catalog: Catalog
     ) throws(DatabaseError) -> [String: Table] {
         guard let names else { return catalog.byName.filter { !StagingTable.isName($0.key) } }
-        return try select(names, from: catalog.byName)
-    }
-
-    private static func alike(_ name: String, in names: some Collection<String>) -> String? {
-        let lowercased = name.lowercased()
-        let alike = names.filter { $0.lowercased() == lowercased }
-        return alike.count == 1 ? alike.first : nil
+        return try select(names, by: catalog.resolve)
     }
 }

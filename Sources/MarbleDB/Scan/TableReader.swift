@@ -38,9 +38,8 @@ package struct TableReader: Sendable {
     package func state(of names: [String]?) throws(DatabaseError) -> DatabaseState {
         try progress.betweenEntries { () throws(DatabaseError) in
             try storage.checkUndamaged()
-            let tables = try DatabaseState.tables(names, in: catalog.current)
             return DatabaseState(
-                index: progress.lastApplied, tables: tables.mapValues { ($0, $0.store.capture()) },
+                index: progress.lastApplied, tables: try catalog.capture(names),
                 objects: catalog.objects)
         }
     }
@@ -54,9 +53,10 @@ package struct TableReader: Sendable {
         let pin = try pins.pinned(index)
         return DatabaseState(
             index: index,
-            tables: try DatabaseState.tables(names, in: pin.catalog).compactMapValues { table in
-                pin.captures[table.id].map { (table, $0) }
-            }, objects: pin.catalog.objects)
+            tables: .named(
+                try DatabaseState.tables(names, in: pin.catalog).compactMapValues { table in
+                    pin.captures[table.id].map { (table, $0) }
+                }), objects: pin.catalog.objects)
     }
 
     private typealias Source = (table: Table, capture: TableCapture, index: RaftIndex)

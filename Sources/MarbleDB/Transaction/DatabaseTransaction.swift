@@ -164,7 +164,7 @@ package struct DatabaseTransaction: Sendable {
         reads.formUnion(written)
         byteCount = changedByteCount
         self.changes[table.name] = changes
-        state.tables[prepared.table] = (table, capture)
+        state.tables.replace(prepared.table, with: capture)
         return rowCount
     }
 
@@ -179,7 +179,7 @@ package struct DatabaseTransaction: Sendable {
         try database.checkApplied(against: written)
         reads.formUnion(written)
         changes[outline.name] = Changes(isEmptied: true)
-        state.tables[outline.name]?.capture = .empty
+        state.tables.replace(outline.name, with: .empty)
         remote?.hideAll(of: outline.name)
     }
 

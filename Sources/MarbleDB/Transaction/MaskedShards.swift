@@ -34,6 +34,11 @@ struct MaskedShards: RemoteShards {
         !emptiedTables.contains(table) && base.hasShards(of: table)
     }
 
+    func fetchRowCounts(of tables: [String]?) async {
+        await base.fetchRowCounts(
+            of: tables?.filter { hasShards(of: $0) && writtenKeys[$0] == nil })
+    }
+
     /// Nil once keys are hidden, because an upsert doesn't look up whether its keys exist.
     func rowCount(of table: String) -> Int? {
         guard hasShards(of: table) else { return 0 }

@@ -24,9 +24,10 @@ package struct SnapshotRows: Sendable {
 
     /// The number of rows in a table.
     package func rowCount(of name: String) async throws -> Int {
+        let table = try state.captured(name).table
+        await state.remote?.fetchRowCounts(of: [table.name])
         var (count, isExact) = try knownRowCount(of: name)
         guard !isExact else { return count }
-        let table = try state.captured(name).table
         var request = ScanRequest(table: name)
         request.columns =
             table.isKeyed ? table.primaryKey : table.schema.fields.prefix(1).map(\.name)

@@ -12,8 +12,12 @@ struct CutBuilder: Sendable {
     var request: ScanRequest?
     /// Nodes that have failed this read.
     var avoided: Set<RaftNodeID> = []
+    /// Whether a consistent cut of many tables may omit their sizes, which `CutShards` then fetches on demand.
+    var defersSizes: Bool = false
 
     private static let attemptCountMax = 4
+    /// Describing so many tables costs less than a further round trip.
+    private static let describedCountMax: Int = 16
 
     private var database: Database { reads.database }
     private var peers: ShardPeers {
@@ -25,21 +29,25 @@ struct CutBuilder: Sendable {
     /// Each node begins a watch at its own applied index. The highest of these indexes is committed and within every watch, so
     /// each node can reconstruct its state at that index.
     mutating func consistent() async throws -> ShardCut {
+        let isLarge: Bool = peers.tableCount > Self.describedCountMax
+        let described: [String]? = isLarge && defersSizes ? [] : nil
         for attempt in 1...Self.attemptCountMax {
             let current = try await reads.watch(names, includesOrdinaryTables: false).first
-            let opened = try await open(.watch, at: current.index, in: current)
+            let opened = try await open(
+                .watch, at: current.index, in: current, described: isLarge ? [] : nil)
             let lease: CutLease = opened.lease
             lease.keep(only: opened.answers.keys)
             let watch = try await reads.watch(names)
             let index = opened.answers.values.reduce(watch.first.index) { max($0, $1.index) }
-            async let fixing = fix(lease.id, at: index, on: opened.answers.keys, attempt: attempt)
+            let reference = CutReference(cut: lease.id, index: index, described: described)
+            async let fixing = fix(reference, on: opened.answers.keys, attempt: attempt)
             try await reads.barrier.reach(committed: index, in: database)
             let state = try await watch.state(at: index)
             let fixed = await fixing
             try Task.checkCancellation()
             avoided.formUnion(opened.answers.keys.filter { fixed[$0] == nil })
             guard let state else { continue }
-            let cut: ShardCut = opened.cut(of: state, holders: fixed)
+            let cut: ShardCut = opened.cut(of: state, described: described, holders: fixed)
             // A shard that was not found is not sought again. Any other was lost to a failure, a move or a new table.
             let lost = try shards(missingFrom: state, cut)
             let excused = opened.uncovered.shards(inMapOf: lost.shardCount) ?? []
@@ -71,15 +79,17 @@ struct CutBuilder: Sendable {
     private func shards(
         missingFrom state: DatabaseState, _ cut: ShardCut? = nil
     ) throws -> ShardSelection {
-        let holdings = state.holdings
-        let count = holdings.values.map(\.shardCount).max() ?? 1
-        var missing: ShardSet = []
-        for (table, holding) in holdings {
-            var shards = cut?.unavailableShards(of: table) ?? holding.missing
-            if let request, let demand = try database.reader.demand(of: request, in: state) {
-                shards.formIntersection(demand.needed)
+        let coverages: [ShardCoverage] = Array(state.coverages.keys)
+        guard let count = coverages.map(\.shardCount).max() else {
+            return ShardSelection([], of: 1)
+        }
+        var missing: ShardSet =
+            cut?.unavailableShards(inMapOf: count)
+            ?? coverages.reduce([]) {
+                $0.union($1.missing.converted(from: $1.shardCount, to: count))
             }
-            missing.formUnion(shards.converted(from: holding.shardCount, to: count))
+        if let request, let demand = try database.reader.demand(of: request, in: state) {
+            missing.formIntersection(demand.needed)
         }
         return ShardSelection(missing, of: count)
     }
@@ -94,27 +104,34 @@ struct CutBuilder: Sendable {
         /// Whether a node had another definition or shard count of a table.
         var hasMismatch: Bool
 
-        func cut(of state: DatabaseState, holders: [RaftNodeID: CutContents]? = nil) -> ShardCut {
+        func cut(
+            of state: DatabaseState, described: [String]? = nil,
+            holders: [RaftNodeID: CutContents]? = nil
+        ) -> ShardCut {
             ShardCut(
-                state, holders: holders ?? answers, standbys: standbys, lease: lease,
+                state, described: described, holders: holders ?? answers, standbys: standbys,
+                lease: lease,
                 refusal: refusal)
         }
     }
 
-    private func open(_ kind: CutOpening.Kind, at index: RaftIndex, in state: DatabaseState)
+    private func open(
+        _ kind: CutOpening.Kind, at index: RaftIndex, in state: DatabaseState,
+        described: [String]? = nil
+    )
         async throws -> Opened
     {
         let (sought, lease) = (try shards(missingFrom: state), CutLease(peers))
-        let own = state.holdings
-        let opening = CutOpening(cut: lease.id, kind: kind, index: index, tables: names)
+        let opening = CutOpening(
+            cut: lease.id, kind: kind, index: index, tables: names, described: described)
         // Only a watch can still reach this node's definition of a table.
-        let isExact = kind != .watch
+        let own: [String: ShardHolding] = kind == .watch ? [:] : state.holdings
         let mismatch = NIOLockedValueBox(false)
         let (answers, refusal) = await peers.search(for: sought.shards, avoiding: avoided) {
             [peers] node in
             lease.add(node)
             let contents = try CutContents(answer: await peers.call(.openCut, opening, at: node))
-            if isExact, !contents.matches(own) {
+            if !contents.matches(own) {
                 mismatch.withLockedValue { $0 = true }
                 return (contents, [])
             }
@@ -126,7 +143,7 @@ struct CutBuilder: Sendable {
         }
         let nodes = uncovered.shards.isEmpty ? standbys(for: answers, in: state) : []
         for node in nodes { lease.add(node) }
-        let standbys = await contents(.openCut, opening, on: nodes, timeout: Standbys.timeout)
+        let standbys = await peers.contents(.openCut, opening, on: nodes, timeout: Standbys.timeout)
         try Task.checkCancellation()
         return Opened(
             lease: lease, answers: answers.merging(standbys) { first, _ in first },
@@ -151,40 +168,17 @@ struct CutBuilder: Sendable {
 
     /// Returns the answers of the nodes that have the state at the index.
     private func fix(
-        _ cut: UInt64, at index: RaftIndex, on nodes: some Collection<RaftNodeID> & Sendable,
+        _ reference: CutReference, on nodes: some Collection<RaftNodeID> & Sendable,
         attempt: Int
     ) async -> [RaftNodeID: CutContents] {
         // The first attempt soon moves on to other holders. Later ones wait longer, in case all nodes are slow.
         let timeout =
             peers.timeout * (attempt * attempt) / (Self.attemptCountMax * Self.attemptCountMax)
-        return await contents(
-            .fixCut, CutReference(cut: cut, index: index), on: nodes, timeout: timeout)
-    }
-
-    /// Calls several nodes at once, and returns the answers of those that succeed.
-    ///
-    /// - Parameter timeout: how long a node may take, apart from the network's delay.
-    private func contents(
-        _ action: PeerRequest, _ body: some Encodable & Sendable,
-        on nodes: some Collection<RaftNodeID> & Sendable, timeout: Duration
-    ) async -> [RaftNodeID: CutContents] {
-        guard !nodes.isEmpty else { return [:] }
-        let timeout = timeout + peers.networkDelay + peers.describingTime
-        let results = await concurrently(on: nodes) { [peers] node in
-            try CutContents(answer: await peers.call(action, body, at: node, timeout: timeout))
-        }
-        return results.reduce(into: [:]) { $0[$1.node] = try? $1.result.get() }
+        return await peers.contents(.fixCut, reference, on: nodes, timeout: timeout)
     }
 }
 
 extension CutContents {
-    /// The shards of a map whose rows the node holds entirely, in all tables.
-    fileprivate func held(inMapOf count: Int) -> ShardSet {
-        tables.values.reduce(.all(count)) {
-            $0.subtracting($1.missing.converted(from: $1.shardCount, to: count))
-        }
-    }
-
     fileprivate func matches(_ own: [String: ShardHolding]) -> Bool {
         own.allSatisfy { tables[$0]?.isCompatible(with: $1) == true }
     }

@@ -1,6 +1,5 @@
 internal import Foundation
 internal import MarbleDB
-internal import MarbleJSON
 internal import MarbleRaft
 internal import NIOCore
 
@@ -21,52 +20,16 @@ struct CutOpening: Codable, Sendable {
     var index: RaftIndex
     /// As for `TableReader.state(of:)`.
     var tables: [String]?
+    /// The tables whose sizes are needed; nil for all. Nodes up to 0.3 ignore it, and describe all.
+    var described: [String]?
 }
 
 /// The body of `renewCut` and `closeCut`, and with an index that of `fixCut`, which turns a watch into the state at that index.
 struct CutReference: Codable, Sendable {
     var cut: UInt64
     var index: RaftIndex?
-}
-
-/// What a node has of a cut.
-struct CutContents: Decodable, Sendable {
-    var index: RaftIndex
-    /// The partitioned tables, by their own names.
-    var tables: [String: ShardHolding]
-
-    init(_ state: DatabaseState) { (index, tables) = (state.index, state.holdings) }
-
-    /// The answer has an object for each shard of each table, so it is written without the tree that `JSONEncoder` builds.
-    var answer: ByteBuffer {
-        func write(_ size: ShardHolding.Size?, to writer: inout JSONWriter) {
-            guard let size else { return writer.null() }
-            writer.object {
-                $0.member("byteCount", size.byteCount)
-                $0.member("rowCount", size.rowCount)
-            }
-        }
-        return JSONWriter.object { writer in
-            writer.member("index", index)
-            writer.key("tables")
-            writer.object { writer in
-                for (name, holding) in tables.sorted(by: { $0.key < $1.key }) {
-                    writer.key(name)
-                    writer.object { writer in
-                        writer.key("sizes")
-                        writer.array(holding.sizes) { write($1, to: &$0) }
-                        writer.member("tableID", holding.tableID)
-                    }
-                }
-            }
-        }
-    }
-
-    /// Throws unless the answer is well-formed.
-    init(answer: ByteBuffer) throws(EngineError) {
-        self = try answer.cutMessage()
-        guard tables.values.allSatisfy(\.isWellFormed) else { throw .malformedCutMessage }
-    }
+    /// As in `CutOpening`. A node that has omitted sizes returns them for a further `fixCut` with the same index.
+    var described: [String]?
 }
 
 /// The ticket of a `do_get` by which a gateway reads shards from a holder. It is a list of items, as in `ShardMessages`.

@@ -2,20 +2,43 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
+internal import Synchronization
 
 /// The shards of a cut that are on other nodes, for SQL statements and transactions.
-struct CutShards: RemoteShards {
-    let cut: ShardCut
+final class CutShards: RemoteShards {
+    /// Only the sizes that it knows change.
+    private let sizedCut: Mutex<ShardCut>
     /// This node's part of the cut, by the tables' own names.
-    let state: DatabaseState
-    let reads: ReadView
-    let failure: @Sendable (EngineError) -> any Error
+    private let state: DatabaseState
+    private let reads: ReadView
+    private let failure: @Sendable (EngineError) -> any Error
 
-    func hasShards(of table: String) -> Bool { !cut.remoteShards(of: table).isEmpty }
+    init(_ cut: ShardCut, reads: ReadView, failure: @escaping @Sendable (EngineError) -> any Error)
+    {
+        sizedCut = Mutex(cut)
+        (state, self.reads, self.failure) = (cut.local, reads, failure)
+    }
+
+    private var cut: ShardCut { sizedCut.withLock { $0 } }
+
+    func hasShards(of table: String) -> Bool {
+        state.coverage(of: table)?.shards.missing.isEmpty == false
+    }
+
+    func fetchRowCounts(of tables: [String]?) async {
+        let peers = ShardPeers(
+            context: reads.node, tableCount: tables?.count ?? reads.database.catalog.tableCount)
+        // A statement can do without the counts, and may not need a holder that is slow.
+        let answers: [RaftNodeID: CutContents] = await peers.contents(
+            .fixCut, CutReference(cut: cut.lease.id, index: state.index, described: tables),
+            on: cut.nodes(withoutSizesOf: tables), timeout: peers.timeout / 4)
+        sizedCut.withLock { $0.addSizes(answers) }
+    }
 
     func rowCount(of table: String) -> Int? {
-        guard cut.unavailableShards(of: table).isEmpty else { return nil }
-        return cut.size(of: cut.remoteShards(of: table), in: table).rowCount
+        let cut: ShardCut = cut
+        let (rowCount, _, uncounted) = cut.size(of: cut.remoteShards(of: table), in: table)
+        return uncounted.isEmpty ? rowCount : nil
     }
 
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
@@ -25,6 +48,13 @@ struct CutShards: RemoteShards {
             !shards.isEmpty
         else { return }
         try await convertingErrors {
+            if request.limit != nil || request.part != nil {
+                // The plan divides these among the shards by their row counts.
+                await fetchRowCounts(of: [request.table])
+                let uncounted: ShardSet = cut.size(of: shards, in: request.table).uncounted
+                    .subtracting(cut.unavailableShards(of: request.table))
+                guard uncounted.isEmpty else { throw reads.node.directory.unavailable(uncounted) }
+            }
             let scan = try await ShardedScan(request, of: shards, in: cut, state: state, reads)
             while let batch = try await scan.next() { try await body(batch) }
         }
@@ -41,7 +71,7 @@ struct CutShards: RemoteShards {
                     $0.value[0] < $1.value[0]
                 }) {
                     group.addTask {
-                        try await lookUp(
+                        try await self.lookUp(
                             keys.take(rows: rows), of: ShardSet(shards: rows.map { shards[$0] }),
                             in: table, schema: schema, at: node)
                     }

@@ -26,12 +26,11 @@ package struct ReadView: Sendable {
     ) async throws -> DatabaseState {
         let local = try database.reader.state(of: names)
         guard local.hasMissingShards else { return local }
-        var builder = CutBuilder(reads: self, names: names)
+        var builder = CutBuilder(reads: self, names: names, defersSizes: true)
         let cut = try await builder.consistent()
         var state = cut.state
         if state.hasMissingShards {
-            state.remote = CutShards(
-                cut: cut, state: state.byOwnNames, reads: self, failure: failure)
+            state.remote = CutShards(cut, reads: self, failure: failure)
         }
         return state
     }
@@ -52,13 +51,17 @@ package struct ReadView: Sendable {
             }
         }
         return tables.map { table in
-            let shardCount = cut.shards(of: table.name).count
-            guard shardCount > 0 else { return (table, []) }
-            let (rowCount, byteCount) = cut.size(of: .all(shardCount), in: table.name)
-            return (
-                table.with(rowCount: rowCount, byteCount: byteCount),
-                cut.unavailableShards(of: table.name)
-            )
+            let shardCount = cut.shardCount(of: table.name)
+            guard shardCount > 0 else {
+                // A partitioned table that was renamed or dropped meanwhile has only this node's counts.
+                guard table.partitionBy != nil, let placements = node.directory.pool?.placements
+                else {
+                    return (table, [])
+                }
+                return (table, .all(placements.count))
+            }
+            let (rowCount, byteCount, uncounted) = cut.size(of: .all(shardCount), in: table.name)
+            return (table.with(rowCount: rowCount, byteCount: byteCount), uncounted)
         }
     }
 

@@ -9,21 +9,26 @@ struct ShardCut: Sendable {
     /// By the names that were asked for, and without `remote`.
     let state: DatabaseState
     let lease: CutLease
+    /// The same by the tables' own names.
+    let local: DatabaseState
     /// What this node has, and what the others have.
-    private let own: [String: ShardHolding]
+    private let own: CutContents
     /// The first node that has a shard serves it.
     private var holders: [(node: RaftNodeID, contents: CutContents)]
     /// The error with which a node refused to take part.
     private let refusal: EngineError?
 
+    /// - Parameter described: the tables whose sizes were requested; nil for all.
     init(
-        _ state: DatabaseState, holders: [RaftNodeID: CutContents], standbys: Set<RaftNodeID>,
+        _ state: DatabaseState, described: [String]?, holders: [RaftNodeID: CutContents],
+        standbys: Set<RaftNodeID>,
         lease: CutLease, refusal: EngineError?
     ) {
         self.state = state
         self.lease = lease
         self.refusal = refusal
-        own = state.holdings
+        local = state.byOwnNames
+        own = CutContents(local, described: described)
         let sorted = holders.map { (node: $0, contents: $1) }.sorted { $0.node < $1.node }
         self.holders =
             sorted.filter { !standbys.contains($0.node) }
@@ -43,38 +48,100 @@ struct ShardCut: Sendable {
     var index: RaftIndex { holders.reduce(state.index) { min($0, $1.contents.index) } }
 
     /// The shards of a table that this node doesn't hold.
-    func remoteShards(of table: String) -> ShardSet { own[table]?.missing ?? [] }
+    func remoteShards(of table: String) -> ShardSet {
+        local.coverage(of: table)?.shards.missing ?? []
+    }
 
-    /// By shard: the node that serves it, which is nil for this node, and its size. Nil for an unavailable shard.
-    func shards(of table: String) -> [(node: RaftNodeID?, size: ShardHolding.Size)?] {
-        guard let own = own[table] else { return [] }
-        var shards: [(node: RaftNodeID?, size: ShardHolding.Size)?] = own.sizes.map { size in
-            size.map { (nil, $0) }
-        }
+    /// Zero unless the cut has a partitioned table with this name.
+    func shardCount(of table: String) -> Int { local.coverage(of: table)?.shards.shardCount ?? 0 }
+
+    /// The shards of a table that one node serves.
+    private struct Part {
+        /// Nil for this node.
+        var node: RaftNodeID?
+        var shards: ShardSet
+        /// By shard; nil if the node hasn't described the table.
+        var sizes: [ShardHolding.Size?]?
+    }
+
+    private func parts(of table: String) -> [Part] {
+        guard let (tableID, coverage) = local.coverage(of: table) else { return [] }
+        var parts: [Part] = [Part(shards: coverage.held, sizes: own.tables[table]?.sizes)]
+        var missing: ShardSet = coverage.missing
         for (node, contents) in holders {
-            guard let holding = contents.tables[table], holding.isCompatible(with: own) else {
-                continue
-            }
-            for shard in shards.indices where shards[shard] == nil {
-                shards[shard] = holding.sizes[shard].map { (node, $0) }
-            }
+            // A node omits tables only at the cut's index, at which all nodes have the same tables.
+            let holding: ShardHolding? = contents.tables[table]
+            guard let other = holding?.coverage ?? contents.others,
+                holding?.tableID ?? tableID == tableID, other.shardCount == coverage.shardCount,
+                !missing.isDisjoint(with: other.held)
+            else { continue }
+            parts.append(
+                Part(node: node, shards: missing.intersection(other.held), sizes: holding?.sizes))
+            missing.subtract(other.held)
         }
-        return shards
+        return parts
     }
 
     /// The shards of a table that no node of the cut holds.
     func unavailableShards(of table: String) -> ShardSet {
-        let shards = shards(of: table)
-        return ShardSet(shards: shards.indices.filter { shards[$0] == nil })
+        parts(of: table).reduce(remoteShards(of: table)) { $0.subtracting($1.shards) }
     }
 
-    /// The total size of those of some shards that are available.
-    func size(of wanted: ShardSet, in table: String) -> (rowCount: Int, byteCount: Int) {
-        let sizes = shards(of: table).enumerated().compactMap { wanted[$0] ? $1?.size : nil }
-        return (sizes.reduce(0) { $0 + $1.rowCount }, sizes.reduce(0) { $0 + $1.byteCount })
+    /// The shards of a map that are unavailable in any table.
+    func unavailableShards(inMapOf count: Int) -> ShardSet {
+        let listed: Set<String> = holders.reduce(Set(own.tables.keys)) {
+            $0.union($1.contents.tables.keys)
+        }
+        var unavailable: ShardSet = []
+        for table in listed {
+            let shards: ShardSet = unavailableShards(of: table)
+            if shards.isEmpty { continue }
+            unavailable.formUnion(shards.converted(from: shardCount(of: table), to: count))
+        }
+        guard let usual = own.others, listed.count < local.coverages.values.reduce(0, +) else {
+            return unavailable
+        }
+        let missing: ShardSet = holders.compactMap(\.contents.others)
+            .filter { $0.shardCount == usual.shardCount }
+            .reduce(usual.missing) { $0.subtracting($1.held) }
+        return unavailable.union(missing.converted(from: usual.shardCount, to: count))
+    }
+
+    /// The other nodes that serve one of some tables, and haven't described it.
+    ///
+    /// - Parameter tables: nil for all.
+    func nodes(withoutSizesOf tables: [String]?) -> Set<RaftNodeID> {
+        guard let tables else {
+            return Set(holders.filter { $0.contents.others != nil }.map(\.node))
+        }
+        return Set(tables.flatMap(parts).filter { $0.sizes == nil }.compactMap(\.node))
+    }
+
+    /// Adds the sizes that nodes have returned after the cut was fixed.
+    mutating func addSizes(_ answers: [RaftNodeID: CutContents]) {
+        for position in holders.indices {
+            if let more = answers[holders[position].node] { holders[position].contents.merge(more) }
+        }
+    }
+
+    /// The total size of some shards, and those among them that are unavailable or haven't been described.
+    func size(of wanted: ShardSet, in table: String) -> (
+        rowCount: Int, byteCount: Int, uncounted: ShardSet
+    ) {
+        var (rowCount, byteCount, uncounted): (Int, Int, ShardSet) = (0, 0, wanted)
+        for part in parts(of: table) {
+            guard let sizes = part.sizes else { continue }
+            for shard in sizes.indices where part.shards[shard] && wanted[shard] {
+                rowCount += sizes[shard]?.rowCount ?? 0
+                byteCount += sizes[shard]?.byteCount ?? 0
+            }
+            uncounted.subtract(part.shards)
+        }
+        return (rowCount, byteCount, uncounted)
     }
 
     /// By shard: where it is read; nil for a shard that isn't wanted. Throws if a wanted shard is unavailable.
+    /// The row counts are zero until the table has been described.
     func places(
         of wanted: ShardSet, in table: String, _ directory: ShardDirectory
     ) throws(EngineError) -> [ShardedScanPlan.Place?] {
@@ -88,9 +155,13 @@ struct ShardCut: Sendable {
             }
             throw directory.unavailable(unavailable)
         }
-        return shards(of: table).enumerated().map { number, shard in
-            guard wanted[number], let shard else { return nil }
-            return ShardedScanPlan.Place(node: shard.node, rowCount: shard.size.rowCount)
+        let parts: [Part] = parts(of: table)
+        return (0..<shardCount(of: table)).map { shard in
+            guard wanted[shard], let part = parts.first(where: { $0.shards[shard] }) else {
+                return nil
+            }
+            return ShardedScanPlan.Place(
+                node: part.node, rowCount: part.sizes?[shard]?.rowCount ?? 0)
         }
     }
 }

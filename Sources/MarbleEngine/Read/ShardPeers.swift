@@ -34,6 +34,21 @@ struct ShardPeers: Sendable {
             request, ByteBuffer(cutMessage: body), at: node, timeout: timeout ?? self.timeout)
     }
 
+    /// Calls several nodes at once, and returns the answers of those that succeed.
+    ///
+    /// - Parameter timeout: how long a node may take, apart from the network's delay.
+    func contents(
+        _ action: PeerRequest, _ body: some Encodable & Sendable,
+        on nodes: some Collection<RaftNodeID> & Sendable, timeout: Duration
+    ) async -> [RaftNodeID: CutContents] {
+        guard !nodes.isEmpty else { return [:] }
+        let timeout = timeout + networkDelay + describingTime
+        let results = await concurrently(on: nodes) { node in
+            try CutContents(answer: await call(action, body, at: node, timeout: timeout))
+        }
+        return results.reduce(into: [:]) { $0[$1.node] = try? $1.result.get() }
+    }
+
     /// Starts a read. Throws if the first message doesn't arrive in time.
     func read(
         _ ticket: PeerTicket, at node: RaftNodeID, within timeout: Duration

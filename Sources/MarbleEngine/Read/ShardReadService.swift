@@ -19,8 +19,12 @@ final class ShardReadService: Sendable {
     /// Answers one of the requests about cuts.
     func answer(_ request: PeerRequest, _ body: ByteBuffer) async throws -> ByteBuffer {
         switch request {
-        case .openCut: return try CutContents(await open(body.cutMessage())).answer
-        case .fixCut: return try CutContents(await fix(body.cutMessage())).answer
+        case .openCut:
+            let opening: CutOpening = try body.cutMessage()
+            return try CutContents(await open(opening), described: opening.described).answer
+        case .fixCut:
+            let reference: CutReference = try body.cutMessage()
+            return try CutContents(await fix(reference), described: reference.described).answer
         case .renewCut: cuts.renew((try body.cutMessage() as CutReference).cut)
         default: cuts.close((try body.cutMessage() as CutReference).cut)
         }
@@ -74,6 +78,7 @@ final class ShardReadService: Sendable {
 
     private func fix(_ reference: CutReference) async throws -> DatabaseState {
         guard let index = reference.index else { throw EngineError.malformedCutMessage }
+        if case .state(let fixed) = cuts.renew(reference.cut), fixed.index == index { return fixed }
         try await reads.barrier.reach(committed: index, in: reads.database)
         guard case .watch(let watch) = cuts.renew(reference.cut),
             let state = try await watch.state(at: index),

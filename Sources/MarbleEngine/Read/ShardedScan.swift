@@ -134,7 +134,7 @@ final class ShardedScan {
         while let others = cut.replacing(failure.node, for: shards, of: rest.table) {
             do {
                 return try await ShardedScan(
-                    rest, of: shards, in: others, state: cut.state.byOwnNames, reads)
+                    rest, of: shards, in: others, state: cut.local, reads)
             } catch let next as RemoteRows.Failure {
                 (cut, failure) = (others, next)
             }
@@ -146,7 +146,7 @@ final class ShardedScan {
         let width = all || plan.combination != .sequence ? Int.max : Self.sequenceWidth
         let positions = plan.sources.indices.dropFirst(sources.count).prefix(width)
         let (database, peers, plan, cut) = (reads.database, reads.peers, plan, cut)
-        let state = cut.state.byOwnNames
+        let state = cut.local
         let started = try await withThrowingTaskGroup(of: (Int, ScanSource).self) { group in
             for position in positions {
                 group.addTask {

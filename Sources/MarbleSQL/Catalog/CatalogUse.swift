@@ -4,6 +4,8 @@ internal import MarbleJSON
 struct CatalogUse: Sendable {
     /// Whether it may list the catalog.
     private(set) var listsObjects: Bool = false
+    /// Whether it may read the row counts in the catalog, which other nodes have to provide.
+    private(set) var listsRowCounts: Bool = false
     /// Whether it has a `DESCRIBE`, which needs the definitions of tables.
     private(set) var describes: Bool = false
     /// Whether it may need the rows of tables.
@@ -23,6 +25,8 @@ struct CatalogUse: Sendable {
     private static let macros: Set<String> = [
         "format_type", "pg_get_constraintdef", "pg_get_viewdef",
     ]
+    /// The functions and views that show row counts.
+    private static let counting: Set<String> = ["duckdb_tables", "pg_class"]
 
     private init(listsObjects: Bool) { self.listsObjects = listsObjects }
 
@@ -36,6 +40,13 @@ struct CatalogUse: Sendable {
                 || tree.tableFunctions.contains(where: CatalogMacros.functions.contains)
                 || tree.tables.contains { Self.views.contains($0.lowercased()) }
         }
+        listsRowCounts =
+            listsObjects
+            && (trees + views).contains { tree in
+                (tree.tableFunctions + tree.tables).contains {
+                    Self.counting.contains($0.lowercased())
+                }
+            }
         guard trees.contains(where: { $0.nodeTypes.contains("SHOW_REF") }) else { return }
         var outside: Bool = trees.contains { $0.root == nil }
         for root in trees.compactMap(\.root) { visit(root, namesTable: &outside) }

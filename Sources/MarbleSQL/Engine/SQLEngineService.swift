@@ -137,6 +137,7 @@ package final class SQLEngineService: FlightService {
             SQLStateRequest(
                 tables: syntax.readsAnyTable ? nil : names, transaction: request.transaction,
                 wantsCatalog: syntax.catalogUse.listsObjects,
+                wantsRowCounts: syntax.readsAnyTable || syntax.catalogUse.listsRowCounts,
                 wantsDefinitions: syntax.catalogUse.describes))
         let result: Swift.Result<Result, any Error>
         do {

@@ -8,6 +8,8 @@ struct CatalogBuilder: Sendable {
     let sql: SQLService
     /// Whether to determine the columns of views again if their tables have changed.
     var rebindsViews: Bool = true
+    /// Whether the row counts include the shards on other nodes.
+    var countsRemoteRows: Bool = false
 
     func catalog(of state: DatabaseState) async throws -> SQLCatalog {
         let access: TableAccess = sql.host.access
@@ -15,12 +17,14 @@ struct CatalogBuilder: Sendable {
         var catalog = SQLCatalog()
         catalog.searchPath = access.session?.schemas ?? []
         catalog.schemas = objects.all(.schema).map(\.name).filter(access.shows(schema:))
+        if countsRemoteRows { await state.remote?.fetchRowCounts(of: nil) }
         let rows = SnapshotRows(state, of: sql.host.database)
         let tables: [DatabaseState.TableOutline] = access.readableTables(of: state)
         catalog.tables = try tables.map { table in
             SQLCatalog.Table(
                 table, name: objects.name(ofStored: table.name),
-                rowCount: try rows.knownRowCount(of: table.askedName).count)
+                rowCount: countsRemoteRows
+                    ? try rows.knownRowCount(of: table.askedName).count : table.rowCount)
         }
         func readable(_ kind: CatalogObject.Kind) -> [CatalogObject] {
             objects.all(kind).filter { access.allows(.reader, table: $0.name) }

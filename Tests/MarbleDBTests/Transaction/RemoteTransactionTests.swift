@@ -15,6 +15,8 @@ import Testing
 
         func hasShards(of table: String) -> Bool { true }
 
+        func fetchRowCounts(of tables: [String]?) async {}
+
         func rowCount(of table: String) -> Int? { try? state.outline(of: table).rowCount }
 
         func scan(
