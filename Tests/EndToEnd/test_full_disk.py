@@ -2,13 +2,15 @@
 
 import contextlib
 import errno
+import json
 import os
 import subprocess
 from pathlib import Path
 
 import pyarrow as pa
 import pytest
-from rig.client import act, drop_table, keyed, read, read_system, write
+from pyarrow import flight
+from rig.client import TIMEOUT, act, connected, drop_table, keyed, read, read_system, write
 from rig.processes import wait_until
 
 UNSHARE = ["unshare", "--map-root-user", "--mount"]
@@ -63,6 +65,19 @@ def write_until_refused(node, table):
     raise AssertionError("the disk accepts more than its size")
 
 
+def write_until_in_doubt(leader, followers, table):
+    """Returns how many batches were accepted. Another program takes whatever space the followers free."""
+    for number in range(200):
+        for node in followers:
+            fill(node)
+        try:
+            write(leader, table, rows(number))
+        except pa.ArrowException as failure:
+            assert "may still take effect" in str(failure)
+            return number
+    raise AssertionError("the disks accept more than their size")
+
+
 def wait_until_writable(node):
     def is_written():
         with contextlib.suppress(pa.ArrowException):
@@ -84,6 +99,13 @@ def delete(node):
     act(node, "compact", {"table": "large"})
 
 
+def delete_by_sql(node):
+    ticket = flight.Ticket(json.dumps({"sql": "delete from large where id >= 0"}))
+    with connected(node) as client:
+        client.do_get(ticket, TIMEOUT).read_all()
+    act(node, "compact", {"table": "large"})
+
+
 @pytest.mark.parametrize("free", [drop, truncate, delete])
 def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free):
     (node,) = start_on_small_disks(make_cluster, 1).nodes
@@ -98,6 +120,23 @@ def test_space_is_freed_on_a_disk_that_another_program_filled(make_cluster, free
     wait_until_writable(node)
     assert read(node, "kept", columns=["id"])["id"].to_pylist() == list(range(count * ROWS))
     assert (disk_of(node) / "data/reserve").stat().st_size > 0
+
+
+@pytest.mark.parametrize("free", [drop, truncate, delete, delete_by_sql])
+def test_the_followers_disks_are_freed_while_a_write_is_in_doubt(make_cluster, free):
+    cluster = start_on_small_disks(make_cluster, 3)
+    write(cluster.leader(), "kept", rows(0))
+    for number in range(16):
+        write(cluster.leader(), "large", rows(number))
+    cluster.wait_applied()
+    wait_until(lambda: all(len(read_system(each, "sstables")) for each in cluster.nodes), 60, "the table has a file")
+    leader = cluster.leader()
+    count = write_until_in_doubt(leader, cluster.followers(), "kept")
+
+    free(leader)
+    wait_until_writable(leader)
+    assert read(leader, "kept", columns=["id"]).num_rows >= count * ROWS
+    assert free is drop or read(leader, "large").num_rows == 0
 
 
 def test_the_table_that_filled_the_disk_is_dropped(make_cluster):

@@ -404,6 +404,13 @@ package final class CommandBuilder: Sendable {
             : CommandEncoder.compactTable(id: table.writeID)
     }
 
+    /// A proposal that changes nothing, but counts as freeing space, so that replicas with full disks release their reserves.
+    package func releaseReserveCommand() throws(DatabaseError) -> ByteBuffer {
+        try features.require(command: .compactTable)
+        // A table's ID is a log index, so none is 0.
+        return CommandEncoder.compactTable(id: 0)
+    }
+
     /// A proposal that has every replica keep the state that it is applied to; its log index names that state.
     ///
     /// - Parameter index: of a state that is kept already, and is to be kept longer.

@@ -5,34 +5,33 @@ internal import Synchronization
 /// Keeps the layout of the shards constant on the root's leader, from when a write is looked at until it is applied. Whether the
 /// write needs a verdict, and whether its batch is divided correctly, depends on the layout.
 ///
-/// A leader whose quorum can't write gives up on its proposals, but they stay in its log. No stage knows of these in-doubt entries,
-/// so the latch also stays closed until they are applied.
+/// The latch also stays closed while entries are in doubt.
 final class LayoutLatch: Sendable {
     private struct State {
         /// The term in which this node has applied all entries of earlier terms.
         var term: RaftTerm = 0
         var writeCount: Int = 0
         var isChanging: Bool = false
-        /// Why entries were last left in doubt, and how often that has happened.
-        var doubt: RaftError?
-        var doubtCount: Int = 0
     }
 
+    let inDoubt: InDoubtEntries
     private let node: NodeContext
     private let state = Mutex(State())
-    /// The term that has entries in doubt, or 0. It changes only under the lock.
-    private let doubtTerm = Atomic<RaftTerm>(0)
 
     private static let pollInterval = Duration.milliseconds(2)
 
-    init(_ node: NodeContext) { self.node = node }
+    init(_ node: NodeContext) {
+        self.node = node
+        inDoubt = InDoubtEntries(node)
+    }
 
     /// Admits writes if that needs no waiting. They must then `leave`.
     func tryEnter(_ count: Int, in term: RaftTerm, despiteDoubt: @autoclosure () -> Bool = false)
         -> Bool
     {
         state.withLock { state in
-            guard state.term == term, !state.isChanging, !isInDoubt(term) || despiteDoubt() else {
+            guard state.term == term, !state.isChanging, !inDoubt.exist(in: term) || despiteDoubt()
+            else {
                 return false
             }
             state.writeCount += count
@@ -41,9 +40,11 @@ final class LayoutLatch: Sendable {
     }
 
     /// Admits writes, which must then `leave`. Throws a `RaftError` unless this node leads in that term.
-    func enter(_ count: Int, in term: RaftTerm) async throws {
+    ///
+    /// - Parameter requestSpace: see `InDoubtEntries.resolve`.
+    func enter(_ count: Int, in term: RaftTerm, requestSpace: () -> Bool) async throws {
         while try await establishedTerm() == term {
-            try await resolveDoubt(in: term)
+            try await inDoubt.resolve(in: term, isDrained: isDrained, requestSpace: requestSpace)
             if tryEnter(count, in: term) { return }
             try await node.runtime.sleep(for: Self.pollInterval)
         }
@@ -55,7 +56,7 @@ final class LayoutLatch: Sendable {
     /// Runs `change` while no write is in flight. Throws `superseded` if those in flight take too long.
     func changing(_ change: @escaping @Sendable (RaftTerm) async throws -> Void) async throws {
         let term: RaftTerm = try await establishedTerm()
-        try await resolveDoubt(in: term)
+        try await inDoubt.resolve(in: term, isDrained: isDrained) { false }
         let busy = RaftError(.superseded, "the shards are being changed; try again")
         guard !state.withLock({ exchange(&$0.isChanging, with: true) }) else { throw busy }
         defer { state.withLock { $0.isChanging = false } }
@@ -74,43 +75,7 @@ final class LayoutLatch: Sendable {
         }
     }
 
-    /// While this is true, writes that were already admitted must not be proposed either.
-    func isInDoubt(_ term: RaftTerm) -> Bool { doubtTerm.load(ordering: .acquiring) == term }
-
-    /// Call it before any stage forgets the proposals.
-    func noteUnknownOutcome(_ error: RaftError, in term: RaftTerm) {
-        state.withLock { state in
-            guard state.term == term else { return }
-            state.doubt = error
-            state.doubtCount += 1
-            doubtTerm.store(term, ordering: .releasing)
-        }
-    }
-
-    /// Waits until the entries in doubt are applied. Gives up as late as Raft would on another proposal, and with the same error.
-    private func resolveDoubt(in term: RaftTerm) async throws {
-        let deadline: Instant = node.runtime.now + node.electionTimeout * 8
-        var end: (index: RaftIndex, doubtCount: Int)?
-        while isInDoubt(term) {
-            guard node.raft.leadingTerm == term else { throw RaftError.notLeading }
-            let seen: State = state.withLock { $0 }
-            // Writes that are still admitted may have been checked without those entries.
-            if seen.writeCount == 0, !seen.isChanging, end?.doubtCount != seen.doubtCount {
-                end = (try await node.raft.lastIndex(), seen.doubtCount)
-            }
-            if let reached = end, node.raft.appliedIndex >= reached.index {
-                state.withLock { state in
-                    guard state.doubtCount == reached.doubtCount else { return }
-                    doubtTerm.store(0, ordering: .releasing)
-                }
-                end = nil
-            } else if node.runtime.now >= deadline, let error = seen.doubt {
-                throw error
-            } else {
-                try await node.runtime.sleep(for: node.electionTimeout / 20)
-            }
-        }
-    }
+    private func isDrained() -> Bool { state.withLock { $0.writeCount == 0 && !$0.isChanging } }
 
     /// A leader that has just been elected may not have applied its predecessors' entries yet. This waits for that once a term.
     func establishedTerm() async throws -> RaftTerm {

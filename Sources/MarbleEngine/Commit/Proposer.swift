@@ -131,7 +131,7 @@ final class Proposer: RaftProposalOwner {
         suspend(until: nil)
         node.runtime.spawn { [self] in
             do {
-                try await latch.enter(count, in: term)
+                try await latch.enter(count, in: term) { requestSpace(for: proposal) }
                 if check(proposal) { resume() }
             } catch {
                 report(error as? RaftError ?? .notLeading, of: Array(proposal.tokens))
@@ -145,6 +145,21 @@ final class Proposer: RaftProposalOwner {
     /// table depends on no rows and no layout, so it need not wait for them.
     private static func onlyDropsTables(_ payloads: [ByteBuffer]) -> Bool {
         payloads.allSatisfy { CommandOperation.all(in: $0) == [.dropTable] }
+    }
+
+    /// Any other command that frees space must be checked against the entries in doubt, which followers with full disks can store
+    /// only after they receive such a command. One without effect breaks that cycle, and needs no stage.
+    ///
+    /// - Returns: whether it was proposed.
+    private func requestSpace(for proposal: Proposal) -> Bool {
+        guard !followsFailure(proposal.firstToken),
+            proposal.payloads.contains(where: { Database.spaceEffect(of: $0) == .frees }),
+            let command = try? node.database.commands.releaseReserveCommand()
+        else { return false }
+        node.raft.propose(
+            [command], owner: ProposalResults(count: 1) { _ in }, firstToken: 0,
+            in: RaftProposalSequence(term: term), haveLinks: false)
+        return true
     }
 
     private func check(_ proposal: Proposal) -> Bool {
@@ -209,7 +224,7 @@ final class Proposer: RaftProposalOwner {
             guard let payloads else {
                 return refuse(tokens, RaftError(refusal: .outdatedDefinition))
             }
-            guard !pipeline.latch.isInDoubt(term) || Self.onlyDropsTables(payloads) else {
+            guard !pipeline.latch.inDoubt.exist(in: term) || Self.onlyDropsTables(payloads) else {
                 fail(from: tokens.lowerBound)
                 node.runtime.spawn { self.proposalsFailed(Array(tokens), Self.earlierDoubt) }
                 return
@@ -258,7 +273,9 @@ final class Proposer: RaftProposalOwner {
 
     func proposalsFailed(_ tokens: [UInt64], _ error: RaftError) {
         guard let first = tokens.min(), let last = tokens.max() else { return }
-        if error.code == .outcomeUnknown { pipeline.latch.noteUnknownOutcome(error, in: term) }
+        if error.code == .outcomeUnknown {
+            pipeline.latch.inDoubt.noteUnknownOutcome(error, in: term)
+        }
         settle(first...last, count: tokens.count)
         report(error, of: tokens)
     }
