@@ -177,6 +177,21 @@ def test_counts_include_all_shards(nodes):
         assert ("keyed", ROWS) in zip(*read_system(node, "tables").select([0, 2]).to_pydict().values(), strict=True)
 
 
+def test_a_listing_survives_concurrent_renames(nodes):
+    write(nodes[0], "moving_0", events(0, 500).replace_schema_metadata(KEYED.metadata))
+
+    def rename():
+        for number in range(20):
+            act(nodes[0], "alter_table", {"table": f"moving_{number}", "rename_to": f"moving_{number + 1}"})
+
+    with ThreadPoolExecutor(1) as pool, connected(nodes[1]) as client:
+        renames = pool.submit(rename)
+        while not renames.done():
+            assert [each.total_records for each in client.list_flights(b"moving_", TIMEOUT)] in ([500], [-1])
+        renames.result()
+    act(nodes[0], "drop_table", {"table": "moving_20"})
+
+
 def test_tickets_select_shards(nodes, shard_map):
     count = shard_map.shard_count
     for node, shards in itertools.product(nodes, ([0], [1, 4, count - 1])):

@@ -140,24 +140,35 @@ struct FlightPlanner: Sendable {
         }
     }
 
-    /// - Parameter rowCount: nil if it is unknown.
+    /// The flight of a listed table, which may have been dropped or renamed while its rows were counted.
+    func info(
+        _ table: TableDescription, at locations: [FlightLocation], isCounted: Bool
+    ) throws -> FlightInfo {
+        try info(
+            ScanRequest(table: table.name), .path([table.name]), at: locations,
+            rowCount: isCounted ? table.rowCount : nil, wholeTable: table)
+    }
+
+    /// - Parameters:
+    ///   - rowCount: nil if it is unknown.
+    ///   - wholeTable: the table of a request for all columns; nil to look it up.
     func info(
         _ request: ScanRequest, _ descriptor: FlightDescriptor, at locations: [FlightLocation],
-        rowCount: Int?
+        rowCount: Int?, wholeTable: TableDescription? = nil
     ) throws -> FlightInfo {
         var pinned = request
         if request.pinnedIndex == nil {
             pinned.index = max(database.lastApplied, request.index ?? 0)
             if pinned.tableID == nil, database.membersHave(.ticketTableIDs) {
-                let id = try database.table(named: request.table).id
+                let id: UInt64 = try (wholeTable ?? database.table(named: request.table)).id
                 pinned.tableID = id
                 pinned.index = max(pinned.index ?? 0, id)
             }
         }
         pinned.endpointCountMax = 1
+        let schema: ArrowSchema = try wholeTable?.schema ?? database.schema(of: pinned)
         return FlightInfo(
-            schema: ByteBuffer(
-                encapsulating: try database.schema(of: pinned).withCurrentPandasMetadata),
+            schema: ByteBuffer(encapsulating: schema.withCurrentPandasMetadata),
             descriptor: descriptor,
             endpoints: [
                 FlightEndpoint(ticket: FlightTicket(pinned.json), locations: locations)

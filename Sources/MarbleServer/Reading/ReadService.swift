@@ -152,9 +152,7 @@ final class ReadService: Sendable {
         let locations = planner.locations(for: context)
         let tables = access.tables.readableTables.filter { $0.name.utf8.starts(with: prefix) }
         var infos = try await planner.cluster.counts(of: tables).map { table, uncounted in
-            try planner.info(
-                ScanRequest(table: table.name), .path([table.name]), at: locations,
-                rowCount: uncounted.isEmpty ? table.rowCount : nil)
+            try planner.info(table, at: locations, isCounted: uncounted.isEmpty)
         }
         if prefix.isEmpty {
             infos += try SystemFlight.allCases.filter(access.shows).map {
