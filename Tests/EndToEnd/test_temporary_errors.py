@@ -14,6 +14,7 @@ import pyarrow as pa
 import pytest
 from pyarrow import flight
 from rig import placement
+from rig.client import read, write
 from rig.processes import binary, wait_until
 from test_distributed_sql import wait_placed
 from test_error_reasons import Reasons, get, put
@@ -150,3 +151,22 @@ def test_a_failure_after_an_implicit_commit_does_not_repeat_the_transaction(make
             db.transact(increment_and_copy)
         # An election can also leave the outcome of the commit itself unknown.
         assert db.sql("select v from plain where id = 0")["v"][0].as_py() <= 2
+
+
+def test_an_interrupted_replacement_reports_that_it_had_no_effect(make_cluster):
+    cluster = make_cluster(flags=placement.FLAGS)
+    leader, gateway = cluster.leader(), cluster.followers()[0]
+    rows = pa.record_batch({"id": [1]})
+    (written,) = write(gateway, "kept", rows)
+
+    def batches():
+        yield rows
+        wait_until(lambda: placement.applied_index(gateway) >= written["index"] + 2, 60, "a batch is staged")
+        leader.pause()
+        yield rows
+
+    with adbc.connect(gateway.location, autocommit=True) as connection, connection.cursor() as cursor:
+        with pytest.raises(adbc.OperationalError, match='table "kept" was not created or changed') as caught:
+            cursor.adbc_ingest("kept", pa.RecordBatchReader.from_batches(rows.schema, batches()), "replace")
+    assert (b"marble-reason", b"no_leader") in caught.value.details
+    assert read(gateway, "kept", consistency="stale").num_rows == 1

@@ -16,13 +16,16 @@ struct TablePublication: Sendable {
         _ fill: (_ stagingTable: String, StatementScope) async throws -> Int64
     ) async throws -> Int64 {
         var stagingTable: String?
+        var isFilling: Bool = false
         let schema: String = host.database.catalog.objects.qualifiedName(ofStored: name).schema
         do {
             return try await Autocommit(host: host, context: context).run { scope in
                 if let earlier = stagingTable { await discard(earlier) }
                 let staged = StagingTable.name(RandomID.make())
                 stagingTable = staged
+                isFilling = true
                 let rowCount = try await fill(staged, scope)
+                isFilling = false
                 try Task.checkCancellation()
                 try await checkExists(schema)
                 // Other tables may change: the new table is a copy of their snapshot, and no write to them is lost.
@@ -35,9 +38,19 @@ struct TablePublication: Sendable {
             guard let stagingTable else { throw error }
             await discard(stagingTable)
             guard var named = error as? FlightError else { throw error }
+            if isFilling, named.code == .unavailable { throw unpublished(named, stagingTable) }
             named.message.replace(stagingTable, with: name)
             throw named
         }
+    }
+
+    /// Whichever batches have reached the staging table, the request had no effect and can be repeated.
+    private func unpublished(_ error: FlightError, _ stagingTable: String) -> FlightError {
+        let cause: String = error.message.replacing(stagingTable, with: "\(name) (discarded copy)")
+        return FlightError(
+            .unavailable,
+            "table \"\(name)\" was not created or changed; repeat the whole request. Writing a temporary copy failed: \(cause)",
+            reason: error.reason == .outcomeUnknown ? .noLeader : error.reason, cause: error)
     }
 
     /// Throws if the table's schema was dropped while the rows were written. The table would then appear in `main`.
