@@ -482,6 +482,14 @@ import Testing
         ])
         #expect(restarted.failure != nil)
         #expect(throws: (any Error).self) { try restarted.snapshot() }
+        // Readers of other tables learn the cause, but nothing about the damaged table.
+        restarted.setPeers { true }
+        let refusal = #expect(throws: DatabaseError.self) {
+            _ = try restarted.reader.state(of: ["other"])
+        }
+        #expect(refusal?.message.contains("damaged") == true)
+        #expect(refusal?.message.contains("\"id\"") == false)
+        #expect(refusal?.message.contains(name) == false)
     }
 
     @Test func `a damaged file is fetched anew, and read as if nothing had been`() async throws {

@@ -62,9 +62,11 @@ package final class TableStorage: Sendable {
     /// Keeps such tables from clients and peers while the node hands over its work.
     func checkUndamaged() throws(DatabaseError) {
         guard let damage, files?.directory.damaged.isRepairable == true else { return }
+        // The damage names a column, of a table that the caller may not be allowed to see.
         throw DatabaseError(
-            .dataLoss, "\(damage.message); try again, or use another node", reason: .temporary,
-            cause: damage)
+            .dataLoss,
+            "this node is restarting, because a write has read a damaged file; try again, or use another node",
+            reason: .temporary, cause: damage)
     }
 
     /// Reads a whole table file, and has it repaired if it is damaged.
