@@ -33,6 +33,13 @@ struct RepairOutlook {
         let first: String = failed.isEmpty ? "" : "\(actions); "
         if facts.leader == nil {
             self.init("\(first)nothing is rebuilt until the cluster has a leader")
+        } else if shards.contains(where: {
+            $0.redundancy.copyCount == 0
+                && $0.replicas.contains { assessment.state(of: $0) == .damaged }
+        }) {
+            self.init(
+                "\(first)no running node is known to have an intact copy, so restore a backup if the damage persists"
+            )
         } else if needsMoves, !facts.isDistributed {
             self.init(
                 "\(first)no spare node can take over, so replace a node that is permanently lost with marble members replace"
