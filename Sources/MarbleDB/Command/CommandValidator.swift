@@ -32,14 +32,6 @@ package enum CommandValidator {
         return flaw(of: command)
     }
 
-    /// The first piece in the body of a record without a trailer; nil if it has none.
-    package static func inlinedPiece(of record: ByteBuffer) -> (shard: Int, payload: ByteBuffer)? {
-        guard let payload = try? CommandDecoder.decode(record).writes.first?.pieces?.first,
-            let piece = try? CommandDecoder.piece(payload)
-        else { return nil }
-        return (Int(clamping: piece.sequence), payload)
-    }
-
     private static func flaw(foundBy check: () throws -> Void) -> String? {
         do {
             try check()

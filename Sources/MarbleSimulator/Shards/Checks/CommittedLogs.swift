@@ -43,12 +43,12 @@ struct CommittedLogs {
     func entries(of shard: Int?) -> [RaftEntry] { committed[shard] ?? [] }
 
     /// The piece that a committed record carries instead of links.
-    func inlinedPiece(at index: RaftIndex) -> (shard: Int, payload: ByteBuffer)? {
+    func inlinedPiece(at index: RaftIndex) -> InlinedPiece? {
         let entry: RaftEntry = entries(of: nil)[Int(index) - 1]
         guard entry.hasLinks, let (command, trailer) = RaftLinks.split(entry.payload),
             trailer.links.isEmpty
         else { return nil }
-        return CommandValidator.inlinedPiece(of: command)
+        return InlinedPiece(record: command)
     }
 
     /// Of a resolved entry.
