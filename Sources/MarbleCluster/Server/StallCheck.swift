@@ -16,7 +16,9 @@ struct StallCheck: Sendable {
     private func step(_ previous: StallDetector) {
         guard let root, !root.isStopped, let driver = root.driver else { return }
         var detector: StallDetector = previous
-        detector.step(driver, isFileWaiting: watch?.isWaiting() ?? false, now: RaftGroup.now())
+        detector.step(
+            driver, isFileWaiting: watch?.isWaiting() ?? false,
+            hasWriteFailed: watch?.takeFailedWrite() ?? false, now: RaftGroup.now())
         root.published.withLockedValue {
             ($0.stall, $0.diskWait) = (detector.stall, detector.diskWait)
         }

@@ -1,12 +1,13 @@
 internal import Synchronization
 
-/// Notices disk operations that don't return, without a clock or a lock in the operations.
+/// Notices disk operations that don't return and writes that fail, without a clock or a lock in the operations.
 ///
 /// Each operation belongs to one of two generations. The observer begins a new generation only once the previous one has ended.
 package final class DiskWatch: Sendable {
     /// The numbers of running operations: 32 bits for each generation.
     private let counts: Atomic<UInt64> = Atomic(0)
     private let currentShift: Atomic<UInt64> = Atomic(0)
+    private let hasWriteFailed: Atomic<Bool> = Atomic(false)
 
     package init() {}
 
@@ -18,6 +19,11 @@ package final class DiskWatch: Sendable {
         defer { counts.wrappingSubtract(one, ordering: .relaxed) }
         return try operation()
     }
+
+    func noteFailedWrite() { hasWriteFailed.store(true, ordering: .relaxed) }
+
+    /// Whether a write has failed since the last call. For one observer.
+    package func takeFailedWrite() -> Bool { hasWriteFailed.exchange(false, ordering: .relaxed) }
 
     /// Whether an operation has been running since before the last call that returned false. For one observer.
     package func isWaiting() -> Bool {

@@ -25,6 +25,16 @@ package struct StallDetector: Sendable {
         var isSpaceLow: Bool = false
         /// `DiskWatch.isWaiting()`.
         var isFileWaiting: Bool = false
+        /// `DiskWatch.takeFailedWrite()`.
+        var hasWriteFailed: Bool = false
+    }
+
+    /// Failed writes without a long pause between them. Successes prove nothing, because they may concern other files.
+    private struct FailureSeries: Sendable {
+        var count: Int = 1
+        /// From the first failure to the last.
+        var span: Duration = .zero
+        var pause: Duration = .zero
     }
 
     package private(set) var stall: NodeCondition.Stall?
@@ -41,6 +51,7 @@ package struct StallDetector: Sendable {
     private var fileWait: Duration = .zero
     private var applyWait: Duration = .zero
     private var diskWaitAge: Duration = .zero
+    private var failures: FailureSeries?
     /// How much longer the disk must keep up before it is trusted again.
     private var probation: Duration = .zero
 
@@ -66,9 +77,13 @@ package struct StallDetector: Sendable {
     var isImpaired: Bool { probation > .zero || stall != nil && stall?.cause != .fullDisk }
 
     /// Samples a node's drivers, and tells them the result. To be called after each `interval`.
-    package mutating func step(_ root: RaftDriver, isFileWaiting: Bool, now: RaftInstant) {
+    package mutating func step(
+        _ root: RaftDriver, isFileWaiting: Bool, hasWriteFailed: Bool = false, now: RaftInstant
+    ) {
         var sample: Sample = Sample(root)
         sample.isFileWaiting = isFileWaiting
+        // A sole node serves from memory and its log, because no other node could take over.
+        sample.hasWriteFailed = hasWriteFailed && root.core.membership.members.count > 1
         observe(sample)
         root.setNodeStalled(by: self, now: now)
         for shard in root.shards { shard.setNodeStalled(by: self, now: now) }
@@ -77,6 +92,7 @@ package struct StallDetector: Sendable {
     mutating func observe(_ sample: Sample) {
         let elapsed: Duration = interval
         measure(sample, after: elapsed)
+        countFailures(sample, after: elapsed)
         stall?.duration += elapsed
         let isLate: Bool = logWait >= limit || isHung || probation > .zero && fileWait >= limit
         // Long enough to notice that the next operation is late too.
@@ -105,9 +121,22 @@ package struct StallDetector: Sendable {
         }
     }
 
+    private mutating func countFailures(_ sample: Sample, after elapsed: Duration) {
+        failures?.pause += elapsed
+        if sample.hasWriteFailed {
+            failures =
+                failures.map { FailureSeries(count: $0.count + 1, span: $0.span + $0.pause) }
+                ?? FailureSeries()
+        } else if let pause = failures?.pause, pause >= limit * 5 {
+            // Snapshots are retried after four election timeouts, and table files sooner.
+            failures = nil
+        }
+    }
+
     private func cause(in sample: Sample) -> NodeCondition.Stall.Cause? {
         if isHung { return .hungDisk }
         if sample.isSpaceLow { return .fullDisk }
+        if let failures, failures.count >= 3, failures.span >= hangLimit { return .unwritableDisk }
         if applyWait >= (sample.isLogUnreadable ? limit : limit * 10) { return .notApplying }
         return pace.isSlow ? .slowDisk : nil
     }

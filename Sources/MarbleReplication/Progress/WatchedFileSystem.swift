@@ -5,17 +5,23 @@ package struct WatchedFileSystem: FileSystem {
     package let watch: DiskWatch = DiskWatch()
     private let base: any FileSystem
     private let logPrefix: String
+    private let writes: WatchedWrites
 
     /// The log's open files are exempt, so that small writes cost no more. Its drivers and its thread observe them.
     package init(_ base: any FileSystem, dataDirectory: String) {
         (self.base, logPrefix) = (base, OpenedNode.logDirectory(dataDirectory) + "/")
+        writes = WatchedWrites(
+            watch: watch,
+            prefixes: ["tables", "snapshots", "shards"].map { FilePaths.join(dataDirectory, $0) })
     }
 
     package func open(_ path: String, _ mode: FileOpenMode) throws(FileSystemError) -> any File {
-        let file: any File = try watch.run { () throws(FileSystemError) in try base.open(path, mode)
-        }
+        let file: any File =
+            mode == .create
+            ? try writes.run { () throws(FileSystemError) in try base.open(path, mode) }
+            : try watch.run { () throws(FileSystemError) in try base.open(path, mode) }
         return mode != .readOnly && path.hasPrefix(logPrefix)
-            ? file : WatchedFile(file, watch: watch)
+            ? file : WatchedFile(file, writes: writes)
     }
 
     package func list(_ directory: String) throws(FileSystemError) -> [String] {
@@ -23,11 +29,11 @@ package struct WatchedFileSystem: FileSystem {
     }
 
     package func createDirectory(_ path: String) throws(FileSystemError) {
-        try watch.run { () throws(FileSystemError) in try base.createDirectory(path) }
+        try writes.run { () throws(FileSystemError) in try base.createDirectory(path) }
     }
 
     package func rename(_ path: String, to target: String) throws(FileSystemError) {
-        try watch.run { () throws(FileSystemError) in try base.rename(path, to: target) }
+        try writes.run { () throws(FileSystemError) in try base.rename(path, to: target) }
     }
 
     package func remove(_ path: String) throws(FileSystemError) {
@@ -39,7 +45,7 @@ package struct WatchedFileSystem: FileSystem {
     }
 
     package func syncDirectory(_ path: String) throws(FileSystemError) {
-        try watch.run { () throws(FileSystemError) in try base.syncDirectory(path) }
+        try writes.run { () throws(FileSystemError) in try base.syncDirectory(path) }
     }
 
     package func lock(_ path: String) throws(FileSystemError) -> any FileLock {
@@ -51,11 +57,31 @@ package struct WatchedFileSystem: FileSystem {
     }
 }
 
+/// Reports the failed writes of the files without which a node keeps no copy.
+private struct WatchedWrites: Sendable {
+    let watch: DiskWatch
+    let prefixes: [String]
+
+    func run<Value>(_ write: () throws(FileSystemError) -> Value) throws(FileSystemError) -> Value {
+        do throws(FileSystemError) { return try watch.run(write) } catch {
+            // A full disk has its own detection.
+            if [.io, .permission, .notDirectory].contains(error.code),
+                prefixes.contains(where: { error.path.hasPrefix($0) })
+            {
+                watch.noteFailedWrite()
+            }
+            throw error
+        }
+    }
+}
+
 private final class WatchedFile: File {
     private let base: any File
-    private let watch: DiskWatch
+    private let writes: WatchedWrites
 
-    init(_ base: any File, watch: DiskWatch) { (self.base, self.watch) = (base, watch) }
+    init(_ base: any File, writes: WatchedWrites) { (self.base, self.writes) = (base, writes) }
+
+    private var watch: DiskWatch { writes.watch }
 
     var path: String { base.path }
 
@@ -66,19 +92,19 @@ private final class WatchedFile: File {
     }
 
     func write(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(FileSystemError) {
-        try watch.run { () throws(FileSystemError) in try base.write(buffer, at: offset) }
+        try writes.run { () throws(FileSystemError) in try base.write(buffer, at: offset) }
     }
 
     func preallocate(byteCount: UInt64) throws(FileSystemError) {
-        try watch.run { () throws(FileSystemError) in try base.preallocate(byteCount: byteCount) }
+        try writes.run { () throws(FileSystemError) in try base.preallocate(byteCount: byteCount) }
     }
 
     func truncate(byteCount: UInt64) throws(FileSystemError) {
-        try watch.run { () throws(FileSystemError) in try base.truncate(byteCount: byteCount) }
+        try writes.run { () throws(FileSystemError) in try base.truncate(byteCount: byteCount) }
     }
 
     func sync() throws(FileSystemError) {
-        try watch.run { () throws(FileSystemError) in try base.sync() }
+        try writes.run { () throws(FileSystemError) in try base.sync() }
     }
 
     func byteCount() throws(FileSystemError) -> UInt64 {

@@ -15,6 +15,8 @@ package struct NodeCondition: Sendable, Equatable {
             case fullDisk
             /// Committed entries can't be read or applied.
             case notApplying
+            /// Writes of table files or snapshots keep failing, although there is room.
+            case unwritableDisk
 
             /// A clause for messages about the node.
             package var summary: String {
@@ -24,6 +26,7 @@ package struct NodeCondition: Sendable, Equatable {
                 case .slowDisk: "its disk is too slow"
                 case .fullDisk: "its disk is full"
                 case .notApplying: "it can't apply committed entries"
+                case .unwritableDisk: "it can't write table files or snapshots"
                 }
             }
         }

@@ -33,6 +33,21 @@ import Testing
         }
     }
 
+    @Test func `only writes that keep failing are a stall`() {
+        var detector = StallDetector(electionTimeout: .seconds(1))
+        func fail(thenWait seconds: Int) -> NodeCondition.Stall.Cause? {
+            for step in 0..<Int(Duration.seconds(seconds) / detector.interval) {
+                var sample = StallDetector.Sample()
+                sample.hasWriteFailed = step == 0
+                detector.observe(sample)
+            }
+            return detector.stall?.cause
+        }
+        for seconds in [1, 1, 1, 20, 10, 1] { #expect(fail(thenWait: seconds) == nil) }
+        #expect(fail(thenWait: 10) == .unwritableDisk)
+        #expect(fail(thenWait: 20) == nil)
+    }
+
     @Test(arguments: [false, true])
     func `slow syncs don't add up across fast ones`(hasFastOnes: Bool) {
         var detector = StallDetector(electionTimeout: .milliseconds(300))
