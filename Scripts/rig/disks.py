@@ -1,7 +1,8 @@
-"""Hung, slow and full disks. Give a node its disk before it starts."""
+"""Hung, slow, failing and full disks. Give a node its disk before it starts."""
 
 import errno
 import os
+import stat
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -12,7 +13,7 @@ UNSHARE = ["unshare", "--map-root-user", "--mount"]
 
 
 class FaultyDisk:
-    """Delays a node's `sync`, `write` or `read` calls, but not its reads of mapped files.
+    """Delays or fails a node's `sync`, `write` or `read` calls, but not its reads of mapped files.
 
     A healthy sync takes `sync_ms` longer. With 0, the event loop may sync by itself, and a hang then freezes the whole node.
     """
@@ -37,6 +38,14 @@ class FaultyDisk:
 
     def hang(self, operations: Sequence[str] = ("sync",), folder: str = "") -> None:
         self.slow(-1, operations, folder)
+
+    def fail(self, operations: Sequence[str], folder: str = "") -> None:
+        self.slow(-2, operations, folder)
+
+    @staticmethod
+    def make_unreadable(path: Path) -> None:
+        """Reads fail with EIO. The mark is the sticky bit, which like a bad sector stays with the file and not its name."""
+        path.chmod(path.stat().st_mode | stat.S_ISVTX)
 
     def heal(self) -> None:
         self.slow(self._sync_ms)

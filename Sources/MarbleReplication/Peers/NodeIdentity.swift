@@ -217,6 +217,7 @@ package struct NodeIdentity: Sendable, Equatable {
             }
             bytes = try fileSystem.readAll(path, byteCountMax: 1 << 20)
         } catch let error as FileSystemError {
+            if error.isMediaError { throw RaftError(damaged: .identity, error.message) }
             throw RaftError(.storage, error.message, cause: error)
         } catch let error as RaftError {
             throw error

@@ -37,17 +37,33 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
         let (filler, reclaimer, zeros) =
             fillsSegments ? Self.makeFiller(fileSystem) : (nil, nil, nil)
         self.zeros = zeros
-        do {
-            log = try ReplicatedLog.open(
+        func open() throws(LogError) -> ReplicatedLog {
+            try ReplicatedLog.open(
                 fileSystem: fileSystem,
                 configuration: LogConfiguration(
                     directory: directory, identity: identity, segmentByteCount: segmentByteCount),
                 covered: covered, filler: filler, reclaimer: reclaimer)
+        }
+        do throws(LogError) {
+            log = try Self.confirmingMediaError(open)
             cutByteCount = log.recovery.cutByteCount
             log.forgetRecovery()
         } catch {
             zeros?.stop()
             throw Self.failure(error)
+        }
+    }
+
+    /// A log that is unreadable twice is damaged. One failed read must not cost the node its vote.
+    private static func confirmingMediaError(_ open: () throws(LogError) -> ReplicatedLog)
+        throws(LogError) -> ReplicatedLog
+    {
+        do throws(LogError) { return try open() } catch {
+            guard error.cause?.isMediaError == true else { throw error }
+        }
+        do throws(LogError) { return try open() } catch {
+            guard error.cause?.isMediaError == true else { throw error }
+            throw LogError(.damaged, error.message)
         }
     }
 
@@ -222,6 +238,13 @@ public final class DurableRaftLog: RaftLogStore, @unchecked Sendable {
     }
 
     private static func failure(_ error: LogError) -> RaftError {
+        // Opening or removing a segment can notice the loss of the directory before `checkFiles` does.
+        if let cause = error.cause, cause.code == .notFound,
+            cause.operation == .rename || cause.operation == .syncDirectory
+        {
+            return Self.failure(
+                LogError(.damaged, "the log's files are missing (\(cause.message))"))
+        }
         var failure = RaftError(
             error.code == .noSpace ? .noSpace : .storage, error.message, cause: error)
         if error.code == .damaged { failure.damage = .log }

@@ -95,7 +95,7 @@ package struct SnapshotStore: Sendable {
         try SnapshotFileSource(file: open(name), name: name)
     }
 
-    /// Reads a whole snapshot, and says what the disk has changed in it; nil if nothing, or if it can't be read.
+    /// Reads a whole snapshot, and says what the disk has changed in it; nil if nothing, or if it can't be opened.
     package func damage(in name: Name) -> RaftError? {
         do {
             try source(name).verify()
@@ -259,6 +259,8 @@ package struct SnapshotStore: Sendable {
     }
 
     static func failure(_ error: FileSystemError) -> RaftError {
-        RaftError(.storage, "snapshot: \(error.message)", cause: error)
+        var failure: RaftError = RaftError(.storage, "snapshot: \(error.message)", cause: error)
+        if error.isMediaError { failure.damage = .snapshot }
+        return failure
     }
 }
