@@ -28,6 +28,7 @@ package struct ClusterAssessment: Sendable {
     package struct Shard: Sendable {
         let number: Int
         let replicas: [UInt64]
+        let outgoing: [UInt64]
         let stale: [UInt64]
         /// The replicas that don't vote, or lack an intact, current copy.
         let missing: [UInt64]
@@ -120,9 +121,17 @@ package struct ClusterAssessment: Sendable {
         let isPlaced: Bool = shard.placement != nil
         let replicas: [UInt64] = shard.placement?.replicas ?? facts.voters.map(\.id)
         let holders: [UInt64] = shard.placement?.holders ?? everywhere
-        // A node that is behind in applying still votes.
-        let votingCount: Int = replicas.map(state).count { $0.votes || $0 == .catchingUp }
-        let hasQuorum: Bool = votingCount > replicas.count / 2
+        // A move also needs a quorum of the former voters. Any of the replicas may be the new one.
+        let former: [[UInt64]] =
+            shard.outgoing.isEmpty
+            ? [] : replicas.map { new in replicas.filter { $0 != new } + shard.outgoing }
+        let isLed: Bool = shard.leader.map { state(of: $0).isRunning } ?? false
+        let hasQuorum: Bool = isQuorate(replicas) && (isLed || former.allSatisfy(isQuorate))
+        var left: Redundancy = redundancy(voters: replicas, holders: holders)
+        for voters in former {
+            left.spareCount = min(
+                left.spareCount, redundancy(voters: voters, holders: holders).spareCount)
+        }
         let leader: UInt64? = shard.leader.flatMap {
             hasQuorum && state(of: $0).isRunning ? $0 : nil
         }
@@ -143,10 +152,16 @@ package struct ClusterAssessment: Sendable {
             }
         }
         return Shard(
-            number: number, replicas: replicas, stale: shard.placement?.stale ?? [],
+            number: number, replicas: replicas, outgoing: shard.outgoing,
+            stale: shard.placement?.stale ?? [],
             missing: missing, leader: leader, conditions: conditions,
             isAvailable: isPlaced ? !conditions.contains(where: \.isOutage) : leader != nil,
-            redundancy: redundancy(voters: replicas, holders: holders))
+            redundancy: left)
+    }
+
+    /// A node that is behind in applying still votes.
+    private func isQuorate(_ voters: [UInt64]) -> Bool {
+        voters.map(state).count { $0.votes || $0 == .catchingUp } > voters.count / 2
     }
 
     func isUnreported(_ id: UInt64) -> Bool {

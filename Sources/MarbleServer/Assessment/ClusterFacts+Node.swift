@@ -46,9 +46,12 @@ extension ClusterFacts {
                 placement.replicas.contains($0.nodeID) && !$0.held[number]
                     && $0[shard: number]?.staleIndex ?? 0 > 0
             }.map(\.nodeID)
+            let hasSwitched: Bool =
+                state.view.leader(of: number)?.report.voters.sorted() == placement.replicas
             return Shard(
                 leader: state.view.leader(of: number)?.nodeID,
-                placement: (placement.replicas, state.view.holders(of: number), stale))
+                placement: (placement.replicas, state.view.holders(of: number), stale),
+                outgoing: hasSwitched ? [] : placement.outgoing)
         }
     }
 

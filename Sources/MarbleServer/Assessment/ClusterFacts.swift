@@ -50,11 +50,14 @@ package struct ClusterFacts: Sendable {
         var leader: UInt64?
         /// Nil if every node has the shard, and the root's voters vote in it.
         var placement: (replicas: [UInt64], holders: [UInt64], stale: [UInt64])?
+        /// Former replicas, which vote until the shard has committed its new membership.
+        var outgoing: [UInt64]
 
         package init(
-            leader: UInt64?, placement: (replicas: [UInt64], holders: [UInt64], stale: [UInt64])?
+            leader: UInt64?, placement: (replicas: [UInt64], holders: [UInt64], stale: [UInt64])?,
+            outgoing: [UInt64] = []
         ) {
-            (self.leader, self.placement) = (leader, placement)
+            (self.leader, self.placement, self.outgoing) = (leader, placement, outgoing)
         }
     }
 

@@ -39,7 +39,8 @@ struct ShardFindings {
         -> [UInt64]
     {
         switch condition {
-        case .noQuorum, .noLeader: shard.missing.filter { !assessment.state(of: $0).votes }
+        case .noQuorum, .noLeader:
+            (shard.missing + shard.outgoing).filter { !assessment.state(of: $0).votes }
         case .noHolder, .underReplicated: shard.missing
         case .unreported: shard.replicas.filter(assessment.isUnreported)
         }
@@ -124,6 +125,12 @@ struct ShardFindings {
             if condition == .noHolder, !stale.isEmpty {
                 steps.append(
                     "restart \(stale.listed(as: "node")), one at a time, if the copy stays stale")
+            }
+            let rejoining: [UInt64] = members.filter(\.symptoms.isRegainingVote).map(\.id)
+            if steps.isEmpty, condition == .noQuorum, !rejoining.isEmpty {
+                steps.append(
+                    "only a quorum can restore a lost vote, so if this persists, stop \(rejoining.listed(as: "node")) permanently"
+                )
             }
             if steps.isEmpty { steps = ["check the logs of these nodes"] }
             let lost: [UInt64] = nodes.filter {

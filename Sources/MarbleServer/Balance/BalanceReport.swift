@@ -70,9 +70,11 @@ package struct BalanceReport: Codable, Sendable {
         package var missing: [UInt64]?
         package var copyCount: Int?
         package var spareCount: Int?
+        /// The former replicas that may still vote; nil if there are none.
+        package var outgoing: [UInt64]?
 
         private enum CodingKeys: String, CodingKey {
-            case shard, leader, replicas, learners, holders, stale, reason, missing
+            case shard, leader, replicas, learners, holders, stale, reason, missing, outgoing
             case copyCount = "copies"
             case spareCount = "failures_tolerated"
             case rowCount = "rows"

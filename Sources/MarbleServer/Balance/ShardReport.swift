@@ -108,7 +108,8 @@ struct ShardReport {
                 isSecured: state.isSecured(shard.number),
                 reason: ShardFindings(assessment: assessment).reason(for: shard),
                 missing: shard.missing,
-                copyCount: shard.redundancy.copyCount, spareCount: shard.redundancy.spareCount)
+                copyCount: shard.redundancy.copyCount, spareCount: shard.redundancy.spareCount,
+                outgoing: shard.outgoing.isEmpty ? nil : shard.outgoing)
         }
     }
 

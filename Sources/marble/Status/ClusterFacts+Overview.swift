@@ -12,7 +12,8 @@ extension ClusterFacts {
             let placed: BalanceReport.Shard? = balance?.shards.first { $0.shard == shard.number }
             return Shard(
                 leader: shard.leader?.id,
-                placement: placed.map { ($0.replicas, $0.holders, $0.stale) })
+                placement: placed.map { ($0.replicas, $0.holders, $0.stale) },
+                outgoing: placed?.outgoing ?? [])
         }
     }
 }

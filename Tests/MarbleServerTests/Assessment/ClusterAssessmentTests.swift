@@ -54,9 +54,37 @@ import Testing
         #expect(findings(facts).map(\.automatic) == [false, false])
     }
 
+    @Test func noRebuildIsPromisedIfEveryReplicaIsDamaged() {
+        var facts = distributed()
+        for node in 1...2 { facts.nodes[node].symptoms.damagedFileCount = 1 }
+        #expect(findings(facts).filter { $0.subject == "shards" }.map(\.automatic) == [true])
+        facts.nodes[3].symptoms.damagedFileCount = 1
+        #expect(findings(facts).filter { $0.subject == "shards" }.map(\.automatic) == [false])
+    }
+
     @Test func staleCopiesDoNotCount() {
         #expect(counts(distributed()) == [3, 1])
         #expect(counts(distributed(holders: [2], stale: [3, 4])) == [1, 0])
+    }
+
+    @Test func aMoveNeedsTheFormerVotersToo() {
+        var facts = cluster(voters: 5)
+        facts.shards = distributed().shards
+        facts.shards[0].outgoing = [5]
+        #expect(counts(facts) == [3, 1])
+        facts.nodes[4].presence = .silent(nil)
+        #expect(counts(facts) == [3, 0])
+        facts.nodes[1].presence = .silent(nil)
+        let problems = ShardFindings(assessment: ClusterAssessment(facts)).problems
+        #expect(problems.map(\.condition) == [.noQuorum])
+        #expect(problems.first?.nodes == [2, 5])
+    }
+
+    @Test func aShardWhoseMajorityLostItsVotesNeedsAnOperator() {
+        var facts = distributed()
+        for position in [2, 3] { facts.nodes[position].symptoms.isRegainingVote = true }
+        let problems = ShardFindings(assessment: ClusterAssessment(facts)).problems
+        #expect(problems.first?.remedy.contains("stop nodes 3, 4") == true)
     }
 
     @Test(arguments: [(3, 0), (5, 2)])
