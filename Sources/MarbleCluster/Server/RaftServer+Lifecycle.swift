@@ -300,10 +300,11 @@ extension RaftServer: Service {
     }
 
     private func driverConfiguration(_ opened: OpenedNode) -> RaftDriver.Configuration {
-        let core = RaftCoreConfiguration(
+        var core = RaftCoreConfiguration(
             nodeID: opened.identity.nodeID, voters: [], electionTimeout: config.electionTimeout,
             heartbeatInterval: config.heartbeatInterval, preVote: config.enablePreVote,
             commitNoticeDelay: .milliseconds(2), seed: .random(in: .min ... .max))
+        core.thrift = RaftThrift.Limits()
         var configuration = RaftDriver.Configuration(
             core: core, snapshotDistance: config.snapshotDistance,
             trailingEntryCount: config.snapshotDistance)

@@ -141,6 +141,9 @@ extension RaftCore {
         output.leaderNoop = (noopIndex, term)
         readSequence = 0
         lease = RaftLease()
+        thrift = configuration.thrift.map { [heartbeatNanoseconds] in
+            RaftThrift($0, heartbeatNanoseconds: heartbeatNanoseconds)
+        }
         releasedIndex = 0
         droppedIndex = noopIndex - 1
         heartbeatDeadline = now.advanced(byNanoseconds: heartbeatNanoseconds)

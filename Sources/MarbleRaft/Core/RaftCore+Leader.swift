@@ -14,6 +14,7 @@ extension RaftCore {
         let first = lastIndex + 1
         log.append(through: lastIndex + RaftIndex(count), term: term)
         uncommitted.add(lastIndex: lastIndex, byteCount: byteCount)
+        thrift?.proposed(first: first, byteCount: byteCount, now: now)
         sendsAreDue = true
         return .success(first)
     }
@@ -48,13 +49,44 @@ extension RaftCore {
         }
         commit(through: index)
         uncommitted.release(through: index)
+        let noticeNanoseconds: UInt64 = max(
+            commitNoticeNanoseconds * commitNoticeDelayFactor, chooseQuorum(now: now))
         defer { resignIfRemoved(now: now) }
         if commitNoticeNanoseconds == 0 {
             makeCommitNoticeDue()
         } else if commitNoticeDeadline == nil {
-            commitNoticeDeadline = now.advanced(
-                byNanoseconds: commitNoticeNanoseconds * commitNoticeDelayFactor)
+            commitNoticeDeadline = now.advanced(byNanoseconds: noticeNanoseconds)
         }
+    }
+
+    /// Gives the next thrifty rounds to the peers that have just committed, and returns how long their commit notice may wait.
+    ///
+    /// A witness is left out, so that the newest entries don't depend on it. A distant peer is too, because the wait for a
+    /// replacement would be long.
+    private mutating func chooseQuorum(now: RaftInstant) -> UInt64 {
+        guard thrift != nil else { return 0 }
+        thrift?.committed(through: commitIndex, now: now)
+        for position in peers.indices {
+            peers[position].isChosen =
+                peers[position].quorumMatchIndex >= commitIndex && peers[position].isElector
+                && !peers[position].isWitness && !peers[position].link.isDistant
+        }
+        guard let delay = thrift?.noticeNanoseconds, delay > 0, hasChosenQuorum else { return 0 }
+        return delay
+    }
+
+    /// Whether the chosen peers suffice for the next commit.
+    var hasChosenQuorum: Bool {
+        hasQuorum(own: mayVote) {
+            $0.isChosen && $0.state == .replicate && !$0.isPaused && $0.countsForQuorum
+        }
+    }
+
+    /// Sends the deferred entries to all peers.
+    mutating func beginFullRound(now: RaftInstant) {
+        guard thrift?.deferred != nil else { return }
+        thrift?.beginFullRound(now: now)
+        sendsAreDue = true
     }
 
     /// Makes a notice of the commit index due to every peer. It goes out with entries, or in an append

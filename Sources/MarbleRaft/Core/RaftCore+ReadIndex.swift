@@ -19,6 +19,11 @@ extension RaftCore {
         context: UInt64, _ evidence: RaftReadEvidence, from sender: RaftNodeID, now: RaftInstant
     ) {
         let request = RaftReadQueue.Request(context: context, origin: sender)
+        // The read waits for entries that may have been deferred.
+        if role == .leader, thrift != nil, let position = position(of: sender) {
+            peers[position].awaitedIndex = lastIndex
+            if thrift?.deferred != nil { sendsAreDue = true }
+        }
         if role == .leader, isConfirmed(by: sender, evidence) {
             return answer(request, index: commitIndex)
         }

@@ -58,8 +58,12 @@ extension RaftCore {
     /// in state `replicate`.
     private mutating func forgetCommitNoticeIfTold() {
         guard commitNoticeDeadline != nil else { return }
-        for peer in peers where peer.state == .replicate && peer.sentCommitIndex < commitIndex {
-            return
+        let isThrifty: Bool = thrift?.deferred != nil
+        for position in peers.indices
+        where peers[position].state == .replicate && peers[position].sentCommitIndex < commitIndex {
+            // Deferred entries will carry it.
+            guard isThrifty, !peers[position].isChosen, peers[position].nextIndex <= lastIndex
+            else { return }
         }
         commitNoticeDeadline = nil
     }
@@ -105,7 +109,13 @@ extension RaftCore {
     mutating func collectSends() {
         guard sendsAreDue, role == .leader else { return }
         sendsAreDue = false
-        for position in peers.indices { collectSend(to: position) }
+        var deferredIndex: RaftIndex = .max
+        if let index = thrift?.deferred?.index, index > membershipIndex, hasChosenQuorum {
+            deferredIndex = index
+        }
+        for position in peers.indices where !peers[position].canWait(from: deferredIndex) {
+            collectSend(to: position)
+        }
     }
 
     private mutating func collectSend(to position: Int) {

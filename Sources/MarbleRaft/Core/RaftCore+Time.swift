@@ -6,6 +6,7 @@ extension RaftCore {
         if configuration.checkQuorum { deadline = min(deadline, quorumDeadline) }
         if let transfer { deadline = min(deadline, transfer.deadline) }
         if let commitNoticeDeadline { deadline = min(deadline, commitNoticeDeadline) }
+        if let deferred = thrift?.deferred { deadline = min(deadline, deferred.deadline) }
         return deadline
     }
 
@@ -29,6 +30,7 @@ extension RaftCore {
             commitNoticeDeadline = nil
             makeCommitNoticeDue()
         }
+        if let deadline = thrift?.deferred?.deadline, now >= deadline { beginFullRound(now: now) }
         if now >= heartbeatDeadline {
             heartbeatDeadline = now.advanced(byNanoseconds: heartbeatNanoseconds)
             beginLeaseRound(now: now)

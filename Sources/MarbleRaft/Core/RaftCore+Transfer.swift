@@ -46,6 +46,7 @@ extension RaftCore {
             return transfer.target == target ? nil : .transferring(to: transfer.target)
         }
         transfer = (target, now.advanced(byNanoseconds: electionTimeoutNanoseconds))
+        beginFullRound(now: now)
         finishTransferIfCaughtUp(position)
         return nil
     }

@@ -88,6 +88,7 @@ public struct RaftCore: Sendable {
     var readSequence: UInt64 = 0
     var usesLeases = false
     var lease = RaftLease()
+    var thrift: RaftThrift?
     var uncommitted = RaftByteWindow()
     /// When followers are sent the commit index in a message of its own, if no entries have carried it by
     /// then.

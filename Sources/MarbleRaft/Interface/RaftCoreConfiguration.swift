@@ -44,6 +44,8 @@ public struct RaftCoreConfiguration: Sendable {
     /// The unacknowledged bytes of entries that may delay heartbeats to one peer. Further appends
     /// use `RaftLane.bulk`. The default takes 100 ms at 10 Mbit/s.
     package var controlByteCountMax: Int = 128 << 10
+    /// Nil sends every entry to all peers at once.
+    package var thrift: RaftThrift.Limits?
     /// A defect that tests of the simulator ask for, to see that it is found.
     package var plantedBug: RaftPlantedBug?
 

@@ -38,6 +38,10 @@ struct RaftPeer: Sendable {
     var sentCommitIndex: RaftIndex = 0
     /// Whether an append without entries is worth sending for what it says of the commit index.
     var owesCommitNotice = false
+    /// Whether the peer takes part in thrifty rounds (`RaftThrift`).
+    var isChosen: Bool = false
+    /// A read on the peer may need the entries through this one.
+    var awaitedIndex: RaftIndex = 0
     var inFlight = RaftByteWindow()
     var link = RaftPeerLink()
     var bulk = BulkLane()
@@ -68,6 +72,12 @@ struct RaftPeer: Sendable {
         self.id = id
     }
 
+    /// Whether the peer lacks only deferred entries that nobody waits for.
+    func canWait(from deferredIndex: RaftIndex) -> Bool {
+        nextIndex >= deferredIndex && nextIndex > awaitedIndex && !isChosen && state == .replicate
+            && !needsProbe && !link.isDistant
+    }
+
     /// Forgets everything of an earlier leadership.
     mutating func resetForLeadership(nextIndex: RaftIndex) {
         matchIndex = 0
@@ -80,6 +90,7 @@ struct RaftPeer: Sendable {
         offeredCommitIndex = 0
         sentCommitIndex = 0
         owesCommitNotice = false
+        (isChosen, awaitedIndex) = (false, 0)
         bulk = BulkLane()
         becomeProbe(nextIndex: nextIndex)
     }

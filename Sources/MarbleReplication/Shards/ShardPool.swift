@@ -118,6 +118,8 @@ package struct ShardPool: Sendable, Equatable, Codable {
         configuration.members = RaftMembers(founders(ofShard: shard))
         configuration.core.seed = root.core.seed &+ 0x9E37_79B9_7F4A_7C15 &* UInt64(shard + 1)
         configuration.core.honorsLeases = false
+        // Every replica needs a piece to apply its record.
+        configuration.core.thrift = nil
         // Links name the term of their entry, so no replica waits for the commit index.
         configuration.core.commitNoticeDelay = root.core.heartbeatInterval
         configuration.core.inFlightByteCountMax = max(root.core.inFlightByteCountMax / 4, 1)

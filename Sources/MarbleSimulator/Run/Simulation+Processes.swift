@@ -65,6 +65,7 @@ extension Simulation {
         case .readsWithoutQuorum: core.plantedBug = .readsWithoutQuorum
         case .acknowledgesBeforeSync, .singleLane, nil: break
         }
+        core.thrift = profile.thrift
         core.controlByteCountMax = links.controlByteCountMax
         if links.isLoadOnly { core.inFlightByteCountMax = 16 << 10 }
         var driver = RaftDriver.Configuration(

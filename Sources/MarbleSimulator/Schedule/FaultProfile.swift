@@ -1,4 +1,5 @@
 internal import MarbleEnvironment
+internal import MarbleRaft
 
 /// Which faults a run has, and how many, drawn from its seed. Runs differ in what goes wrong rather than
 /// all having a little of everything, so that rare combinations come up ("swarm testing", Groce and others,
@@ -106,6 +107,14 @@ struct FaultProfile {
         quietSnapshotByteDistance = pick([.max, .max, 1000, 1])
         isStateDurable = random.chance(1, in: 4) && sealedRowCount == nil
         isNewCluster = random.chance(1, in: 3)
+    }
+
+    /// Simulated clients are rarely fast enough for a server's limits, so a ninth of the runs is thrifty from the first proposal on.
+    var thrift: RaftThrift.Limits? {
+        guard clientCount == 6, readPerMille == 50 else { return nil }
+        var limits: RaftThrift.Limits = RaftThrift.Limits()
+        (limits.streakMin, limits.intervalMin) = (0, .milliseconds(40))
+        return limits
     }
 }
 

@@ -27,6 +27,10 @@ struct RandomSchedule {
             configuration.entriesPerSendMax = entries
             configuration.inFlightMessagesMax = window
             configuration.inFlightByteCountMax = window * 40
+            if seed % 4 == 3 {
+                configuration.thrift = RaftThrift.Limits()
+                configuration.thrift?.streakMin = 0
+            }
             if isTurbulent {
                 configuration.preVote = false
                 configuration.checkQuorum = false

@@ -156,6 +156,7 @@ struct ShardProfile {
             inFlightMessagesMax: base.inFlightMessagesMax,
             entriesPerSendMax: base.entriesPerSendMax, commitNoticeDelay: base.commitNoticeDelay,
             seed: seed)
+        core.thrift = base.thrift
         core.learners = members.membership.learners
         core.witnesses = members.membership.witnesses
         var driver = RaftDriver.Configuration(
