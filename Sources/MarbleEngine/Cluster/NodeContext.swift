@@ -21,6 +21,9 @@ package final class NodeContext: Sendable {
     package let directory: ShardDirectory
     let scrubStatus = NIOLockedValueBox(ScrubStatus())
 
+    /// Whether a round can take longer on the network than on the processors.
+    var hasDistantMembers: Bool { raft.longestRoundTrip >= .milliseconds(2) }
+
     package init(
         database: Database, ports: EnginePorts, electionTimeout: Duration, messageByteCountMax: Int,
         logger: Logger

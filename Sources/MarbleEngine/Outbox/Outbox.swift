@@ -52,7 +52,7 @@ final class Outbox<Item: Sendable>: Sendable {
 
     private func scheduleTick() {
         // Where a round mostly waits for the network, overlapping rounds are faster, and cost little.
-        let isDistant: Bool = node.raft.longestRoundTrip >= .milliseconds(2)
+        let isDistant: Bool = node.hasDistantMembers
         node.runtime.after(isDistant ? .microseconds(500) : node.electionTimeout / 32) { [self] in
             let (due, isTicking): ([UInt64], Bool) = state.withLock { state in
                 let due: [UInt64] = state.lanes.keys.sorted().filter {

@@ -21,6 +21,9 @@ final class ShardSink: BatchSink, @unchecked Sendable {
     private var groups = CircularBuffer<[Int]>()
     /// Whether batches should wait for others while earlier ones are in flight.
     private var isGrouping: Bool = false
+    private var gatherer: BatchGatherer = BatchGatherer()
+    private var lingerTimer: Task<Void, Never>?
+    private var hasLingered: Bool = false
     /// Since when parking, or committing, has only failed.
     private var parkingFailsSince: Instant?
     private var commitsFailSince: Instant?
@@ -47,7 +50,7 @@ final class ShardSink: BatchSink, @unchecked Sendable {
     }
 
     func advance() -> SinkOutcome? {
-        while abandonment == nil, validator.canStep, !isGathering { divide() }
+        while abandonment == nil, validator.canStep, !isGathering, !waitsForBatches() { divide() }
         if abandonment == nil, !isPausing, !isRedividing, writes.count > 0 { send() }
         guard !writes.isCommitting else { return nil }
         return abandonment ?? (writes.count == 0 ? validator.outcome : nil)
@@ -56,6 +59,7 @@ final class ShardSink: BatchSink, @unchecked Sendable {
     func stop() {
         validator.stop()
         holdTimer?.cancel()
+        lingerTimer?.cancel()
     }
 
     /// One group is parked while another is committed, and the next one gathers.
@@ -64,7 +68,24 @@ final class ShardSink: BatchSink, @unchecked Sendable {
             && stream.buffer.waitingByteCount < validator.stepByteCountMax
     }
 
+    private func waitsForBatches() -> Bool {
+        let buffer: StreamBuffer = stream.buffer
+        guard gatherer.holds(count: buffer.waitingCount, byteCount: buffer.waitingByteCount),
+            !stream.hasInputEnded, !hasLingered
+        else { return false }
+        guard writes.count == 0, lingerTimer == nil else { return true }
+        // A timer would cost more than such a wait saves.
+        guard gatherer.linger >= .milliseconds(1) else { return false }
+        lingerTimer = node.runtime.after(gatherer.linger) { [self] in
+            stream.enqueue { self.hasLingered = self.lingerTimer != nil }
+        }
+        return true
+    }
+
     private func divide() {
+        lingerTimer.take()?.cancel()
+        hasLingered = false
+        gatherer.sent(isIdle: writes.count == 0, now: node.runtime.now)
         // This saves parking pieces in vain, and a leader of an earlier release wouldn't refuse them.
         guard !validator.isOutdated else { return abandonment = .outdated }
         validator.step { [self] in
@@ -99,7 +120,9 @@ final class ShardSink: BatchSink, @unchecked Sendable {
             }
             router.park(submission, on: stream.queue)
         }
-        let commits: [ByteBuffer] = writes.takeCommits()
+        let commits: [ByteBuffer] = writes.takeCommits(
+            keepsFlights: gatherer.isActive && parkingFailsSince == nil
+                && writes.byteCount <= 2 * BatchGatherer.byteCountMax)
         if !commits.isEmpty {
             let records = StreamRecords(payloads: commits, preparedAt: validator.preparedAt)
             let submission = RecordSender.Submission(records: records) { [self] results in
@@ -149,6 +172,9 @@ final class ShardSink: BatchSink, @unchecked Sendable {
         } catch {
             abandonment = .failed(EngineError(answering: error))
         }
+        gatherer.answered(
+            window: writes.count + stream.buffer.waitingCount, isDistant: node.hasDistantMembers,
+            now: node.runtime.now)
         let byteCount: Int = writes.byteCount
         writes.commitEnded(appliedCount: appliedCount, parksAgain: refusal?.code == .superseded)
         stream.window.committed(byteCount - writes.byteCount, on: node)

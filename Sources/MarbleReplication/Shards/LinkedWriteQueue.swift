@@ -38,6 +38,8 @@ package struct LinkedWriteQueue: Sendable {
         let write: Write
         var links: [RaftLink?]
         var unparkedCount: Int
+        /// The number of the first write that was handed out together with this one.
+        var flight: UInt64 = 0
 
         /// The piece that travels in the root's entry instead of being parked.
         var inlined: ByteBuffer? { links.isEmpty ? write.pieces.first?.payload : nil }
@@ -97,7 +99,9 @@ package struct LinkedWriteQueue: Sendable {
             beginRound()
             rootTerm = term
         }
+        let flight: UInt64 = unsentNumber
         while unsentNumber < firstNumber + UInt64(pending.count) {
+            pending[Int(unsentNumber - firstNumber)].flight = flight
             let next: Pending = pending[Int(unsentNumber - firstNumber)]
             for (position, piece) in zip(next.links.indices, next.write.pieces) {
                 waitingParcels.append(
@@ -141,11 +145,17 @@ package struct LinkedWriteQueue: Sendable {
     }
 
     /// Returns the entries to propose to the root now, in order and in one call; empty if there are none.
-    package mutating func takeCommits() -> [ByteBuffer] {
+    ///
+    /// - Parameter keepsFlights: writes that were handed out together wait for each other, and so share a request.
+    package mutating func takeCommits(keepsFlights: Bool = false) -> [ByteBuffer] {
         guard !isCommitting, let rootTerm else { return [] }
+        var count: Int = Int(unsentNumber - firstNumber)
+        if keepsFlights, let slow = (0..<count).first(where: { pending[$0].unparkedCount > 0 }) {
+            count = Int(max(pending[slow].flight, firstNumber) - firstNumber)
+        }
         var payloads: [ByteBuffer] = []
         var byteCount = 0
-        for write in pending.prefix(Int(unsentNumber - firstNumber)) {
+        for write in pending.prefix(count) {
             guard write.unparkedCount == 0, byteCount < Self.commitByteCountMax else { break }
             let links = RaftLinks(rootTerm: rootTerm, links: write.links.compactMap { $0 })
             payloads.append(links.appended(to: write.write.command, inlining: write.inlined))

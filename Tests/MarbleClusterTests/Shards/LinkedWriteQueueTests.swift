@@ -42,6 +42,19 @@ import Testing
         #expect(queue.count == 0 && queue.byteCount == 0)
     }
 
+    @Test mutating func `a flight is committed whole, without waiting for the next`() {
+        append("a", shards: [0])
+        append("b", shards: [1])
+        let first = queue.takeParcels(rootTerm: 5)
+        append("c", shards: [0])
+        append("d", shards: [1])
+        let second = queue.takeParcels(rootTerm: 5)
+        park([first[0], second[0]], at: 1)
+        #expect(queue.takeCommits(keepsFlights: true).isEmpty)
+        park([first[1]], at: 1)
+        #expect(queue.takeCommits(keepsFlights: true).count == 2)
+    }
+
     @Test mutating func `one commit request is outstanding at a time`() {
         append("a", shards: [0])
         park(queue.takeParcels(rootTerm: 5), at: 1)
