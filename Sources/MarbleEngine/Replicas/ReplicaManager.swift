@@ -13,10 +13,15 @@ struct ReplicaManager: Sendable {
 
     private var pool: ShardPool? { node.directory.pool }
 
-    /// Shorter while shards move.
+    /// Shorter while shards move. Longer in a large, healthy cluster, because the leader's work grows with the square of its size.
     private var interval: Duration {
-        let isMoving: Bool = pool?.placements?.contains { !$0.isSettled } == true
-        return ReportCollector.interval(electionTimeout: node.electionTimeout) / (isMoving ? 3 : 1)
+        let usual: Duration = ReportCollector.interval(electionTimeout: node.electionTimeout)
+        guard let placements = pool?.placements else { return usual }
+        guard placements.allSatisfy(\.isSettled) else { return usual / 3 }
+        guard let nodes = node.directory.view?.nodes, nodes.values.allSatisfy(\.isLive) else {
+            return usual
+        }
+        return max(usual, min(node.electionTimeout / 3, .milliseconds(150) * nodes.count))
     }
 
     init(_ pipeline: CommitPipeline) {
