@@ -70,6 +70,16 @@ package final class Engine: Sendable {
         }
     }
 
+    /// Answers another node's `PeerPort.callPromptly` without blocking. Unless it throws, it calls `reply` once, on any thread.
+    package func answerPromptly(
+        _ request: PeerRequest, _ body: ByteBuffer, reply: @escaping @Sendable (ByteBuffer) -> Void
+    ) throws(EngineError) {
+        guard request == .park || request == .commitPieces || request == .holdPieces else {
+            throw .notPrompt
+        }
+        try shardWrites.answer(request, body, reply: reply)
+    }
+
     /// Answers another node's `PeerPort.call`.
     package func answer(_ request: PeerRequest, _ body: ByteBuffer) async throws -> ByteBuffer {
         switch request {

@@ -41,8 +41,31 @@ def table_names(node):
 def test_only_peers_call_the_actions_of_shards(cluster, role, action):
     for node in cluster.nodes:
         with connected(node, cluster.access_of(role)) as client:
-            with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
-                list(client.do_action(flight.Action(action, b""), TIMEOUT))
+            for options in TIMEOUT, flight.FlightCallOptions(timeout=60, headers=[(b"marble-prompt", b"1")]):
+                with pytest.raises(flight.FlightUnauthorizedError, match="needs the role peer"):
+                    list(client.do_action(flight.Action(action, b""), options))
+
+
+@pytest.mark.parametrize(("action", "cause"), [("status", "marble-prompt"), ("marble.check", "marble-prompt"), ("marble.park", "malformed")])
+def test_a_prompt_call_refuses_what_it_cannot_answer(make_cluster, action, cause):
+    options = flight.FlightCallOptions(timeout=60, headers=[(b"marble-prompt", b"1")])
+    with connected(make_cluster(size=1).leader()) as client, pytest.raises(pa.ArrowInvalid, match=cause):
+        list(client.do_action(flight.Action(action, b"x"), options))
+
+
+def test_a_stream_that_shrinks_its_window_gets_every_result(cluster, table):
+    create_table(cluster.leader(), table, SCHEMA, ["id"])
+    indexes = []
+    with connected(cluster.followers()[0]) as client:
+        writer, results = client.do_put(flight.FlightDescriptor.for_path(table), SCHEMA, TIMEOUT)
+        with writer:
+            for window in [200, 200, 1, 200, 200, 30, 3] * 2:
+                for key in range(len(indexes), len(indexes) + window):
+                    writer.write_batch(rows([key]))
+                indexes += [json.loads(results.read().to_pybytes())["index"] for _ in range(window)]
+
+    assert indexes == sorted(set(indexes))
+    assert read(cluster.leader(), table).num_rows == len(indexes)
 
 
 def test_a_reader_neither_creates_nor_writes_a_partitioned_table(cluster, table):

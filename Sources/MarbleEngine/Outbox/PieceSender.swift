@@ -20,7 +20,7 @@ final class PieceSender: Sendable {
         var number: UInt64
         var leader: RaftNodeID
         var shards: ShardSet
-        var task: Task<Void, Never>
+        var cancel: PeerCancellation
     }
 
     private let client: ShardClient
@@ -68,7 +68,7 @@ final class PieceSender: Sendable {
             let isOutdated: Bool = leaders.enumerated().contains { shard, leader in
                 call.shards[shard] && leader ?? call.leader != call.leader
             }
-            if isOutdated { call.task.cancel() }
+            if isOutdated { call.cancel() }
         }
     }
 
@@ -85,11 +85,11 @@ final class PieceSender: Sendable {
         calls.withLock { calls in
             calls.lastNumber += 1
             let number: UInt64 = calls.lastNumber
-            let task: Task<Void, Never> = client.call(.park, items, at: leader) { results in
+            let cancel: PeerCancellation = client.call(.park, items, at: leader) { results in
                 self.calls.withLock { $0.open.removeAll { $0.number == number } }
                 completion(results)
             }
-            calls.open.append(Call(number: number, leader: leader, shards: used, task: task))
+            calls.open.append(Call(number: number, leader: leader, shards: used, cancel: cancel))
         }
     }
 

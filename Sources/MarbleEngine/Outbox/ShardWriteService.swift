@@ -36,17 +36,27 @@ struct ShardWriteService: Sendable {
     }
 
     func answer(_ request: PeerRequest, _ body: ByteBuffer) async throws -> ByteBuffer {
+        try await withCheckedThrowingContinuation { continuation in
+            do { try answer(request, body) { continuation.resume(returning: $0) } } catch {
+                continuation.resume(throwing: error)
+            }
+        }
+    }
+
+    /// Unless it throws, it calls `reply` once, on any thread.
+    func answer(
+        _ request: PeerRequest, _ body: ByteBuffer, reply: @escaping @Sendable (ByteBuffer) -> Void
+    ) throws(EngineError) {
         let items: [ShardMessages.Item] = try ShardMessages.items(in: body)
         let streams: [StreamRecords]? =
             request == .commitPieces ? try ShardMessages.streams(in: items) : nil
         let payloads: [ByteBuffer] = streams?.flatMap(\.payloads) ?? items.map(\.bytes)
-        func refusing(_ error: RaftError) -> ByteBuffer {
-            ShardMessages.encode(payloads.map { _ in .failure(error) } as ProposalResults.Results)
-        }
-        guard let shards = node.raft.shards else { return refusing(.notLeading) }
+        let complete: Completion = { reply(ShardMessages.encode($0)) }
+        func refuse(_ error: RaftError) { complete(payloads.map { _ in .failure(error) }) }
+        guard let shards = node.raft.shards else { return refuse(.notLeading) }
         guard request != .holdPieces else {
             shards.hold(payloads.flatMap { RaftLinks.split($0)?.trailer.links ?? [] })
-            return ByteBuffer()
+            return reply(ByteBuffer())
         }
         // In a log, such an item would stop the replicas.
         for payload in payloads {
@@ -54,18 +64,13 @@ struct ShardWriteService: Sendable {
                 request == .park
                 ? CommandValidator.flaw(ofPiece: payload) : CommandValidator.flaw(ofRecord: payload)
             guard let flaw else { continue }
-            return refusing(
+            return refuse(
                 RaftError(
                     .malformed,
                     "nothing was written, because \(flaw); run the same version on all nodes"))
         }
-        let results: ProposalResults.Results = await withCheckedContinuation { continuation in
-            if let streams { return commit(streams) { continuation.resume(returning: $0) } }
-            park(items.map { (Int(clamping: $0.number), $0.bytes) }, in: shards) {
-                continuation.resume(returning: $0)
-            }
-        }
-        return ShardMessages.encode(results)
+        if let streams { return commit(streams, completion: complete) }
+        park(items.map { (Int(clamping: $0.number), $0.bytes) }, in: shards, completion: complete)
     }
 
     func park(_ pieces: Pieces, in shards: any ShardsPort, completion: @escaping Completion) {

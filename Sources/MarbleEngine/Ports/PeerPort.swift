@@ -24,12 +24,24 @@ package enum PeerRequest: String, Sendable, CaseIterable {
     case verifyLog = "marble.verify_log"
 }
 
+package typealias PeerCompletion = @Sendable (Result<ByteBuffer, EngineError>) -> Void
+package typealias PeerCancellation = @Sendable () -> Void
+
 /// Calls other nodes.
 package protocol PeerPort: Sendable {
     /// Returns the result of the other node's `Engine.answer`. The call ends if its task is cancelled or its connection breaks;
     /// the error's `delivery` then specifies whether it may have had an effect.
     func call(_ request: PeerRequest, _ body: ByteBuffer, at node: RaftNodeID, timeout: Duration?)
         async throws(EngineError) -> ByteBuffer
+
+    /// Like `call`, but without tasks, for a small request that `Engine.answerPromptly` accepts. `completion` is called on any
+    /// thread, but never within this call.
+    ///
+    /// - Returns: nil if the port can't begin such a call. The caller then uses `call`.
+    func callPromptly(
+        _ request: PeerRequest, _ body: ByteBuffer, at node: RaftNodeID,
+        completion: @escaping PeerCompletion
+    ) -> PeerCancellation?
 
     /// Passes a client's stream on to the other node's `WriteStreams.open`. It is called on the client's queue.
     func openStream(
@@ -44,4 +56,9 @@ package protocol PeerPort: Sendable {
     /// Starts a streamed read, which the other node's `Engine.answer` serves. Returns once the first message or the end has arrived.
     func read(_ kind: PeerRead, _ request: ByteBuffer, at node: RaftNodeID)
         async throws(EngineError) -> any MessageSource
+}
+
+extension EngineError {
+    package static let notPrompt: EngineError = EngineError(
+        .invalidArgument, "only the actions that write to shards accept the header marble-prompt")
 }

@@ -59,12 +59,20 @@ final class FlightPeers: PeerPort {
         async throws(EngineError) -> ByteBuffer
     {
         let action = FlightAction(type: request.rawValue, body: body)
-        // Every partitioned write makes these calls, which need neither the header nor trailers.
+        // Large partitioned writes make these calls, which need neither the header nor trailers.
         let results: [FlightResult] =
             request == .park || request == .commitPieces
             ? try await perform(action, at: node, FlightCallOptions(timeout: timeout))
             : try await forward(action, to: node, timeout: timeout)
         return results.first?.body ?? ByteBuffer()
+    }
+
+    func callPromptly(
+        _ request: PeerRequest, _ body: ByteBuffer, at node: RaftNodeID,
+        completion: @escaping PeerCompletion
+    ) -> PeerCancellation? {
+        guard let client = try? client(of: node) else { return nil }
+        return PromptCall.start(request, body, with: client, completion: completion)
     }
 
     func apply(_ change: CatalogChange, at leader: RaftNodeID) async throws(EngineError)

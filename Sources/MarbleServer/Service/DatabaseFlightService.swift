@@ -11,12 +11,16 @@ struct DatabaseFlightService: FlightService {
     /// Calls that one node passes on to another need the role of a peer, whoever made them first. What else a `do_put`
     /// needs, its first message says: the parameters of a query come by one, too.
     func requiredRole(for method: FlightMethod, metadata: FlightMetadata) -> FlightRole {
-        guard metadata.first(Forwarding.header) == nil else { return .peer }
+        guard metadata.first(Forwarding.header) == nil, metadata.first(PromptCall.header) == nil
+        else { return .peer }
         return method == .doPut ? .reader : method.requiredRole
     }
 
     func streamDelegate(for call: FlightCall) -> (any FlightStreamDelegate)? {
-        call.method == .doPut ? PutStream(call, services: services) : nil
+        if call.method == .doAction, call.metadata.first(PromptCall.header) != nil {
+            return PromptAnswer(services.engine)
+        }
+        return call.method == .doPut ? PutStream(call, services: services) : nil
     }
 
     func doGet(

@@ -11,6 +11,14 @@ struct SimulatedPeers: PeerPort {
 
     private var world: ShardWorld { process.world }
 
+    /// Tasks cost no time here, and both kinds of call reach the same code.
+    func callPromptly(
+        _ request: PeerRequest, _ body: ByteBuffer, at node: RaftNodeID,
+        completion: @escaping PeerCompletion
+    ) -> PeerCancellation? {
+        nil
+    }
+
     func call(_ request: PeerRequest, _ body: ByteBuffer, at node: RaftNodeID, timeout: Duration?)
         async throws(EngineError) -> ByteBuffer
     {
