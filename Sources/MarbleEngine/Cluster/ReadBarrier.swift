@@ -52,6 +52,10 @@ package final class ReadBarrier: Sendable {
     /// Waits until this node has applied the entry that a ticket is pinned to.
     package func waitUntilApplied(_ index: UInt64) async throws(EngineError) {
         let deadline = leader.deadline
+        // A busy leader defers this node's entries until it asks for them.
+        if raft.appliedIndex < index, !raft.isLeader {
+            runtime.spawn { [raft] in _ = try? await raft.readIndex() }
+        }
         while raft.appliedIndex < index {
             guard runtime.now < deadline else {
                 // On a slow link the entry may still be arriving. A barrier waits for as long as that makes progress.

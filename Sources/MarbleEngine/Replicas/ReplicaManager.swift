@@ -13,15 +13,17 @@ struct ReplicaManager: Sendable {
 
     private var pool: ShardPool? { node.directory.pool }
 
-    /// Shorter while shards move. Longer in a large, healthy cluster, because the leader's work grows with the square of its size.
+    private var isMoving: Bool { pool?.placements?.contains { !$0.isSettled } == true }
+
     private var interval: Duration {
-        let usual: Duration = ReportCollector.interval(electionTimeout: node.electionTimeout)
-        guard let placements = pool?.placements else { return usual }
-        guard placements.allSatisfy(\.isSettled) else { return usual / 3 }
-        guard let nodes = node.directory.view?.nodes, nodes.values.allSatisfy(\.isLive) else {
-            return usual
-        }
-        return max(usual, min(node.electionTimeout / 3, .milliseconds(150) * nodes.count))
+        ReportCollector.interval(electionTimeout: node.electionTimeout) / (isMoving ? 3 : 1)
+    }
+
+    /// Longer in a large, healthy cluster, because the leader's work grows with the square of its size.
+    private var reportInterval: Duration {
+        guard !isMoving, let nodes = node.directory.view?.nodes, nodes.values.allSatisfy(\.isLive)
+        else { return interval }
+        return max(interval, min(node.electionTimeout / 2, .milliseconds(125) * nodes.count))
     }
 
     init(_ pipeline: CommitPipeline) {
@@ -33,10 +35,11 @@ struct ReplicaManager: Sendable {
 
     func start(in jobs: PeriodicJobs) {
         func start(
-            _ name: String,
+            _ name: String, isReport: Bool = false,
             _ job: @escaping @Sendable (any ShardHost, _ round: Int) async throws -> Void
         ) {
-            jobs.start(name, every: interval, after: .zero, with: 0) { round in
+            jobs.start(name, every: isReport ? reportInterval : interval, after: .zero, with: 0) {
+                round in
                 guard let pool,
                     pool.placements != nil || node.database.isDistributed
                         || node.database.membersHave(.placement)
@@ -49,7 +52,9 @@ struct ReplicaManager: Sendable {
             sender.releaseExpired()
             try await copies.reconcile(reporter.takeInventory(host), host)
         }
-        start("reporting") { host, _ in try await reporter.report(fetches.progress, host) }
+        start("reporting", isReport: true) { host, _ in
+            try await reporter.report(fetches.progress, host)
+        }
         start("balancing") { host, _ in try await balancer.step(host) }
         start("upkeep of shard logs") { try await resetLogs($0, empties: $1.isMultiple(of: 20)) }
     }

@@ -12,8 +12,8 @@ struct BatchGatherer: Sendable {
     /// How many batches were unanswered just before the latest answers; 0 if none should wait.
     private var window: Int = 0
     private var lastAnswer: Instant?
-    /// How long batches wait while nothing is in flight.
-    private(set) var linger: Duration = .zero
+    /// Until when batches wait for the client's reaction to the latest answers, while nothing is in flight.
+    private(set) var lingerEnd: Instant?
 
     var isActive: Bool { window > 0 }
 
@@ -35,7 +35,7 @@ struct BatchGatherer: Sendable {
         self.window = window >= Self.windowMin && !isDistant() ? window : 0
         guard isActive else { return lastAnswer = nil }
         let time: Instant = now()
-        linger = min((time - (lastAnswer ?? time)) / 4, Self.lingerMax)
+        lingerEnd = time + min((time - (lastAnswer ?? time)) / 4, Self.lingerMax)
         lastAnswer = time
     }
 }

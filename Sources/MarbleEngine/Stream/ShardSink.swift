@@ -75,8 +75,10 @@ final class ShardSink: BatchSink, @unchecked Sendable {
         else { return false }
         guard writes.count == 0, lingerTimer == nil else { return true }
         // A timer would cost more than such a wait saves.
-        guard gatherer.linger >= .milliseconds(1) else { return false }
-        lingerTimer = node.runtime.after(gatherer.linger) { [self] in
+        guard let end = gatherer.lingerEnd, case let linger = end - node.runtime.now,
+            linger >= .milliseconds(1)
+        else { return false }
+        lingerTimer = node.runtime.after(linger) { [self] in
             stream.enqueue { self.hasLingered = self.lingerTimer != nil }
         }
         return true
@@ -242,7 +244,10 @@ final class ShardSink: BatchSink, @unchecked Sendable {
                 if writes.count > 0 {
                     router.pieceSender.cancelOutdatedCalls(leaders: shards.targets)
                 }
-                if answeredCount < appendedCount { router.hold(writes.earliestLinks) }
+                guard answeredCount < appendedCount else { return }
+                router.hold(writes.earliestLinks)
+                // A shard that hangs must not hold back the earlier batches of its flight.
+                gatherer = BatchGatherer()
             }
         }
     }

@@ -6,7 +6,7 @@ extension RaftCore {
         if configuration.checkQuorum { deadline = min(deadline, quorumDeadline) }
         if let transfer { deadline = min(deadline, transfer.deadline) }
         if let commitNoticeDeadline { deadline = min(deadline, commitNoticeDeadline) }
-        if let deferred = thrift?.deferred { deadline = min(deadline, deferred.deadline) }
+        if let fullRound = thrift?.deadline { deadline = min(deadline, fullRound) }
         return deadline
     }
 
@@ -30,7 +30,7 @@ extension RaftCore {
             commitNoticeDeadline = nil
             makeCommitNoticeDue()
         }
-        if let deadline = thrift?.deferred?.deadline, now >= deadline { beginFullRound(now: now) }
+        if let deadline = thrift?.deadline, now >= deadline { beginFullRound(now: now) }
         if now >= heartbeatDeadline {
             heartbeatDeadline = now.advanced(byNanoseconds: heartbeatNanoseconds)
             beginLeaseRound(now: now)

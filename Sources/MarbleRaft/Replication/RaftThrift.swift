@@ -6,6 +6,8 @@ package struct RaftThrift: Sendable {
     package struct Limits: Sendable, Equatable, Hashable {
         /// The least time between two full rounds.
         package var intervalMin: Duration = .milliseconds(5)
+        /// The longest, unless heartbeats are more frequent. It limits how far feeds on followers lag.
+        package var intervalMax: Duration = .milliseconds(100)
         /// The time between two full rounds, in commit latencies.
         package var latencyFactor: UInt64 = 4
         /// The proposals that must follow each other closely before any is deferred.
@@ -26,17 +28,25 @@ package struct RaftThrift: Sendable {
     private var nextFullRound: RaftInstant = RaftInstant(nanoseconds: 0)
     private var byteCount: Int = 0
 
-    /// The first entry that waits for a full round, and when that must begin even without another proposal.
+    /// The first entry that waits for a full round, and until when at the latest.
     private(set) var deferred: (index: RaftIndex, deadline: RaftInstant)?
 
     init(_ limits: Limits, heartbeatNanoseconds: UInt64) {
         self.limits = limits
         let least: UInt64 = RaftInstant.nanoseconds(in: limits.intervalMin)
-        intervalRange = min(least, heartbeatNanoseconds)...heartbeatNanoseconds
+        let most: UInt64 = min(
+            RaftInstant.nanoseconds(in: limits.intervalMax), heartbeatNanoseconds)
+        intervalRange = min(least, most)...most
+    }
+
+    /// When a full round must begin even without another proposal. It comes early if the quorum is late.
+    var deadline: RaftInstant? {
+        guard let deferred, let timed else { return deferred?.deadline }
+        return min(deferred.deadline, timed.since.advanced(byNanoseconds: intervalNanoseconds / 2))
     }
 
     /// How long a commit notice may wait for the next append to carry it; 0 unless the leader is busy.
-    var noticeNanoseconds: UInt64 { isBusy ? intervalNanoseconds : 0 }
+    var noticeNanoseconds: UInt64 { isBusy ? intervalNanoseconds / 2 : 0 }
 
     private var isBusy: Bool { streak >= limits.streakMin }
 

@@ -111,7 +111,7 @@ struct FaultProfile {
 
     /// Simulated clients are rarely fast enough for a server's limits, so a ninth of the runs is thrifty from the first proposal on.
     var thrift: RaftThrift.Limits? {
-        guard clientCount == 6, readPerMille == 50 else { return nil }
+        guard clientCount == 6, payloadByteCountMax == 32 else { return nil }
         var limits: RaftThrift.Limits = RaftThrift.Limits()
         (limits.streakMin, limits.intervalMin) = (0, .milliseconds(40))
         return limits

@@ -31,8 +31,8 @@ import Testing
         let later = start + .seconds(60)
         gatherer.sent(isIdle: true, now: later)
         answer(window: 128, at: 60_008)
-        #expect(gatherer.linger == .milliseconds(2))
+        #expect(gatherer.lingerEnd == start + .milliseconds(60_010))
         answer(window: 128, at: 90_000)
-        #expect(gatherer.linger == .milliseconds(50))
+        #expect(gatherer.lingerEnd == start + .milliseconds(90_050))
     }
 }

@@ -59,7 +59,7 @@ struct ThriftTests {
     @Test mutating func `a silent peer delays one commit, and loses its place`() {
         lead()
         #expect(propose() == [2])
-        #expect(node.core.nextDeadline <= node.now.advanced(by: .milliseconds(7)))
+        #expect(node.core.nextDeadline <= node.now.advanced(by: .milliseconds(3)))
         node.timeOut()
         #expect(ship() == [3])
         answer([3])
