@@ -1,8 +1,10 @@
 """A disk that returns errors needs no operator while the other nodes work."""
 
+import contextlib
 import shutil
 
 import pytest
+from pyarrow import flight
 from rig.client import act, read
 from rig.disks import FaultyDisk
 from rig.placement import wait_settled
@@ -36,8 +38,9 @@ def test_a_node_starts_with_unreadable_files(make_cluster):
 def test_a_node_that_opens_a_segment_in_a_removed_directory_regains_its_vote(make_cluster):
     node = make_cluster(flags=FLAGS).followers()[0]
     shutil.rmtree(node.data_directory / "log")
-    # The repair of a segment begins with a new one.
-    act(node, "start_scrub")
+    # The repair of a segment begins with a new one. The node may already be restarting.
+    with contextlib.suppress(flight.FlightError):
+        act(node, "start_scrub")
     node.process.wait_for_line(REGAINED, 90)
 
 

@@ -215,7 +215,10 @@ package struct NodeIdentity: Sendable, Equatable {
                 }
                 return nil
             }
-            bytes = try fileSystem.readAll(path, byteCountMax: 1 << 20)
+            // One failed read is no reason to replace the node.
+            bytes =
+                try (try? fileSystem.readAll(path, byteCountMax: 1 << 20))
+                ?? fileSystem.readAll(path, byteCountMax: 1 << 20)
         } catch let error as FileSystemError {
             if error.isMediaError { throw RaftError(damaged: .identity, error.message) }
             throw RaftError(.storage, error.message, cause: error)

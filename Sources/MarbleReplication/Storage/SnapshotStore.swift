@@ -97,6 +97,8 @@ package struct SnapshotStore: Sendable {
 
     /// Reads a whole snapshot, and says what the disk has changed in it; nil if nothing, or if it can't be opened.
     package func damage(in name: Name) -> RaftError? {
+        // One failed read must not discard an intact snapshot.
+        if (try? source(name).verify()) != nil { return nil }
         do {
             try source(name).verify()
             return nil
