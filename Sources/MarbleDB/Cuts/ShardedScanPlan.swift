@@ -9,9 +9,10 @@ package struct ShardedScanPlan: Sendable {
     package struct Place: Sendable, Equatable {
         /// Nil for this node.
         package var node: RaftNodeID?
-        package var rowCount: Int
+        /// Nil if the node hasn't described the table. A range of row positions can't be planned then.
+        package var rowCount: Int?
 
-        package init(node: RaftNodeID?, rowCount: Int) {
+        package init(node: RaftNodeID?, rowCount: Int?) {
             self.node = node
             self.rowCount = rowCount
         }
@@ -87,7 +88,9 @@ package struct ShardedScanPlan: Sendable {
         guard combination == .sequence else { return }
         if case .rows(let rows) = request.part {
             divide(rows, rowCounts: groups.map(\.rowCount))
-        } else if request.condition == nil, request.part == nil, isPaged, !request.isExplained {
+        } else if request.condition == nil, request.part == nil, isPaged, !request.isExplained,
+            places.allSatisfy({ $0 == nil || $0?.rowCount != nil })
+        {
             page(rowCounts: groups.map(\.rowCount))
         }
     }
@@ -111,9 +114,9 @@ package struct ShardedScanPlan: Sendable {
             let candidates = isSequence ? groups.indices.suffix(1) : groups.indices
             if let group = candidates.first(where: { groups[$0].node == place.node }) {
                 groups[group].shards[shard] = true
-                groups[group].rowCount += place.rowCount
+                groups[group].rowCount += place.rowCount ?? 0
             } else {
-                groups.append((place.node, ShardSet(shard: shard), place.rowCount))
+                groups.append((place.node, ShardSet(shard: shard), place.rowCount ?? 0))
             }
         }
         return groups

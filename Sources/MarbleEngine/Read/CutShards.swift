@@ -28,10 +28,10 @@ final class CutShards: RemoteShards {
     func fetchRowCounts(of tables: [String]?) async {
         let peers = ShardPeers(
             context: reads.node, tableCount: tables?.count ?? reads.database.catalog.tableCount)
-        // A statement can do without the counts, and may not need a holder that is slow.
+        // Except for a catalog query, a statement can do without the counts, and may not need a holder that is slow.
         let answers: [RaftNodeID: CutContents] = await peers.contents(
             .fixCut, CutReference(cut: cut.lease.id, index: state.index, described: tables),
-            on: cut.nodes(withoutSizesOf: tables), timeout: peers.timeout / 4)
+            on: cut.nodes(withoutSizesOf: tables), timeout: peers.timeout / (tables == nil ? 1 : 4))
         sizedCut.withLock { $0.addSizes(answers) }
     }
 
@@ -51,9 +51,6 @@ final class CutShards: RemoteShards {
             if request.limit != nil || request.part != nil {
                 // The plan divides these among the shards by their row counts.
                 await fetchRowCounts(of: [request.table])
-                let uncounted: ShardSet = cut.size(of: shards, in: request.table).uncounted
-                    .subtracting(cut.unavailableShards(of: request.table))
-                guard uncounted.isEmpty else { throw reads.node.directory.unavailable(uncounted) }
             }
             let scan = try await ShardedScan(request, of: shards, in: cut, state: state, reads)
             while let batch = try await scan.next() { try await body(batch) }

@@ -141,7 +141,6 @@ struct ShardCut: Sendable {
     }
 
     /// By shard: where it is read; nil for a shard that isn't wanted. Throws if a wanted shard is unavailable.
-    /// The row counts are zero until the table has been described.
     func places(
         of wanted: ShardSet, in table: String, _ directory: ShardDirectory
     ) throws(EngineError) -> [ShardedScanPlan.Place?] {
@@ -161,7 +160,7 @@ struct ShardCut: Sendable {
                 return nil
             }
             return ShardedScanPlan.Place(
-                node: part.node, rowCount: part.sizes?[shard]?.rowCount ?? 0)
+                node: part.node, rowCount: part.sizes.map { $0[shard]?.rowCount ?? 0 })
         }
     }
 }

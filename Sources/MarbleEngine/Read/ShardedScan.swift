@@ -41,6 +41,10 @@ final class ShardedScan {
         self.reads = reads
         self.cut = cut
         let places = try cut.places(of: shards, in: request.table, reads.peers.directory)
+        if case .rows = request.part, places.contains(where: { $0 != nil && $0?.rowCount == nil }) {
+            throw reads.peers.directory.unavailable(
+                cut.size(of: shards, in: request.table).uncounted)
+        }
         plan = try reads.database.reader.plan(request, of: state, places: places)
         let key = try state.outline(of: request.table).primaryKey
         sourceOrder =

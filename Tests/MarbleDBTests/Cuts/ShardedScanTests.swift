@@ -89,6 +89,16 @@ import Testing
             })
     }
 
+    @Test func `a scan resumes on a node that has not described the table`() throws {
+        try fill(key: [])
+        let request = try request(#""offset": 30"#)
+        let plan = try database.reader.plan(
+            request, of: database.reader.state(of: ["t"]),
+            places: (0..<4).map { _ in .init(node: 7, rowCount: nil) })
+        let rows = try plan.sources.flatMap { try log.rows($0.request) }
+        #expect(try Array(rows.dropFirst(plan.offset)) == log.rows(request))
+    }
+
     @Test func `a merge reads each node once, with the key and enough rows`() throws {
         try fill(key: ["id"])
         let plan = try plan(#""columns": ["price"], "offset": 5, "limit": 3"#)
