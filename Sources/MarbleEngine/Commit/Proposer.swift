@@ -125,12 +125,17 @@ final class Proposer: RaftProposalOwner {
     /// Like `check`, returns false if later proposals must wait.
     private func admit(_ proposal: Proposal) -> Bool {
         let count: Int = proposal.payloads.count
+        // A gateway can apply a definition before the leader does, which could not tell yet whether the write needs a verdict.
+        let isAhead: Bool = proposal.haveLinks && proposal.preparedAt > node.raft.appliedIndex
         guard let latch,
-            !latch.tryEnter(count, in: term, despiteDoubt: Self.onlyDropsTables(proposal.payloads))
+            isAhead
+                || !latch.tryEnter(
+                    count, in: term, despiteDoubt: Self.onlyDropsTables(proposal.payloads))
         else { return check(proposal) }
         suspend(until: nil)
         node.runtime.spawn { [self] in
             do {
+                if isAhead { _ = try await node.raft.readIndex() }
                 try await latch.enter(count, in: term) { requestSpace(for: proposal) }
                 if check(proposal) { resume() }
             } catch {
