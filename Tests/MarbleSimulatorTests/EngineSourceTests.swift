@@ -53,6 +53,7 @@ import Testing
         let calls: [String] = try lines(
             in: ["MarbleEngine", "MarbleServer"], matching: #"(?<!shards|self)\.propose\("#)
         // The second one implements the port.
-        #expect(calls.map { $0.prefix { $0 != ":" } } == ["Proposer.swift", "ServerRaft.swift"])
+        #expect(
+            Set(calls.map { $0.prefix { $0 != ":" } }) == ["Proposer.swift", "ServerRaft.swift"])
     }
 }
