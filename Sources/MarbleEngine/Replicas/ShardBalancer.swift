@@ -1,5 +1,6 @@
 internal import Logging
 internal import MarbleDB
+internal import MarbleRaft
 internal import MarbleReplication
 
 /// Carries out the planner's decisions, on the root's leader.
@@ -36,7 +37,7 @@ struct ShardBalancer: Sendable {
         if case let lost = planner.lostShards, !lost.isEmpty {
             try await recover(lost, in: &next)
         } else {
-            next = planner.next()
+            next = planner.next(after: try await switchIndex(of: pool, host))
             if next == pool, planner.wantsSplit { next.split() }
         }
         guard next != pool else { return }
@@ -45,6 +46,12 @@ struct ShardBalancer: Sendable {
             current = next
         }
         logMoves(from: pool, to: next)
+    }
+
+    /// A root index at or after the switches of all running moves.
+    private func switchIndex(of pool: ShardPool, _ host: any ShardHost) async throws -> RaftIndex {
+        guard pool.placements?.contains(where: { !$0.outgoing.isEmpty }) == true else { return 0 }
+        return try await host.withDrivers { root, _, _ in root.core.membershipIndex }
     }
 
     private func logMoves(from old: ShardPool, to new: ShardPool) {

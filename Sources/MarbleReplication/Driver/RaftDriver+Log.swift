@@ -233,7 +233,7 @@ extension RaftDriver {
             return shards[link.shard].payload(of: link, now: now)
         }
         guard skipped != nil, isUnobtainable(link) else { return nil }
-        if placement(of: link.shard)?.replicas.contains(core.nodeID) == true {
+        if placement(of: link.shard)?.includes(core.nodeID) == true {
             custody.miss(link.shard, at: index)
         }
         return link.placeholder

@@ -147,7 +147,9 @@ package struct PlacementPlanner {
     // MARK: Steps
 
     /// The pool after all steps that are safe now; the current pool if there are none.
-    package func next() -> ShardPool {
+    ///
+    /// - Parameter index: a root index at or after the switches of all running moves.
+    package func next(after index: RaftIndex = 0) -> ShardPool {
         var next = pool
         next.draining = pool.draining.filter { roster[$0].isMember }
         guard var placements = pool.placements else {
@@ -158,7 +160,7 @@ package struct PlacementPlanner {
             }
             return next
         }
-        for shard in placements.indices { advance(shard, &placements[shard]) }
+        for shard in placements.indices { advance(shard, &placements[shard], after: index) }
         if !pool.isPaused { startMoves(&placements) }
         // Leaders that were balanced between moves would have to change again.
         let keepsLeaders =
@@ -171,9 +173,14 @@ package struct PlacementPlanner {
     }
 
     /// Takes the next step of a running move, or cancels the move.
-    private func advance(_ shard: Int, _ placement: inout ShardPlacement) {
+    private func advance(_ shard: Int, _ placement: inout ShardPlacement, after index: RaftIndex) {
         if !placement.outgoing.isEmpty {
-            if evidence.hasCommittedReplicas(shard, placement) { placement.outgoing = [] }
+            // A replica may skip entries from before the switch, relying on the source's copy.
+            if evidence.hasCommittedReplicas(shard, placement),
+                evidence.isQuorum(placement.replicas, shard, through: index)
+            {
+                placement.outgoing = []
+            }
         } else if let incoming = placement.incoming {
             if !isExpected(incoming) {
                 (placement.incoming, placement.replaced) = (nil, nil)

@@ -46,8 +46,12 @@ struct ShardEvidence {
     }
 
     /// Whether a majority of the nodes is sound, and one of that majority has the rows.
-    func isQuorum(_ replicas: [RaftNodeID], _ shard: Int) -> Bool {
-        let sound = replicas.filter { isSound($0, shard) }
+    ///
+    /// - Parameter index: the root entry that their copies must include.
+    func isQuorum(_ replicas: [RaftNodeID], _ shard: Int, through index: RaftIndex = 0) -> Bool {
+        let sound: [RaftNodeID] = replicas.filter {
+            isSound($0, shard) && (roster[$0].isWitness || reports[$0]?.appliedIndex ?? 0 >= index)
+        }
         return 2 * sound.count > replicas.count && sound.contains { !roster[$0].isWitness }
     }
 

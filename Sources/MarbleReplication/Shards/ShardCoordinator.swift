@@ -128,7 +128,7 @@ package final class ShardCoordinator {
             let isOutdated = shard.core.lastIndex < placement.base.index
             shard.isDormant =
                 shard.core.role != .leader && (!placement.includes(nodeID) || isOutdated)
-            if !placement.replicas.contains(nodeID) { forgetMisses(of: ShardSet(shard: number)) }
+            if !placement.includes(nodeID) { forgetMisses(of: ShardSet(shard: number)) }
         }
     }
 

@@ -16,12 +16,12 @@ package struct ShardDuties {
     }
 
     /// The shards for which this node must not install a peer's snapshot of the root yet, because its copy is one of the majority
-    /// that has the latest rows.
+    /// that has the latest rows. During a move, that may be the source's or the target's.
     package var indispensable: ShardSet {
         guard let skipped = root.ports.skippedShards else { return [] }
         return ShardSet(
             shards: placements.indices.filter { shard in
-                placements[shard].replicas.contains(nodeID) && !skipped[shard]
+                placements[shard].includes(nodeID) && !skipped[shard]
                     && root.custody.securedIndex(of: shard) <= root.appliedIndex
             })
     }

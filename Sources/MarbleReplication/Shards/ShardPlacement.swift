@@ -10,7 +10,7 @@ package struct ShardPlacement: Sendable, Equatable, Codable {
     package var incoming: RaftNodeID?
     /// The replica that `incoming` will replace; nil if it is an additional one.
     package var replaced: RaftNodeID?
-    /// Former replicas. They stay learners, and keep their copies, until the shard has committed `replicas` as its voters.
+    /// Former replicas. They stay learners, and keep their copies, until `replicas` are the shard's voters and have secured its rows.
     package var outgoing: [RaftNodeID] = []
     /// How often the shard's log was founded anew, after it had lost a majority of its replicas.
     package var generation: UInt64 = 0

@@ -219,6 +219,22 @@ import Testing
         #expect(model.planner(view).lostShards.map(\.copy) == [.stale(7)])
     }
 
+    @Test func `a source stays until the new replicas have secured the switch`() {
+        var model = PlacementModel(zones: ["", ""], shardCount: 1, replicaCount: 1)
+        model.pool.placements?[0] = ShardPlacement(replicas: [2], leader: 2)
+        model.pool.placements?[0].outgoing = [1]
+        model.voters[0] = [2]
+        func outgoing(hasCopy: Bool, at index: RaftIndex) -> [RaftNodeID]? {
+            model.nodes[2]?.copies[0] = hasCopy
+            var view: ClusterView = model.view
+            view.nodes[2]?.report?.appliedIndex = index
+            return model.planner(view).next(after: 100).placements?[0].outgoing
+        }
+        #expect(outgoing(hasCopy: false, at: 120) == [1])
+        #expect(outgoing(hasCopy: true, at: 99) == [1])
+        #expect(outgoing(hasCopy: true, at: 100) == [])
+    }
+
     @Test func `a shard is lost if its former voters can't agree to a switch`() {
         var model = PlacementModel(nodeCount: 3, shardCount: 1)
         model.join()

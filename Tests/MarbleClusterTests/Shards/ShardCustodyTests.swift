@@ -18,8 +18,10 @@ import Testing
         return members
     }
 
-    init() {
-        root = DriverFixture { $0.members = Self.members() }
+    init() { self.init(Self.members()) }
+
+    private init(_ members: RaftMembers) {
+        root = DriverFixture { $0.members = members }
         root.ports.skippedShards = []
         coordinator = ShardCoordinator(root: root.driver, shards: [shard.driver], now: root.now)
     }
@@ -98,6 +100,20 @@ import Testing
         #expect(root.ports.snapshots == [1])
         root.driver.snapshotMade(index: 1, now: root.now)
         #expect(root.driver.hasSnapshot(number, now: root.now))
+    }
+
+    @Test(arguments: [true, false])
+    func `both ends of a move keep their copies recoverable`(isSource: Bool) {
+        var members: RaftMembers = Self.members(replicas: [2])
+        members.shardPool?.placements?[0].outgoing = isSource ? [1] : []
+        members.shardPool?.placements?[0].incoming = isSource ? nil : 1
+        let node = Self(members)
+        #expect(node.coordinator.duties.indispensable == ShardSet(shard: 0))
+        node.commitRecord()
+        node.wait(seconds: 5)
+        #expect(node.coordinator.duties.missed == ShardSet(shard: 0))
+        node.secure(through: 1)
+        #expect(node.coordinator.duties.missed.isEmpty)
     }
 
     @Test func `the root's log stays until a majority has secured it`() {
