@@ -78,8 +78,12 @@ struct ReplicaManager: Sendable {
         }
         for shard in left.shards where empties {
             guard let replica = pool?.placements?[shard].leader,
-                let head = try? await host.newestSnapshot(of: shard, at: replica)
+                let head = try? await host.newestSnapshot(of: shard, at: replica),
+                try await host.duties({ $0.mayEmpty(shard, through: head.name.index) })
             else { continue }
+            try await RootSnapshots(host).prepareToReplaceLog(of: shard)
+            // The shard may have begun to move back meanwhile.
+            guard try await host.duties({ $0.toEmpty[shard] }) else { continue }
             try await host.emptyLog(of: shard, through: head.name, members: head.members)
         }
     }

@@ -7,6 +7,9 @@ package struct ShardDuties {
 
     private var nodeID: RaftNodeID { root.core.nodeID }
     private var placements: [ShardPlacement] { root.members.shardPool?.placements ?? [] }
+    private var hasAppliedPlacements: Bool {
+        root.areMembersSettled && root.appliedIndex >= root.core.membershipIndex
+    }
 
     /// Whether the root can't apply its next entry without a peer's snapshot: the entry dates from when every node had every
     /// shard, and this node won't get its piece.
@@ -32,9 +35,7 @@ package struct ShardDuties {
     /// The shards whose log this node is to found anew: after a root snapshot, with `RaftDriver.beginInstall` of an empty one
     /// at the placement's `base`.
     package var toRefound: ShardSet {
-        guard root.areMembersSettled, root.appliedIndex >= root.core.membershipIndex else {
-            return []
-        }
+        guard hasAppliedPlacements else { return [] }
         return ShardSet(
             shards: zip(shards, placements).enumerated().filter { _, pair in
                 pair.1.founders == [nodeID] && pair.0.core.lastIndex < pair.1.base.index
@@ -43,16 +44,33 @@ package struct ShardDuties {
 
     /// The shards that this node has left, but still has entries of. A replica's snapshot at or beyond the last one frees them.
     package var toEmpty: ShardSet {
-        ShardSet(
+        guard hasAppliedPlacements else { return [] }
+        return ShardSet(
             shards: zip(shards, placements).enumerated().filter { _, pair in
                 !pair.1.includes(nodeID) && pair.0.core.lastIndex >= pair.0.core.firstIndex
             }.map(\.offset))
     }
 
+    /// Whether a replica's snapshot would free the log of a shard that this node has left.
+    package func mayEmpty(_ shard: Int, through index: RaftIndex) -> Bool {
+        toEmpty[shard] && index >= shards[shard].core.lastIndex
+            && index > shards[shard].core.commitIndex && shards[shard].core.role != .leader
+    }
+
     /// Whether the root needs a new snapshot before a shard's snapshot replaces its log, which a restart would replay from.
     package func needsRootSnapshot(beforeReplacing shard: Int) -> Bool {
         let core = shards[shard].core
-        return root.ports.skippedShards?[shard] == false && core.lastIndex >= core.firstIndex
+        guard let skipped = root.ports.skippedShards, core.lastIndex >= core.firstIndex else {
+            return false
+        }
+        return !dependents(ofLog: shard).isSubset(of: skipped)
+    }
+
+    /// The shards that can have rows in a shard's log: itself, and those that may have been split from it.
+    private func dependents(ofLog shard: Int) -> ShardSet {
+        var earliestCount: Int = shards.count
+        while earliestCount.isMultiple(of: 2), earliestCount / 2 > shard { earliestCount /= 2 }
+        return ShardSet(shard: shard).converted(from: earliestCount, to: shards.count)
     }
 
     /// Whether a shard's log gets the entries that the root is about to link to, so that a copy can follow them.

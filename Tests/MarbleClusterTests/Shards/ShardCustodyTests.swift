@@ -116,6 +116,19 @@ import Testing
         #expect(node.coordinator.duties.missed.isEmpty)
     }
 
+    @Test func `a log is needed by the shards that were split from its own`() {
+        let others: [DriverFixture] = (1..<12).map { _ in DriverFixture() }
+        coordinator.add(others.map(\.driver), now: root.now)
+        for log in others { log.hearAppend(1, count: 1, byteCount: 1, commit: 1) }
+        func dependents(ofLog log: Int) -> [Int] {
+            (0..<12).filter { held in
+                root.ports.skippedShards = ShardSet.all(12).subtracting(ShardSet(shard: held))
+                return coordinator.duties.needsRootSnapshot(beforeReplacing: log)
+            }
+        }
+        #expect([0, 1, 4, 7].map(dependents) == [[], [1, 4, 7, 10], [4, 10], [7]])
+    }
+
     @Test func `the root's log stays until a majority has secured it`() {
         root.hearAppend(1, count: 10, byteCount: 1, commit: 10)
         root.persist()
