@@ -568,6 +568,18 @@ import Testing
         #expect(try !hasPart(keeping: []))
     }
 
+    @Test func `shards gained by dropping the last table are not secured before a snapshot`() throws
+    {
+        let cluster = try Cluster(partitionBy: "id", key: ["id"])
+        try cluster.distribute()
+        let local = cluster.nodes[3].database.localShards
+        local.beginSecuring()
+        local.endSecuring()
+        #expect(!local.inventory.held[0])
+        _ = try cluster.checkAndApply(cluster.any.commands.dropTableCommand(name: "t"))
+        #expect(local.inventory.held[0] && local.inventory.unsecured[0])
+    }
+
     @Test func `a shard that a truncation completes is not secured before a snapshot`() throws {
         let cluster = try Cluster(partitionBy: "id", key: ["id"])
         try cluster.distribute()

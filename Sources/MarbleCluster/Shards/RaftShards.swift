@@ -368,7 +368,7 @@ extension RaftShards: RaftGroupLink {
         let head: SnapshotHead = try await peers.download(for: root).snapshotHead(
             name, of: group.groupID, from: endpoint(of: peer))
         if root.skippedShards != nil, let shard = ShardPool.shard(ofGroup: group.groupID) {
-            try await RootSnapshots(self).prepareToReplaceLog(of: shard)
+            try await RootSnapshots(self).prepareToReplaceLogs(of: ShardSet(shard: shard))
         } else if !root.isWitness {
             try await RootSnapshots(self).coverNewest(of: peer)
         }

@@ -61,7 +61,11 @@ final class Distribution: Sendable {
             shards: (0..<layout.shardCount).filter { shard in
                 !tables.isEmpty && !tables.contains { $0.isFollowing(shard) }
             })
-        update { $0.skipped = skipped.subtracting($0.fetched) }
+        update { state in
+            // Without tables, this node has every shard, but a replay from the last snapshot would still skip some.
+            if tables.isEmpty { state.unsecured.formUnion(state.skipped) }
+            state.skipped = skipped.subtracting(state.fetched)
+        }
     }
 
     /// The configuration of a new table, which has the shards that this node follows.

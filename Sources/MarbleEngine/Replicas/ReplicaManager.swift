@@ -76,15 +76,22 @@ struct ReplicaManager: Sendable {
             guard let base = pool?.placements?[shard].base else { continue }
             try await host.emptyLog(of: shard, through: base, members: founder)
         }
-        for shard in left.shards where empties {
+        if empties, !left.isEmpty { try await freeLogs(of: left, host) }
+    }
+
+    private func freeLogs(of left: ShardSet, _ host: any ShardHost) async throws {
+        var heads: [(shard: Int, name: SnapshotStore.Name, members: RaftMembers?)] = []
+        for shard in left.shards {
             guard let replica = pool?.placements?[shard].leader,
                 let head = try? await host.newestSnapshot(of: shard, at: replica),
                 try await host.duties({ $0.mayEmpty(shard, through: head.name.index) })
             else { continue }
-            try await RootSnapshots(host).prepareToReplaceLog(of: shard)
-            // The shard may have begun to move back meanwhile.
-            guard try await host.duties({ $0.toEmpty[shard] }) else { continue }
-            try await host.emptyLog(of: shard, through: head.name, members: head.members)
+            heads.append((shard, head.name, head.members))
+        }
+        try await RootSnapshots(host).prepareToReplaceLogs(of: ShardSet(shards: heads.map(\.shard)))
+        // A shard may have begun to move back meanwhile.
+        for (shard, name, members) in heads where try await host.duties({ $0.toEmpty[shard] }) {
+            try await host.emptyLog(of: shard, through: name, members: members)
         }
     }
 }

@@ -28,11 +28,18 @@ package struct RootSnapshots: Sendable {
         }
     }
 
-    /// In a distributed database, returns once a shard's snapshot may replace its log.
-    package func prepareToReplaceLog(of shard: Int) async throws {
-        if try await host.duties({ $0.needsRootSnapshot(beforeReplacing: shard) }) {
-            try await make(forgettingMissesOf: ShardSet(shard: shard))
+    /// In a distributed database, returns once the snapshots of some shards may replace their logs.
+    ///
+    /// - Throws: `unavailable` if the root has yet to apply pieces from those logs.
+    package func prepareToReplaceLogs(of shards: ShardSet) async throws {
+        let (isNeeded, isCurrent): (Bool, Bool) = try await host.duties {
+            (shards.shards.contains(where: $0.needsRootSnapshot), $0.hasAppliedPlacements)
         }
+        guard isNeeded else { return }
+        guard isCurrent else {
+            throw RaftError(.unavailable, "this node is still replaying the log of \(shards)")
+        }
+        try await make(forgettingMissesOf: shards)
     }
 
     /// Returns once this node has a snapshot that is as new as a peer's: its own, or the peer's.

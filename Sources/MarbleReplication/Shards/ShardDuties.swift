@@ -7,7 +7,7 @@ package struct ShardDuties {
 
     private var nodeID: RaftNodeID { root.core.nodeID }
     private var placements: [ShardPlacement] { root.members.shardPool?.placements ?? [] }
-    private var hasAppliedPlacements: Bool {
+    var hasAppliedPlacements: Bool {
         root.areMembersSettled && root.appliedIndex >= root.core.membershipIndex
     }
 
@@ -22,10 +22,13 @@ package struct ShardDuties {
     /// that has the latest rows. During a move, that may be the source's or the target's.
     package var indispensable: ShardSet {
         guard let skipped = root.ports.skippedShards else { return [] }
+        // Before a restart, this node may have secured entries that it has yet to replay. It never applied the snapshot's.
+        let ownIndex: RaftIndex = max(
+            root.appliedIndex, min(root.core.lastIndex, (root.installing ?? .max) &- 1))
         return ShardSet(
             shards: placements.indices.filter { shard in
                 placements[shard].includes(nodeID) && !skipped[shard]
-                    && root.custody.securedIndex(of: shard) <= root.appliedIndex
+                    && root.custody.securedIndex(of: shard) <= ownIndex
             })
     }
 
@@ -63,7 +66,8 @@ package struct ShardDuties {
         guard let skipped = root.ports.skippedShards, core.lastIndex >= core.firstIndex else {
             return false
         }
-        return !dependents(ofLog: shard).isSubset(of: skipped)
+        let replayable: ShardSet = missed.subtracting(ShardSet(shard: shard))
+        return !dependents(ofLog: shard).isSubset(of: skipped.subtracting(replayable))
     }
 
     /// The shards that can have rows in a shard's log: itself, and those that may have been split from it.

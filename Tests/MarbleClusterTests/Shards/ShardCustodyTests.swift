@@ -129,6 +129,27 @@ import Testing
         #expect([0, 1, 4, 7].map(dependents) == [[], [1, 4, 7, 10], [4, 10], [7]])
     }
 
+    @Test func `a log is needed by a half that a restart could still complete`() {
+        let half = DriverFixture()
+        defer { withExtendedLifetime(half) {} }
+        coordinator.add([half.driver], now: root.now)
+        shard.hearAppend(1, count: 1, byteCount: 1, commit: 1)
+        root.ports.skippedShards = .all(2)
+        #expect(!coordinator.duties.needsRootSnapshot(beforeReplacing: 0))
+        root.driver.custody.miss(1, at: 1)
+        #expect(coordinator.duties.needsRootSnapshot(beforeReplacing: 0))
+    }
+
+    @Test func `a replica's own report from before a restart doesn't make it dispensable`() {
+        root.hearAppend(1, count: 10, byteCount: 1, commit: 0)
+        secure(through: 8)
+        root.driver.installing = 20
+        #expect(coordinator.duties.indispensable == ShardSet(shard: 0))
+        // A snapshot within the log shows that the log's end was never committed.
+        root.driver.installing = 8
+        #expect(coordinator.duties.indispensable.isEmpty)
+    }
+
     @Test func `the root's log stays until a majority has secured it`() {
         root.hearAppend(1, count: 10, byteCount: 1, commit: 10)
         root.persist()

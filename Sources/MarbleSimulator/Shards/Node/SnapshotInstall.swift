@@ -48,7 +48,7 @@ final class SnapshotInstall: @unchecked Sendable {
         }
         guard let shard = replica.shard, let tables = process.tables else { return file }
         if tables.database.isDistributed {
-            try await root.prepareToReplaceLog(of: shard)
+            try await root.prepareToReplaceLogs(of: ShardSet(shard: shard))
         } else {
             let own: RaftDriver = process.root.driver
             let isBehind: Bool = own.core.snapshotIndex < rootIndex
