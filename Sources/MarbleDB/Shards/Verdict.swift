@@ -65,7 +65,7 @@ package enum Verdict: Sendable {
     }
 
     /// Separates a payload into its verdict, if it has one, and its command. A commit time is skipped.
-    static func split(_ payload: ByteBuffer) throws(DatabaseError) -> (
+    package static func split(_ payload: ByteBuffer) throws(DatabaseError) -> (
         verdict: Verdict?, command: ByteBuffer
     ) {
         let payload: ByteBuffer = try CommitTime.split(payload).command

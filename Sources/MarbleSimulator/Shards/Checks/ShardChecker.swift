@@ -66,7 +66,7 @@ final class ShardChecker {
                 detail: "entry \(entry.index) links to pieces of several batches")
         }
         let shard = inlinedShard ?? RaftLinks.split(entry.payload)?.trailer.links.first?.shard
-        switch try model.apply(linked, in: shard) {
+        switch try model.apply(linked, command: resolved.payload, in: shard) {
         case .applied:
             world.meet(.batchCommitted)
             record(linked.batch, hasEffect: true)

@@ -1,6 +1,8 @@
 internal import MarbleDB
+internal import MarbleEnvironment
 internal import MarbleRaft
 internal import MarbleReplication
+internal import NIOCore
 
 /// What the tables must contain at each index of the root's log.
 struct TableModel {
@@ -32,8 +34,11 @@ struct TableModel {
         return contents
     }
 
-    /// - Parameter shard: of the batch's first piece.
-    mutating func apply(_ linked: LinkedBatch, in shard: Int?) throws(InvariantViolation) -> Effect
+    /// - Parameters:
+    ///   - command: of the batch's entry, with its verdict.
+    ///   - shard: of the batch's first piece.
+    mutating func apply(_ linked: LinkedBatch, command: ByteBuffer, in shard: Int?)
+        throws(InvariantViolation) -> Effect
     {
         skipEntry()
         let (batch, index) = (linked.batch, contents.count - 1)
@@ -48,6 +53,10 @@ struct TableModel {
         if batch.operation == .insert,
             batch.keys.contains(where: { contents[index].keyed[$0] != nil })
         {
+            refusedStreams.insert(linked.stream)
+        }
+        // An upsert needs no verdict.
+        if batch.operation != .upsert, Self.isRefusedAsUnavailable(command) {
             refusedStreams.insert(linked.stream)
         }
         guard !refusedStreams.contains(linked.stream) else { return .refused }
@@ -69,5 +78,13 @@ struct TableModel {
             }
         }
         return .applied
+    }
+
+    /// The leader logs this refusal when no holder of a shard responds. All other verdicts follow from the rows, so the model
+    /// derives them itself.
+    private static func isRefusedAsUnavailable(_ command: ByteBuffer) -> Bool {
+        let verdict: Verdict? = try? Verdict.split(command).verdict
+        guard case .refused(let error)? = verdict else { return false }
+        return error.reason == .shardUnavailable
     }
 }
