@@ -1,5 +1,6 @@
 """What goes wrong, and when. Each fault begins, lasts for a while, and is mended."""
 
+import contextlib
 import os
 import random
 import signal
@@ -12,10 +13,11 @@ from typing import Any
 import pyarrow as pa
 from pyarrow import flight
 from rig import damage
-from rig.client import connected
+from rig.client import act, connected
 from rig.network import Link
+from rig.placement import CALL_ERRORS
 
-from .clients import write_batch
+from .clients import TABLES, write_batch
 from .nodes import IsolatedCluster, IsolatedNode, Replacement
 from .repairs import RepairWatch
 
@@ -248,6 +250,18 @@ class Faults:
         yield f"hang the disk of node {node.number} ({', '.join(operations)})"
         node.disk.heal()
 
+    def make_disk_unwritable(self) -> Iterator[str]:
+        """The log stays writable."""
+        node = self._take()
+        folder = self.random.choice(("tables", "snapshots"))
+        node.disk.fail(["write"], folder)
+        # The clients write too few rows to fill a table file. Another fault may prevent the compaction.
+        with contextlib.suppress(*CALL_ERRORS):
+            for table in TABLES:
+                act(node, "compact", {"table": table}, timeout=2)
+        yield f"fail the writes of node {node.number} to its {folder}"
+        node.disk.heal()
+
     def damage_running(self) -> Iterator[str]:
         return self._damage(is_killed=False)
 
@@ -362,6 +376,7 @@ KINDS: dict[str, Callable[[Faults], Iterator[str]]] = {
     "fill": Faults.fill_disk,
     "slow": Faults.slow_disk,
     "hang": Faults.hang_disk,
+    "unwritable": Faults.make_disk_unwritable,
     "decay": Faults.damage_running,
     "damage": Faults.damage_stopped,
     "replace": Faults.replace,

@@ -13,7 +13,7 @@ from .faults import Faults
 from .nodes import IsolatedNode
 
 #: The faults after which a node's replicas must be rebuilt elsewhere.
-PERMANENT_KINDS = ("kill", "freeze", "isolate", "mute", "deafen", "hang", "fill")
+PERMANENT_KINDS = ("kill", "freeze", "isolate", "mute", "deafen", "hang", "fill", "unwritable")
 COPY_COUNT = 3
 ROWS = pa.table({"id": range(500)}, metadata={"marble.primary_key": "id"})
 PROBES = {
