@@ -91,6 +91,7 @@ package final class Engine: Sendable {
         case .report: try replicas.reporter.answer(body)
         case .captureShard, .readShard, .releaseShard:
             try await replicas.sender.answer(request, body)
+        case .readLog: try await LogBackfill(node: node).answer(body)
         case .upkeep: try await maintenance.answer(body)
         case .verifyLog: try await LogRepair(node: node, host: node.replicas.files).answer()
         }

@@ -384,7 +384,6 @@ extension RaftPeers: RaftGroupLink {
                 try snapshots.write(name, EmptySnapshot(), members: head.members)
             }
         }
-        try await shards.map(RootSnapshots.init)?.waitUntilDispensable(atMost: group.changeTimeout)
         let others = replicas.filter { other in
             other != peer && state.withLockedValue { $0.reaches(other) }
         }

@@ -20,6 +20,7 @@ package enum PeerRequest: String, Sendable, CaseIterable {
     case captureShard = "marble.capture_shard"
     case readShard = "marble.read_shard"
     case releaseShard = "marble.release_shard"
+    case readLog = "marble.read_log"
     case upkeep = "marble.upkeep"
     case verifyLog = "marble.verify_log"
 }

@@ -57,6 +57,10 @@ struct ReplicaManager: Sendable {
         }
         start("balancing") { host, _ in try await balancer.step(host) }
         start("upkeep of shard logs") { try await resetLogs($0, empties: $1.isMultiple(of: 20)) }
+        jobs.start("backfilling the log", every: interval, with: 0) { failureCount in
+            guard node.database.isDistributed else { return }
+            try await LogBackfill(node: node).step(failureCount: &failureCount)
+        }
     }
 
     /// Carries out those `ShardDuties` that need a snapshot.

@@ -45,6 +45,18 @@ extension RaftCore {
         return added
     }
 
+    /// Takes entries that the caller knows to be committed, from any member. The leader learns of them when it next offers a
+    /// snapshot. Like `step`, it returns the new entries.
+    package mutating func appendCommitted(_ append: RaftAppend) -> ClosedRange<RaftIndex>? {
+        let agreed: RaftIndex = max(append.previousIndex, commitIndex)
+        guard role == .follower, installing == nil, append.isWellFormed(term: term),
+            append.lastIndex > commitIndex, log.term(at: agreed) == append.term(at: agreed)
+        else { return nil }
+        let added: ClosedRange<RaftIndex>? = store(append, after: agreed)
+        commit(through: append.lastIndex)
+        return added
+    }
+
     /// Adds the entries after `agreed` that the log lacks; removes those that contradict them.
     private mutating func store(
         _ append: RaftAppend, after agreed: RaftIndex

@@ -509,11 +509,15 @@ extension RaftDriver {
     /// Begins to replace the whole log with a snapshot that no leader has offered. False if the log goes beyond it, or if that
     /// isn't possible now. Otherwise, `snapshotInstalled` or `snapshotInstallFailed` must follow.
     package func beginInstall(of name: SnapshotStore.Name) -> Bool {
-        guard installing == nil, applying == nil, !isMakingSnapshot, core.role != .leader,
-            name.index >= core.lastIndex, name.index > core.commitIndex
+        guard installing == nil, applying == nil, !isMakingSnapshot,
+            mayReplaceLog(through: name.index)
         else { return false }
         installing = name.index
         return true
+    }
+
+    func mayReplaceLog(through index: RaftIndex) -> Bool {
+        core.role != .leader && index >= core.lastIndex && index > core.commitIndex
     }
 
     private var mayMakeSnapshot: Bool {

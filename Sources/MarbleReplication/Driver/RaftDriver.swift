@@ -337,12 +337,9 @@ package final class RaftDriver {
                 else { return }
                 entryCount = Int(append.lastIndex - append.previousIndex)
                 let entries = batch.entries[offset..<offset + entryCount]
-                guard Self.entries(entries, match: append) else { return }
-                for entry in entries where entry.hasMembers {
-                    guard let members = RaftMembers(payload: entry.payload) else { return }
-                    append.memberships.append(
-                        RaftMembershipEntry(index: entry.index, membership: members.membership))
-                }
+                guard Self.entries(entries, match: append),
+                    Self.addMemberships(of: entries, to: &append)
+                else { return }
                 if !append.memberships.isEmpty { message.body = .appendRequest(append) }
             }
             open(message.from)
@@ -356,6 +353,39 @@ package final class RaftDriver {
             }
             offset += entryCount
         }
+    }
+
+    /// Takes consecutive committed entries from any member's log. Returns whether they advanced the commit index.
+    package func appendCommitted(_ entries: [RaftEntry], previousTerm: RaftTerm) -> Bool {
+        guard let first = entries.first, let last = entries.last, first.index > 0 else {
+            return false
+        }
+        var runs: [RaftTermRun] = []
+        for entry in entries where entry.term != runs.last?.term {
+            runs.append(RaftTermRun(firstIndex: entry.index, term: entry.term))
+        }
+        var append: RaftAppend = RaftAppend(
+            previousIndex: first.index - 1, previousTerm: previousTerm, termRuns: runs,
+            lastIndex: last.index, commitIndex: last.index)
+        guard installing == nil, last.index <= RaftIndex.max / 2, first.index <= last.index,
+            Self.entries(entries[...], match: append),
+            Self.addMemberships(of: entries[...], to: &append)
+        else { return false }
+        let before: RaftIndex = core.commitIndex
+        if let accepted = core.appendCommitted(append) { store(entries[...], accepted: accepted) }
+        return core.commitIndex > before
+    }
+
+    /// Returns false if a membership entry is malformed.
+    private static func addMemberships(
+        of entries: ArraySlice<RaftEntry>, to append: inout RaftAppend
+    ) -> Bool {
+        for entry in entries where entry.hasMembers {
+            guard let members = RaftMembers(payload: entry.payload) else { return false }
+            append.memberships.append(
+                RaftMembershipEntry(index: entry.index, membership: members.membership))
+        }
+        return true
     }
 
     /// Whether few enough entries wait for this node's disk that more may come.
@@ -435,8 +465,13 @@ package final class RaftDriver {
             ports.roleChanged(role: change.role, term: change.term, leader: change.leader)
         }
         if let install = output.snapshotInstall, installing == nil {
-            installing = install.index
-            ports.installSnapshot(from: install.from, index: install.index, term: install.term)
+            if ShardDuties(root: self, shards: shards).mayInstallSnapshot(at: install.index) {
+                (installing, custody.declinedIndex) = (install.index, 0)
+                ports.installSnapshot(from: install.from, index: install.index, term: install.term)
+            } else {
+                custody.declinedIndex = install.index
+                core.snapshotInstallFailed(now: now)
+            }
         }
         reads.complete(applied: appliedIndex, now: now)
     }

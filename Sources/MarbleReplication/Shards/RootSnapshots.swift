@@ -57,19 +57,4 @@ package struct RootSnapshots: Sendable {
             try await host.sleep(for: .milliseconds(100))
         }
     }
-
-    /// Returns once a peer's snapshot may replace this node's state, which makes its copies stale.
-    package func waitUntilDispensable(atMost limit: Duration) async throws {
-        var waited: Duration = .zero
-        while let needed = try? await host.duties({ $0.indispensable }), !needed.isEmpty {
-            guard waited < limit else {
-                throw RaftError(
-                    .unavailable,
-                    "this node's copy of \(needed) is needed for a majority, so it must catch up from the log; start the other replicas, or transfer the leadership to a node whose log reaches further back"
-                )
-            }
-            try await host.sleep(for: Self.pollInterval)
-            waited += Self.pollInterval
-        }
-    }
 }

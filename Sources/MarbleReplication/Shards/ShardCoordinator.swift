@@ -109,6 +109,16 @@ package final class ShardCoordinator {
         root.secure(through: view.securedIndexes, now: now)
     }
 
+    /// Notes that no node has supplied `ShardDuties.missingEntries`, which lets the root accept the leader's next offer of a
+    /// snapshot, if the copies can be fetched again. To be repeated while that holds.
+    ///
+    /// - Returns: the shards that still keep the root from accepting it.
+    package func waiveEntries(given view: ClusterView, now: RaftInstant) -> ShardSet {
+        let replaceable: ShardSet = duties.replaceable(in: view)
+        root.custody.waiver = (replaceable, now.advanced(by: electionTimeout))
+        return duties.indispensable(before: root.custody.declinedIndex).subtracting(replaceable)
+    }
+
     /// Lets the root make snapshots although it has missed pieces of these shards: this node has fetched them anew, or has to
     /// give their logs up.
     package func forgetMisses(of shards: ShardSet) { root.custody.forgetMisses(of: shards) }

@@ -18,6 +18,10 @@ struct ShardCustody {
     /// By shard: where its log ended when this node gave up waiting for it.
     private var stalledIndexes: [Int: RaftIndex] = [:]
     private var wait: Wait?
+    /// The last snapshot of the leader that this node has declined; 0 once it installs one.
+    var declinedIndex: RaftIndex = 0
+    /// No node has the entries that this node lacks, so until the deadline, a snapshot may replace its copies of these shards.
+    var waiver: (shards: ShardSet, deadline: RaftInstant)?
 
     func securedIndex(of shard: Int) -> RaftIndex {
         securedIndexes.indices.contains(shard) ? securedIndexes[shard] : 0

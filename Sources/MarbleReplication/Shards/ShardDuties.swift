@@ -18,17 +18,55 @@ package struct ShardDuties {
         return root.ports.skippedShards == nil && root.isUnobtainable(link)
     }
 
-    /// The shards for which this node must not install a peer's snapshot of the root yet, because its copy is one of the majority
-    /// that has the latest rows. During a move, that may be the source's or the target's.
-    package var indispensable: ShardSet {
+    /// The last entry that this node may have secured, also before a restart. It never applied the entry of an offered snapshot.
+    private func ownIndex(before snapshot: RaftIndex) -> RaftIndex {
+        max(root.appliedIndex, min(root.core.lastIndex, snapshot &- 1))
+    }
+
+    /// The shards whose copy on this node is one of the majority that has the latest rows, and would become stale by installing
+    /// a peer's snapshot of the root. During a move, that may be the source's or the target's.
+    package func indispensable(before snapshot: RaftIndex) -> ShardSet {
         guard let skipped = root.ports.skippedShards else { return [] }
-        // Before a restart, this node may have secured entries that it has yet to replay. It never applied the snapshot's.
-        let ownIndex: RaftIndex = max(
-            root.appliedIndex, min(root.core.lastIndex, (root.installing ?? .max) &- 1))
         return ShardSet(
             shards: placements.indices.filter { shard in
                 placements[shard].includes(nodeID) && !skipped[shard]
-                    && root.custody.securedIndex(of: shard) <= ownIndex
+                    && root.custody.securedIndex(of: shard) <= ownIndex(before: snapshot)
+            })
+    }
+
+    /// Whether some shard has not secured the entries that a snapshot would skip, so that other nodes should still have them.
+    private func isLogRetained(before snapshot: RaftIndex) -> Bool {
+        root.ports.skippedShards != nil
+            && root.custody.discardableIndex(in: root.members.shardPool)
+                <= ownIndex(before: snapshot)
+    }
+
+    /// Whether the leader's snapshot may replace the root's state and log.
+    func mayInstallSnapshot(at snapshot: RaftIndex) -> Bool {
+        guard isLogRetained(before: snapshot) else { return true }
+        guard let waiver = root.custody.waiver, root.now < waiver.deadline else { return false }
+        return indispensable(before: snapshot).isSubset(of: waiver.shards)
+    }
+
+    /// The root's entries to request from other members, because this node has declined the leader's snapshot of them.
+    package var missingEntries: ClosedRange<RaftIndex>? {
+        let declined: RaftIndex = root.custody.declinedIndex
+        guard declined > root.core.commitIndex, isLogRetained(before: declined) else { return nil }
+        return root.core.commitIndex + 1...declined
+    }
+
+    /// Whether the root's log can store more entries now.
+    package var hasRoomForEntries: Bool { root.isDiskKeepingUp && !root.isSpaceLow }
+
+    /// The indispensable shards that this node can fetch again after it has installed the declined snapshot.
+    func replaceable(in view: ClusterView) -> ShardSet {
+        let declined: RaftIndex = root.custody.declinedIndex
+        let surrender: CopySurrender = CopySurrender(
+            nodeID: nodeID, ownIndex: ownIndex(before: declined), snapshotIndex: declined,
+            membership: root.members.membership, view: view)
+        return ShardSet(
+            shards: indispensable(before: declined).shards.filter {
+                surrender.isAllowed(of: $0, placements[$0])
             })
     }
 
@@ -56,8 +94,7 @@ package struct ShardDuties {
 
     /// Whether a replica's snapshot would free the log of a shard that this node has left.
     package func mayEmpty(_ shard: Int, through index: RaftIndex) -> Bool {
-        toEmpty[shard] && index >= shards[shard].core.lastIndex
-            && index > shards[shard].core.commitIndex && shards[shard].core.role != .leader
+        toEmpty[shard] && shards[shard].mayReplaceLog(through: index)
     }
 
     /// Whether the root needs a new snapshot before a shard's snapshot replaces its log, which a restart would replay from.

@@ -108,7 +108,7 @@ import Testing
         members.shardPool?.placements?[0].outgoing = isSource ? [1] : []
         members.shardPool?.placements?[0].incoming = isSource ? nil : 1
         let node = Self(members)
-        #expect(node.coordinator.duties.indispensable == ShardSet(shard: 0))
+        #expect(node.coordinator.duties.indispensable(before: .max) == ShardSet(shard: 0))
         node.commitRecord()
         node.wait(seconds: 5)
         #expect(node.coordinator.duties.missed == ShardSet(shard: 0))
@@ -143,11 +143,9 @@ import Testing
     @Test func `a replica's own report from before a restart doesn't make it dispensable`() {
         root.hearAppend(1, count: 10, byteCount: 1, commit: 0)
         secure(through: 8)
-        root.driver.installing = 20
-        #expect(coordinator.duties.indispensable == ShardSet(shard: 0))
+        #expect(coordinator.duties.indispensable(before: 20) == ShardSet(shard: 0))
         // A snapshot within the log shows that the log's end was never committed.
-        root.driver.installing = 8
-        #expect(coordinator.duties.indispensable.isEmpty)
+        #expect(coordinator.duties.indispensable(before: 8).isEmpty)
     }
 
     @Test func `the root's log stays until a majority has secured it`() {
@@ -159,10 +157,10 @@ import Testing
         #expect(root.driver.core.firstIndex == 1)
         secure(through: 6)
         #expect(root.driver.core.firstIndex == 7)
-        #expect(coordinator.duties.indispensable == ShardSet(shard: 0))
+        #expect(coordinator.duties.indispensable(before: .max) == ShardSet(shard: 0))
         secure(through: 11)
         #expect(root.driver.core.firstIndex == 11)
-        #expect(coordinator.duties.indispensable.isEmpty)
+        #expect(coordinator.duties.indispensable(before: .max).isEmpty)
     }
 
     @Test func `a node that has left a shard keeps its copy until the replicas have secured more`()

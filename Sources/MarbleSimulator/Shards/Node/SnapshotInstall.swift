@@ -7,7 +7,7 @@ internal import NIOCore
 
 /// One attempt to install a peer's snapshot. A shard's snapshot waits until the root's snapshot covers the sender's.
 ///
-/// In a distributed database, a shard's snapshot waits for a new root snapshot instead, and the root's until the node's copies are dispensable.
+/// In a distributed database, a shard's snapshot waits for a new root snapshot instead.
 final class SnapshotInstall: @unchecked Sendable {
     // Unchecked: a simulation has one thread.
 
@@ -34,7 +34,6 @@ final class SnapshotInstall: @unchecked Sendable {
 
     private func fetch() async throws -> ByteBuffer {
         let root = RootSnapshots(SimulatedPlacement(process))
-        if replica.shard == nil { try await root.waitUntilDispensable(atMost: Self.timeout * 2) }
         world.note("\(replica.name) fetches snapshot \(name.index) from node \(peer)")
         let (file, rootIndex): (ByteBuffer, RaftIndex) = try await process.peers.call(
             at: peer, timeout: Self.timeout
@@ -103,6 +102,20 @@ final class SnapshotInstall: @unchecked Sendable {
             world.note("\(replica.name) has installed snapshot \(name.index)")
             replica.input {
                 $0.snapshotInstalled(index: name.index, term: name.term, members: members, now: $1)
+            }
+            if replica.shard == nil { considerLeading() }
+        }
+    }
+
+    /// A leader that has just installed a snapshot lacks entries that lagging replicas need. Random faults rarely produce one.
+    private func considerLeading() {
+        guard process.tables?.database.isDistributed == true, !world.isHealed,
+            world.random.chance(1, in: 2)
+        else { return }
+        world.within(.milliseconds(300)) { [self] in
+            guard let leader = world.leader, !world.isHealed else { return }
+            world.after(0, in: leader) { [id = process.id] in
+                leader.root.input { _ = $0.transferLeadership(to: id, now: $1) }
             }
         }
     }

@@ -78,7 +78,8 @@ struct PlacementGoals {
                     \(inventory.held.shards), present \(inventory.present.shards), unsecured \
                     \(inventory.unsecured.shards), stale \(inventory.staleIndexes.sorted(by: <)), \
                     missed \(duties?.missed.shards ?? []), indispensable \
-                    \(duties?.indispensable.shards ?? [])
+                    \(duties?.indispensable(before: .max).shards ?? []), missing entries \
+                    \(duties?.missingEntries?.description ?? "none")
                     """
             }
     }

@@ -35,6 +35,7 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     case copyStale = "stale copy"
     case copyDropped = "copy dropped"
     case logEmptied = "former replica's log emptied"
+    case logBackfilled = "root entries fetched from a follower"
     case oneWayPartition = "one-way partition"
     case partialPartition = "partial partition"
     case linkRelayed = "link relayed"

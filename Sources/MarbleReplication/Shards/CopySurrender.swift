@@ -1,0 +1,37 @@
+internal import MarbleRaft
+
+/// Decides whether a lagging replica may let its copy become stale, when no node has the entries that would bring it up to date.
+struct CopySurrender {
+    let nodeID: RaftNodeID
+    /// The last entry that the replica may have applied.
+    let ownIndex: RaftIndex
+    /// Of the snapshot that the leader offers.
+    let snapshotIndex: RaftIndex
+    /// The root's.
+    let membership: RaftMembership
+    let view: ClusterView
+
+    /// It requires a newer, durable copy to fetch from. Lagging replicas take turns, because a node that is down may still have
+    /// their entries. A voter doesn't wait for its turn if the root needs it, because no fetch starts without a quorum.
+    func isAllowed(of shard: Int, _ placement: ShardPlacement) -> Bool {
+        let others: [NodeReport] = view.liveReports.filter { $0.nodeID != nodeID }
+        guard others.contains(where: { $0.secured[shard] && $0.appliedIndex > ownIndex }) else {
+            return false
+        }
+        let working: [NodeReport] = others.filter { view.nodes[$0.nodeID]?.isWorking == true }
+        let currentVoterCount: Int = working.count {
+            membership.voters.contains($0.nodeID) && $0.isEligible
+                && $0.appliedIndex >= snapshotIndex
+        }
+        if membership.voters.contains(nodeID), 2 * currentVoterCount <= membership.voters.count {
+            return true
+        }
+        return !working.contains { other in
+            guard placement.replicas.contains(other.nodeID),
+                !membership.witnesses.contains(other.nodeID)
+            else { return false }
+            return other.appliedIndex >= snapshotIndex
+                ? !other.secured[shard] : other.nodeID < nodeID
+        }
+    }
+}
