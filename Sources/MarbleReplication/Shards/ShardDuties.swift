@@ -43,7 +43,8 @@ package struct ShardDuties {
 
     /// Whether the leader's snapshot may replace the root's state and log.
     func mayInstallSnapshot(at snapshot: RaftIndex) -> Bool {
-        guard isLogRetained(before: snapshot) else { return true }
+        // Until its shards run, a node receives no secured indexes, and would decline forever.
+        guard !shards.isEmpty, isLogRetained(before: snapshot) else { return true }
         guard let waiver = root.custody.waiver, root.now < waiver.deadline else { return false }
         return indispensable(before: snapshot).isSubset(of: waiver.shards)
     }

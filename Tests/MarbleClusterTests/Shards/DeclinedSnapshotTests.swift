@@ -73,6 +73,12 @@ import Testing
         #expect(root.driver.appliedIndex == 20)
     }
 
+    @Test func `a node whose shards have not started accepts the snapshot`() {
+        root.driver.shards = []
+        offer()
+        #expect(root.driver.installing == 20)
+    }
+
     @Test func `entries that do not continue the log are ignored`() {
         #expect(!root.driver.appendCommitted(entries(7...20), previousTerm: 1))
         #expect(!root.driver.appendCommitted(entries(6...20, term: 2), previousTerm: 1))
