@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [index] [space] [soak] [idle] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [rounds] [cost] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [shapes] [index] [space] [soak] [idle] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [rounds] [cost] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import cost, failover, files, idle, index, memory, nodes, partitions, pauses, python_client, round_goals, scale, soak, space, sql, store, tables, transactions, wan  # noqa: E402
+from bench import cost, failover, files, idle, index, memory, nodes, partitions, pauses, python_client, round_goals, scale, shapes, soak, space, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -34,6 +34,8 @@ COST = "cost"
 SPACE = "space"
 # Writes 100 million rows, and runs only when it is named.
 INDEX = "index"
+# Loads millions of rows into two clusters, and runs only when it is named.
+SHAPES = "shapes"
 # Has its own options, and runs only when it is named.
 ROUNDS = "rounds"
 NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "python", "failover", "soak", "idle", *(name for name in BENCHMARKS if name != "flight"))
@@ -168,6 +170,14 @@ def run_index(options):
     write(INDEX, {"benchmark": INDEX, "machine": machine(), **index.run(options)})
 
 
+def run_shapes(options):
+    print("\n## Everyday statements\n")
+    report = shapes.run(options)
+    write(SHAPES, {"benchmark": SHAPES, "machine": machine(), **report})
+    if wrong := [name for cluster in report["clusters"] for name in cluster["wrong"]]:
+        sys.exit(f"Results differ from DuckDB's: {'; '.join(wrong)}")
+
+
 def run_rounds(options):
     print("\n## Cost of a consensus round\n")
     write(ROUNDS, {"benchmark": ROUNDS, "machine": machine(), **round_goals.run(options)})
@@ -205,14 +215,16 @@ def main():
         space.add_options(parser)
     if INDEX in sys.argv:
         index.add_options(parser)
+    if SHAPES in sys.argv:
+        shapes.add_options(parser)
     arguments = parser.parse_args()
     if arguments.rounds < 1:
         parser.error("--rounds must be at least 1")
     if {NODES, WAN} <= set(arguments.names):
         parser.error(f"{NODES} and {WAN} have different options; run them separately")
-    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX, ROUNDS}
+    unknown = set(arguments.names) - {*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX, SHAPES, ROUNDS}
     if unknown:
-        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX, ROUNDS))}")
+        parser.error(f"no benchmark {', '.join(unknown)}; there are {', '.join((*NAMES, SCALE, NODES, WAN, COST, SPACE, INDEX, SHAPES, ROUNDS))}")
     for name in arguments.names or NAMES:
         if name == "memory":
             run_memory(min(arguments.rounds, 3))
@@ -248,6 +260,8 @@ def main():
             run_space(arguments)
         elif name == INDEX:
             run_index(arguments)
+        elif name == SHAPES:
+            run_shapes(arguments)
         elif name == "store":
             run_store(min(arguments.rounds, 3))
         else:
