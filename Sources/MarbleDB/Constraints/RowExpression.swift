@@ -1,4 +1,5 @@
 import MarbleArrow
+import MarbleQuery
 
 /// The tokens of a SQL expression that a table stores: a `CHECK` or a `DEFAULT`.
 ///
@@ -39,12 +40,10 @@ package struct RowExpression: Sendable {
 
     package init(_ text: String) throws(Flaw) {
         bytes = Array(text.utf8)
-        var position: Int = 0
-        while position < bytes.count {
-            let start: Int = position
-            guard let token = try readToken(at: &position) else { continue }
-            tokens.append(token)
-            ranges.append(start..<position)
+        var lexer = SQLLexer(bytes, dialect: .storedExpression)
+        while let lexeme = lexer.next() {
+            tokens.append(try token(for: lexeme))
+            ranges.append(lexeme.range)
         }
         try checkShape()
     }
@@ -135,59 +134,25 @@ package struct RowExpression: Sendable {
 
     // MARK: Reading
 
-    /// Nil for white space.
-    private func readToken(at position: inout Int) throws(Flaw) -> Token? {
-        let (start, byte): (Int, UInt8) = (position, bytes[position])
-        position += 1
-        let next: UInt8? = position < bytes.count ? bytes[position] : nil
-        switch (Unicode.Scalar(byte), next.map { Unicode.Scalar($0) }) {
-        case (" ", _), ("\t"..."\r", _): return nil
-        case ("-", "-"), ("/", "*"): throw Flaw(text: "can't contain a comment")
-        case (";", _): throw Flaw(text: "can't contain a semicolon")
-        case ("?", _), ("$", _), ("#", _):
+    private func token(for lexeme: SQLLexer.Lexeme) throws(Flaw) -> Token {
+        let (start, text): (Int, ArraySlice<UInt8>) = (lexeme.range.lowerBound, bytes[lexeme.range])
+        switch (lexeme.kind, Unicode.Scalar(bytes[start])) {
+        case (.comment, _): throw Flaw(text: "can't contain a comment")
+        case (.symbol, ";"): throw Flaw(text: "can't contain a semicolon")
+        case (.symbol, "?"), (.symbol, "#"), (.dollar, _):
             throw Flaw(text: "can't contain parameters, column numbers or dollar-quoted strings")
-        case ("\"", _): return .quotedName(try text(quotedBy: byte, at: &position))
-        case ("'", _):
-            let content: String = try text(quotedBy: byte, at: &position)
+        case (.symbol, let symbol): return .symbol(Character(symbol))
+        case (.number, _): return .number(String(decoding: text, as: UTF8.self))
+        case (.word, _): return .word(String(decoding: Self.folded(text), as: UTF8.self))
+        case (.quotedName, _), (.string, _):
+            guard lexeme.isWellFormed else { throw Flaw(text: "has an unterminated quote") }
+            guard lexeme.kind == .string else { return .quotedName(String(unquoting: text)) }
             guard
                 start == 0 || bytes[start - 1] | 0x20 != UInt8(ascii: "e")
-                    || !content.utf8.contains(UInt8(ascii: "\\"))
+                    || !text.contains(UInt8(ascii: "\\"))
             else { throw Flaw(text: "can't contain a string with backslash escapes") }
-            return .string(content)
-        case ("0"..."9", _):
-            while position < bytes.count,
-                Self.isWordByte(bytes[position]) || bytes[position] == UInt8(ascii: ".")
-            {
-                position += 1
-            }
-            return .number(String(decoding: bytes[start..<position], as: UTF8.self))
-        case _ where Self.isWordByte(byte):
-            while position < bytes.count, Self.isWordByte(bytes[position]) { position += 1 }
-            return .word(String(decoding: Self.folded(bytes[start..<position]), as: UTF8.self))
-        default: return .symbol(Character(Unicode.Scalar(byte)))
+            return .string(String(unquoting: text))
         }
-    }
-
-    private func text(quotedBy quote: UInt8, at position: inout Int) throws(Flaw) -> String {
-        var content: [UInt8] = []
-        while position < bytes.count {
-            let byte: UInt8 = bytes[position]
-            position += 1
-            if byte == quote {
-                guard position < bytes.count, bytes[position] == quote else {
-                    return String(decoding: content, as: UTF8.self)
-                }
-                position += 1
-            }
-            content.append(byte)
-        }
-        throw Flaw(text: "has an unterminated quote")
-    }
-
-    private static func isWordByte(_ byte: UInt8) -> Bool {
-        byte >= 0x80 || byte == UInt8(ascii: "_")
-            || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
-            || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
     }
 
     private func checkShape() throws(Flaw) {

@@ -6,7 +6,7 @@ struct ConditionParser {
     private var depth = 0
 
     static func parse(_ text: ConditionText) throws(QueryError) -> ConditionSyntax {
-        var parser = ConditionParser(text: text, tokens: try ConditionLexer.tokens(of: text))
+        var parser = ConditionParser(text: text, tokens: try ConditionTokenReader.tokens(of: text))
         guard parser.token.kind != .end else {
             throw QueryError("the condition is empty; omit \"where\" to read all rows")
         }

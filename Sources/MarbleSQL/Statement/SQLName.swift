@@ -13,15 +13,4 @@ extension String {
     package var sqlKey: [UInt8] {
         utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
     }
-
-    /// The content of a quoted identifier or string literal.
-    init(unquoting quoted: ArraySlice<UInt8>) {
-        var bytes: [UInt8] = []
-        var isAfterQuote = false
-        for byte in quoted.dropFirst().dropLast() {
-            if !isAfterQuote { bytes.append(byte) }
-            isAfterQuote = !isAfterQuote && byte == quoted.first
-        }
-        self.init(decoding: bytes, as: UTF8.self)
-    }
 }

@@ -1,3 +1,5 @@
+internal import MarbleQuery
+
 /// The words of a statement's text: as far as it takes to see what it changes, and to put other words in their places.
 /// What the words mean is for DuckDB.
 struct SQLTokens {
@@ -210,154 +212,45 @@ struct SQLTokens {
     // MARK: Reading
 
     private mutating func read(keepsStart: Bool) {
-        var position = 0
+        var lexer = SQLLexer(bytes, dialect: .statement)
         // The positions of the parentheses that are open.
         var open: [Int] = []
-        while position < bytes.count {
-            let start = position
-            let byte = bytes[position]
-            let depth = open.count
-            switch byte {
-            case UInt8(ascii: ";") where tokens.isEmpty && !keepsStart:
-                position += 1
-            case UInt8(ascii: " "), 0x09...0x0D:
-                position += 1
-                continue
-            case 0x80... where unicodeSpaceLength(at: position) > 0:
-                position += unicodeSpaceLength(at: position)
-                continue
-            case UInt8(ascii: "-") where next(position) == UInt8(ascii: "-"):
-                while position < bytes.count, bytes[position] != 0x0A, bytes[position] != 0x0D {
-                    position += 1
-                }
-                continue
-            case UInt8(ascii: "/") where next(position) == UInt8(ascii: "*"):
-                position = end(ofComment: position)
-                continue
-            case UInt8(ascii: "'"):
-                let isEscaped =
-                    tokens.last.map {
-                        $0.kind == .word("E") && $0.range.upperBound == start
-                    } ?? false
-                position = end(ofQuoted: position, hasEscapes: isEscaped)
-                tokens.append(Token(kind: .text, range: start..<position, depth: depth))
-            case UInt8(ascii: "\""):
-                position = end(ofQuoted: position, hasEscapes: false)
-                let name = String(unquoting: bytes[start..<position])
-                tokens.append(
-                    Token(
-                        kind: .name(name), range: start..<position,
-                        depth: depth))
-            case UInt8(ascii: "$"):
-                position = end(ofDollar: position)
-                tokens.append(Token(kind: .text, range: start..<position, depth: depth))
-            case _ where Self.isWordByte(byte):
-                position = end(ofWord: position)
-                let capitals = bytes[start..<position].map {
+        while let lexeme = lexer.next() {
+            // DuckDB reports an unterminated dollar quote.
+            if !lexeme.isWellFormed, lexeme.kind != .dollar { isUnbalanced = true }
+            let range: Range<Int> = lexeme.range
+            let kind: Kind
+            switch lexeme.kind {
+            case .comment: continue
+            case .string, .dollar: kind = .text
+            case .quotedName: kind = .name(String(unquoting: bytes[range]))
+            case .word, .number:
+                let capitals: [UInt8] = bytes[range].map {
                     (0x61...0x7A).contains($0) ? $0 - 0x20 : $0
                 }
-                tokens.append(
-                    Token(
-                        kind: .word(String(decoding: capitals, as: UTF8.self)),
-                        range: start..<position, depth: depth))
-            default:
-                position += 1
-                if ")]}".utf8.contains(byte) {
-                    if let opening = open.popLast() {
-                        tokens[opening].closing = tokens.count
-                    } else {
-                        isUnbalanced = true
-                    }
+                kind = .word(String(decoding: capitals, as: UTF8.self))
+            case .symbol:
+                let byte: UInt8 = bytes[range.lowerBound]
+                if byte != UInt8(ascii: ";") || keepsStart || !tokens.isEmpty {
+                    append(symbol: byte, at: range, open: &open)
                 }
-                tokens.append(
-                    Token(
-                        kind: .symbol(Character(UnicodeScalar(byte))), range: start..<position,
-                        depth: open.count))
-                if "([{".utf8.contains(byte) { open.append(tokens.count - 1) }
+                continue
             }
+            tokens.append(Token(kind: kind, range: range, depth: open.count))
         }
         if !open.isEmpty { isUnbalanced = true }
     }
 
-    /// The byte count of a non-ASCII character that DuckDB reads as a space; 0 for any other.
-    private func unicodeSpaceLength(at position: Int) -> Int {
-        let rest = bytes[position...]
-        if rest.starts(with: [0xC2, 0xA0]) { return 2 }
-        guard rest.count >= 3 else { return 0 }
-        return switch (bytes[position], bytes[position + 1], bytes[position + 2]) {
-        case (0xE2, 0x80, 0x80...0x8B), (0xE2, 0x80, 0xAF), (0xE2, 0x81, 0x9F...0xA0),
-            (0xE3, 0x80, 0x80), (0xEF, 0xBB, 0xBF):
-            3
-        default: 0
-        }
-    }
-
-    private func end(ofWord start: Int) -> Int {
-        var position = start
-        // An identifier may contain dollar signs, and a number may not.
-        let isNumber = (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(bytes[start])
-        while position < bytes.count {
-            let byte = bytes[position]
-            guard Self.isWordByte(byte) || byte == UInt8(ascii: "$") && !isNumber,
-                byte < 0x80 || unicodeSpaceLength(at: position) == 0
-            else { break }
-            position += 1
-        }
-        return position
-    }
-
-    private func next(_ position: Int) -> UInt8? {
-        position + 1 < bytes.count ? bytes[position + 1] : nil
-    }
-
-    /// Comments of this kind may stand in each other.
-    private mutating func end(ofComment start: Int) -> Int {
-        var (position, depth) = (start + 2, 1)
-        while position < bytes.count, depth > 0 {
-            switch (bytes[position], next(position)) {
-            case (UInt8(ascii: "/"), UInt8(ascii: "*")):
-                (position, depth) = (position + 2, depth + 1)
-            case (UInt8(ascii: "*"), UInt8(ascii: "/")):
-                (position, depth) = (position + 2, depth - 1)
-            default: position += 1
-            }
-        }
-        if depth > 0 { isUnbalanced = true }
-        return position
-    }
-
-    private mutating func end(ofQuoted start: Int, hasEscapes: Bool) -> Int {
-        let quote = bytes[start]
-        var position = start + 1
-        while position < bytes.count {
-            if hasEscapes, bytes[position] == UInt8(ascii: "\\") {
-                position += 2
-            } else if bytes[position] != quote {
-                position += 1
-            } else if next(position) == quote {
-                position += 2
+    private mutating func append(symbol: UInt8, at range: Range<Int>, open: inout [Int]) {
+        if ")]}".utf8.contains(symbol) {
+            if let opening = open.popLast() {
+                tokens[opening].closing = tokens.count
             } else {
-                return position + 1
+                isUnbalanced = true
             }
         }
-        isUnbalanced = true
-        return bytes.count
-    }
-
-    /// A parameter such as `$1`, or a text between two tags such as `$$` or `$tag$`.
-    private func end(ofDollar start: Int) -> Int {
-        var position = start + 1
-        while position < bytes.count, Self.isWordByte(bytes[position]) { position += 1 }
-        guard position < bytes.count, bytes[position] == UInt8(ascii: "$") else { return position }
-        let tag = bytes[start...position]
-        position += 1
-        while position < bytes.count, !bytes[position...].starts(with: tag) { position += 1 }
-        return min(position + tag.count, bytes.count)
-    }
-
-    private static func isWordByte(_ byte: UInt8) -> Bool {
-        byte >= 0x80 || byte == UInt8(ascii: "_")
-            || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
-            || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
+        tokens.append(
+            Token(kind: .symbol(Character(UnicodeScalar(symbol))), range: range, depth: open.count))
+        if "([{".utf8.contains(symbol) { open.append(tokens.count - 1) }
     }
 }
