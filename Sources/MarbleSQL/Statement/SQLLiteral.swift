@@ -19,8 +19,8 @@ package struct SQLPointQuery: Sendable, Equatable {
     package var values: [(column: String, value: SQLLiteral)] = []
 
     /// Nil for everything else.
-    package init?(_ sql: String) {
-        var reader = SQLLiteralReader(SQLTokens(sql))
+    package init?(_ sql: SQLResolvedText) {
+        var reader = SQLLiteralReader(sql.tokens)
         guard reader.take("SELECT") else { return nil }
         if !reader.take("*") {
             var names: [String] = []
@@ -39,8 +39,8 @@ package struct SQLPointQuery: Sendable, Equatable {
     }
 
     /// The table whose rows a `SELECT count(*)` counts, and what the result's column is called; nil for everything else.
-    package static func countedTable(_ sql: String) -> (table: String, column: String)? {
-        var reader = SQLLiteralReader(SQLTokens(sql))
+    package static func countedTable(_ sql: SQLResolvedText) -> (table: String, column: String)? {
+        var reader = SQLLiteralReader(sql.tokens)
         guard ["SELECT", "COUNT", "(", "*", ")"].allSatisfy({ reader.take($0) }) else { return nil }
         var column = "count_star()"
         if reader.take("AS") {
@@ -77,8 +77,8 @@ package struct SQLPointChange: Sendable {
     package var values: [(column: String, value: SQLLiteral)] = []
 
     /// Nil for everything else.
-    package init?(_ sql: String) {
-        var reader = SQLLiteralReader(SQLTokens(sql))
+    package init?(_ sql: SQLResolvedText) {
+        var reader = SQLLiteralReader(sql.tokens)
         if reader.take("DELETE") {
             guard reader.take("FROM"), let table = reader.takeTable() else { return nil }
             self.table = table

@@ -14,8 +14,8 @@ struct ParsedStatement: Sendable {
     private(set) var pointQuery: SQLPointQuery?
     private(set) var countedTable: (table: String, column: String)?
 
-    init(_ sql: String, change: SQLChange, names: StatementNames, catalogVersion: Int?) {
-        text = sql
+    init(_ sql: SQLResolvedText, change: SQLChange, names: StatementNames, catalogVersion: Int?) {
+        text = sql.text
         self.names = names
         self.catalogVersion = catalogVersion
         self.change = change

@@ -96,6 +96,6 @@ struct StatementParser: Sendable {
         var names: StatementNames = try resolver.names(of: text)
         names.typeOwner = change.definedTable
         return ParsedStatement(
-            text.text, change: change, names: names, catalogVersion: catalogVersion)
+            text, change: change, names: names, catalogVersion: catalogVersion)
     }
 }
