@@ -87,6 +87,15 @@ package struct SQLExpressionEngine: ExpressionEngine {
         }
     }
 
+    package func references(in check: TableCheck) async throws -> [ColumnReference]? {
+        let unread = ArrowSchema([ArrowField("marble_row", .bool)])
+        let rows: ArrowRecordBatch = try await run(
+            SQLRequest(sql: ExpressionTree.query(for: check.expression)),
+            on: DatabaseState(rows: .empty(unread), named: Self.table),
+            evaluating: Self.subject([check]))
+        return ExpressionTree(rows).references
+    }
+
     /// As in DuckDB's own tables, only a value that converts to 0 is a violation.
     private static func violation(_ check: TableCheck) -> String {
         "CAST((\(check.expression)) AS INTEGER) = 0"

@@ -220,6 +220,65 @@ def test_checks_follow_their_columns(node, table):
     sql(node, f"insert into {table} values (0, null)")
 
 
+def accepts_only_the_good_row(node, table, good, bad):
+    sql(node, f"insert into {table} values ({good})")
+    with pytest.raises(REFUSED, match="violates"):
+        sql(node, f"insert into {table} values ({bad})")
+
+
+@pytest.mark.parametrize("create", [write, create_table], ids=["stream", "action"])
+@pytest.mark.parametrize(
+    ("column", "expression"),
+    [
+        ("zone", "zone <> ''"),
+        ("zone", "zone <> '' and (timestamp '2020-01-01' at time zone 'UTC') is not null"),
+        ("zone", "'é' || zone.lower() <> 'é'"),
+        ("n", "len([x for x in ['a'] if n <> '']) = 1"),
+        ("n", "len([x for x in [n] if x <> '']) = 1"),
+        ("n", "{x: n}.x <> ''"),
+        ("n", "n <> '' and null::map(bigint, date) is null"),
+        ("n", "lower(to_json({'k': n}) -> 'k') <> '\"\"'"),
+        ("n", " || ".join(["n"] * 100) + " <> ''"),
+    ],
+    ids=["keyword", "both", "method", "filter", "parameter", "field", "type", "arrow", "deep"],
+)
+def test_a_check_has_the_columns_that_duckdb_parses(node, table, create, column, expression):
+    rows = pa.table({column: ["a"], "x": [1], "date": [1]}, metadata=checks(expression))
+    create(node, table, rows if create is write else rows.schema)
+    assert [(each["name"], each["columns"]) for each in declared(node, table)] == [
+        (f"{table}_{column}_check", [column])
+    ]
+    for change in ("drop x", "drop date", f"rename {column} to first", "rename first to second"):
+        sql(node, f"alter table {table} {change}")
+        assert len(declared(node, table)) == 1
+    accepts_only_the_good_row(node, table, "'a'", "''")
+
+
+def test_a_field_of_a_type_is_not_a_column_of_a_check(node, table):
+    sql(node, f"create table {table} (x int, j text check ((j::json::struct(x int)).x > 0))")
+    assert [each["columns"] for each in declared(node, table)] == [["j"]]
+    for change in ("rename x to y", "drop y", "rename j to k"):
+        sql(node, f"alter table {table} {change}")
+    accepts_only_the_good_row(node, table, """'{"x": 1}'""", """'{"x": 0}'""")
+
+
+@pytest.mark.parametrize(
+    ("expression", "name"),
+    [
+        ("(x::json::struct(x int)).x > 0", "other"),
+        ("""to_json(x::json::struct(x int)) <> '{"x":0}'""", "other"),
+        ("len([y for y in ['a'] if (x) not like '%0%']) = 1", "y"),
+        ("x not like '%0%' and current_date is not null", "current_date"),
+    ],
+    ids=["unbound field", "other field", "captured by a lambda", "captures a function"],
+)
+def test_a_rename_that_would_change_a_check_is_refused(node, table, expression, name):
+    create_table(node, table, pa.schema([("x", pa.string())], metadata=checks(expression)))
+    with pytest.raises(REFUSED, match="would change the meaning of the CHECK constraint"):
+        sql(node, f'alter table {table} rename x to "{name}"')
+    accepts_only_the_good_row(node, table, """'{"x": 1}'""", """'{"x": 0}'""")
+
+
 @pytest.mark.parametrize(
     "expression",
     [

@@ -8,6 +8,8 @@ package struct ProposedDefinition: Sendable {
     /// The columns, with those defaults and checks that are new, or whose columns change.
     package let expressions: ArrowSchema
     package let isAltered: Bool
+    /// The checks that need DuckDB and have a renamed column, before and after the replicas have rewritten them.
+    private(set) var renamedChecks: [(old: TableCheck, new: TableCheck)] = []
     package private(set) var needsShards: Bool = false
     /// The keys of a new table's metadata that look like table options, but aren't.
     package private(set) var unknownOptions: [String] = []
@@ -77,6 +79,17 @@ package struct ProposedDefinition: Sendable {
         else { return nil }
         (self.table, isAltered) = (table.name, true)
         expressions = checks.declared(in: options.shown(in: ArrowSchema(fields)))
+        let renamed = [ExactText: TableCheck](checks.checks.map { ($0.name.exact, $0) }) {
+            first, _ in first
+        }
+        let former: [TableCheck] = table.options.checks.filter { old in
+            renamed[old.name.exact].map { $0.columns.map(\.exact) != old.columns.map(\.exact) }
+                ?? false
+        }
+        let enforcer = CheckEnforcer(former, schema: table.typedSchema, table: table.name)
+        renamedChecks = (enforcer?.evaluated ?? []).compactMap { old in
+            renamed[old.name.exact].map { (old, $0) }
+        }
     }
 
     /// The features without which a leader would ignore some of a new table's metadata.

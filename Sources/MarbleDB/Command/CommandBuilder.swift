@@ -155,10 +155,12 @@ package final class CommandBuilder: Sendable {
     /// stream's first batch, once it is known to be valid. See `TableWriter.preparation`.
     ///
     /// - Parameters:
+    ///   - declared: the schema message of a missing table, if its checks differ from the stream's.
     ///   - canAlter: all nodes know the command that gives columns a type.
     ///   - canAddColumns: whether the table's option `add_columns` applies to this write.
     package func openWriter(
-        table name: String, schemaMessage: ByteBuffer, canAlter: Bool, canAddColumns: Bool = true
+        table name: String, schemaMessage: ByteBuffer, creating declared: ByteBuffer? = nil,
+        canAlter: Bool, canAddColumns: Bool = true
     ) throws(DatabaseError) -> TableWriter {
         let schema: ArrowSchema = try Self.schema(schemaMessage, ofStreamTo: name)
         let definition: TableDefinition
@@ -182,7 +184,7 @@ package final class CommandBuilder: Sendable {
                 : .add(ColumnAlteration.missingColumns(of: schema, in: table), to: table)
         } else {
             definition = try self.definition(
-                ofNew: name, schemaMessage: schemaMessage, primaryKey: nil)
+                ofNew: name, schemaMessage: declared ?? schemaMessage, primaryKey: nil)
             preparation = .create(definition)
         }
         return try TableWriter(

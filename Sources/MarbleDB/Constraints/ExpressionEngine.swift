@@ -27,12 +27,17 @@ package protocol ExpressionEngine: Sendable {
     /// Throws unless each check is a valid expression of its own columns, which are among `columns`.
     func bind(_ checks: [TableCheck], to columns: ArrowSchema) async throws
 
+    /// The names that DuckDB's parser reads as columns in a check's expression; nil for an engine without that parser.
+    func references(in check: TableCheck) async throws -> [ColumnReference]?
+
     /// The engine for a writer whose session has a time zone; nil for UTC.
     func inTimeZone(_ timeZone: String?) -> Self
 }
 
 extension ExpressionEngine {
     package func inTimeZone(_ timeZone: String?) -> Self { self }
+
+    package func references(in check: TableCheck) async throws -> [ColumnReference]? { nil }
 
     /// Like `defaults`, with the columns' types.
     func storedDefaults(of columns: ArrowSchema, rowCount: Int, table: String) async throws
@@ -59,10 +64,7 @@ extension ExpressionEngine {
     package func validateExpressions(in schema: ArrowSchema, table: String, isAltered: Bool)
         async throws
     {
-        let declaresTypes: Bool =
-            schema.metadata[TableOptions.Name.sqlTypes.metadataKey]?.lowercased() == "true"
-        let schema: ArrowSchema = (declaresTypes ? schema : schema.withoutDeclaredTypes)
-            .withoutDictionaries
+        let schema: ArrowSchema = schema.asEvaluated
         let evaluated: [ArrowField] = schema.fields.filter {
             ColumnDefault($0)?.needsEngine == true
         }
@@ -88,6 +90,15 @@ extension ExpressionEngine {
         try await bind(
             enforcer.evaluated,
             to: enforcer.columns(for: enforcer.evaluated, of: .empty(schema)).schema)
+    }
+}
+
+extension ArrowSchema {
+    /// A table's columns as its expressions see them.
+    var asEvaluated: ArrowSchema {
+        let declaresTypes: Bool =
+            metadata[TableOptions.Name.sqlTypes.metadataKey]?.lowercased() == "true"
+        return (declaresTypes ? self : withoutDeclaredTypes).withoutDictionaries
     }
 }
 

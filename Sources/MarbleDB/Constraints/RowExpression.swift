@@ -22,7 +22,7 @@ package struct RowExpression: Sendable {
 
     private let bytes: [UInt8]
     private(set) var tokens: [Token] = []
-    private var ranges: [Range<Int>] = []
+    private(set) var ranges: [Range<Int>] = []
 
     /// Words that an operand can follow. None is a column's name without quotes.
     private static let operators: Set<String> = [
@@ -51,7 +51,7 @@ package struct RowExpression: Sendable {
     /// Whether a word occurs without quotes.
     func has(_ word: String) -> Bool { tokens.contains(.word(word)) }
 
-    /// The columns that it refers to, in the order of their first use.
+    /// The columns that its tokens suggest, in the order of their first use. `ParsedCheck` has the exact ones.
     func columns(among names: [String]) -> [String] {
         var found: [String] = []
         for position in tokens.indices {
@@ -65,9 +65,22 @@ package struct RowExpression: Sendable {
 
     /// The column that a token refers to; nil for any other token.
     func column(at position: Int, among names: [String]) -> String? {
-        guard let name = operandName(at: position) else { return nil }
-        let key: [UInt8] = Self.folded(name.utf8)
-        return names.first { $0.exact == name.exact } ?? names.first { Self.folded($0.utf8) == key }
+        operandName(at: position).flatMap { Self.index(of: $0, among: names) }.map { names[$0] }
+    }
+
+    /// Which of some columns a name stands for.
+    static func index(of name: String, among names: [String]) -> Int? {
+        let key: [UInt8] = folded(name.utf8)
+        return names.firstIndex { $0.exact == name.exact }
+            ?? names.firstIndex { folded($0.utf8) == key }
+    }
+
+    /// A word or a quoted name; nil for any other token.
+    func name(at position: Int) -> String? {
+        switch token(position) {
+        case .word(let name)?, .quotedName(let name)?: name
+        default: nil
+        }
     }
 
     /// The text with other names for columns.
@@ -75,14 +88,23 @@ package struct RowExpression: Sendable {
     /// - Parameter names: each column that it refers to, with its new name.
     func renaming(_ names: [(old: String, new: String)]) -> String {
         let old: [String] = names.map(\.old)
+        return text(
+            replacing: tokens.indices.compactMap { position in
+                guard let column = column(at: position, among: old),
+                    let new = names.first(where: { $0.old == column })?.new,
+                    new.exact != column.exact
+                else { return nil }
+                return (position, Self.quoted(new))
+            })
+    }
+
+    /// The text with other texts in place of some tokens, whose positions ascend.
+    func text(replacing replacements: [(Int, String)]) -> String {
         var text: [UInt8] = []
         var start: Int = 0
-        for position in tokens.indices {
-            guard let column = column(at: position, among: old),
-                let new = names.first(where: { $0.old == column })?.new, new.exact != column.exact
-            else { continue }
+        for (position, replacement) in replacements {
             text += bytes[start..<ranges[position].lowerBound]
-            text += Self.quoted(new).utf8
+            text += replacement.utf8
             start = ranges[position].upperBound
         }
         return String(decoding: text + bytes[start...], as: UTF8.self)

@@ -11,7 +11,7 @@ package struct TableCheck: Sendable, Equatable {
     /// The only columns that the expression can refer to.
     package var columns: [String]
     /// False in a declaration that leaves the columns to the database.
-    fileprivate var listsColumns: Bool
+    let listsColumns: Bool
 
     package init(name: String = "", expression: String, columns: [String]? = nil) {
         self.name = name
@@ -47,6 +47,9 @@ package struct TableConstraints: Sendable, Equatable {
 
     /// The constraints of a table that has none.
     package init() {}
+
+    /// Checks that haven't been compared with a table.
+    init(unchecked checks: [TableCheck]) { self.checks = checks }
 
     /// Completes missing names and columns. Throws `invalidArgument` for a declaration that doesn't fit the table.
     ///

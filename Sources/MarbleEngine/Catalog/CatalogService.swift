@@ -76,9 +76,13 @@ package struct CatalogService: Sendable {
         case .object, .drop, .compact, .index:
             return CatalogReceipt(index: try await commit { change }.index)
         case .truncate: return try await commit { change }
-        case .create:
+        case .create(let table, let given, let primaryKey):
             try await shardSetup.prepareForNewTable()
-            return try await commit { change }
+            let schema: ByteBuffer = try await node.expressions.resolvingChecks(
+                in: given, table: table)
+            return try await commit {
+                .create(table: table, schemaMessage: schema, primaryKey: primaryKey)
+            }
         case .rename:
             try await node.barrier.linearize()
             return CatalogReceipt(index: try await commit { change }.index)
@@ -146,15 +150,17 @@ package struct CatalogService: Sendable {
     }
 
     /// The writer of a valid stream. Its table is first created, or gets the columns and types that the stream needs.
-    func openWriter(table: String, schemaMessage: ByteBuffer) async throws -> (
-        writer: TableWriter, preparedAt: RaftIndex
-    ) {
+    func openWriter(table: String, schemaMessage: ByteBuffer, creating declared: ByteBuffer?)
+        async throws -> (
+            writer: TableWriter, preparedAt: RaftIndex
+        )
+    {
         try await shardSetup.prepareForNewTable()
         while true {
             let opened: (TableWriter, RaftIndex)? = try await pipeline.preparing {
                 proposer, index in
                 let writer: TableWriter = try database.commands.openWriter(
-                    table: table, schemaMessage: schemaMessage,
+                    table: table, schemaMessage: schemaMessage, creating: declared,
                     canAlter: database.membersHave(.writeStreams))
                 guard let preparation = writer.preparation else { return (writer, index) }
                 do {

@@ -112,11 +112,7 @@ final class Proposer: RaftProposalOwner {
         let definition: ProposedDefinition? = commands.last.flatMap {
             ProposedDefinition(command: $0, in: node.database)
         }
-        if let definition {
-            try await node.expressions.validateExpressions(
-                in: definition.expressions, table: definition.table, isAltered: definition.isAltered
-            )
-        }
+        if let definition { try await node.expressions.validate(definition) }
         return (try await commit(Proposal(commands, preparedAt: index)), definition)
     }
 

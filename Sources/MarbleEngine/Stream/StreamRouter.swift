@@ -1,6 +1,7 @@
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
+internal import NIOCore
 
 /// Finds out where the batches of a stream go, and for which definition of their table they are encoded.
 struct StreamRouter: Sendable {
@@ -33,11 +34,15 @@ struct StreamRouter: Sendable {
             }
             do {
                 let term: RaftTerm = try await pipeline.establishedTerm()
+                let declared: ByteBuffer? =
+                    try await database.catalog.hasTable(named: request.table)
+                    ? nil
+                    : node.expressions.resolvingChecks(in: request.schema, table: request.table)
                 let (writer, index): (TableWriter, RaftIndex) =
                     preparesTable
                     ? try await catalog.openWriter(
-                        table: request.table, schemaMessage: request.schema)
-                    : try writer(for: request)
+                        table: request.table, schemaMessage: request.schema, creating: declared)
+                    : try writer(for: request, creating: declared)
                 if writer.isPartitioned, writer.preparation == nil {
                     try await catalog.shardSetup.ensureShards()
                 }
@@ -71,7 +76,9 @@ struct StreamRouter: Sendable {
         return .here(writer, preparedAt: index, term: 0)
     }
 
-    private func writer(for request: StreamRequest) throws -> (TableWriter, RaftIndex) {
+    private func writer(for request: StreamRequest, creating declared: ByteBuffer? = nil) throws
+        -> (TableWriter, RaftIndex)
+    {
         let index: RaftIndex = node.appliedIndex
         let (commands, table): (CommandBuilder, String) = (database.commands, request.table)
         if let id = request.tableID {
@@ -83,7 +90,8 @@ struct StreamRouter: Sendable {
         let canAlter: Bool = database.membersHave(.writeStreams)
         return (
             try commands.openWriter(
-                table: table, schemaMessage: request.schema, canAlter: canAlter), index
+                table: table, schemaMessage: request.schema, creating: declared, canAlter: canAlter),
+            index
         )
     }
 }

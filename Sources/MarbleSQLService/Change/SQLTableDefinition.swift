@@ -54,7 +54,8 @@ struct SQLTableDefinition {
     }
 
     /// The table's columns with their defaults and constraints.
-    func schema(_ schema: ArrowSchema, of creation: SQLCreation) throws(FlightError) -> ArrowSchema
+    func schema(_ schema: ArrowSchema, of creation: SQLCreation, engine: any ExpressionEngine)
+        async throws -> ArrowSchema
     {
         guard checks.count == creation.checkNames.count, unique.count == creation.uniqueNames.count
         else {
@@ -70,11 +71,12 @@ struct SQLTableDefinition {
                 field.sqlDefault = defaults[key]
                 return field
             })
+        let resolved: [TableCheck] = try await engine.resolving(
+            zip(creation.checkNames, checks).map { TableCheck(name: $0, expression: $1) },
+            in: columns, table: creation.table)
         return try withStatus { () throws(DatabaseError) in
             try TableConstraints(
-                checks: zip(creation.checkNames, checks).map {
-                    TableCheck(name: $0, expression: $1)
-                },
+                checks: resolved,
                 unique: zip(creation.uniqueNames, unique).map { TableIndex(name: $0, columns: $1) },
                 indexes: [], schema: columns, table: creation.table
             ).declared(in: columns)

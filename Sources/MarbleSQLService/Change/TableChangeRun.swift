@@ -150,9 +150,10 @@ struct TableChangeRun: Sendable {
         let definition = try SQLTableDefinition(
             try await find(SQLTableDefinition.query), types: sql.namedTypes)
         let primaryKey = definition.primaryKey(in: columns)
-        let schema = try creation.schema(
+        let schema = try await creation.schema(
             host.declaringTypes(
-                of: definition.schema(columns, of: creation), table: creation.table),
+                of: definition.schema(columns, of: creation, engine: host.expressions),
+                table: creation.table),
             primaryKey: primaryKey)
         func change(_ name: String) -> CatalogChange {
             .create(table: name, schema: schema, primaryKey: primaryKey)
