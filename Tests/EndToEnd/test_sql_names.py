@@ -117,6 +117,14 @@ with t as (select 'cte') from t, s.t x, memory.t y; with t as (from t) from t; w
 pivot s.k on id in (1, 2) using sum(n); from s.k pivot (sum(n) for id in (1, 2)); unpivot s.k on id, n; select min from (summarize s.k)
 describe s.k; describe v; from query('from s.t'); from query_table('s.v'); from query_table(['s.v', 's.w']); from histogram_values(s.k, n)
 from s.v; from s.w; from v; from s.x; from s.nested; from counted; select count(*) from s.k; select n from s.k where id = 2
+with recursive r(i, n) using key (i) as (select 1, 1 union select r.i, q.n + 1 from r, recurring.r q where r.n < 3) from r; from recurring.r
+with recursive r(i, n) using key (i) as (select 1, 1 union select r.i, q.n + 1 from r, query('from Recurring.r') q where r.n < 3) from r
+create schema recurring; create table recurring.r as select 7 i; with recursive r(i) as (from recurring.r union select i + 1 from r where i < 8) from r, recurring.r x order by all; drop schema recurring cascade
+select nearest.id from s.t join s.k nearest on id = 1; select 1from s.t; select 1 as as from s.t; select x.as from (select 1 as as) x, s.t; from (select 1 as as) x, s.t select x.as as as
+from query($$from s.t$$); from query(E'from s.t'); from query_table($q$s.t$q$); from query_table(array['s.t']); from histogram_values(col_name := n, source := s.k)
+create type s.e as enum ('s', 'x'); select s.e 's'::text z; use s; from t pivot (sum(n) for a in e); pivot t on a in e using sum(n); reset search_path; drop type s.e
+use s; with recursive k as (select 1 id, 1 n union select 9, 9 except from k) from k; with recursive k as (select 9 id union by name from k) from k order by id; reset search_path
+use s; describe tables; describe tables from "U 2"; reset search_path
 select * from s.k a, s.k b where a.id = 1 order by b.id; insert into s.k values (3, 3) returning k.n; insert into s.k from s.k select id + 10, n
 update s.k set n = s.k.n + 1 where s.k.id = 1; update memory.s.k set n = k.n + t.n from s.t where id = 2; update s.k set n = n + 1 where id = 3
 insert into s.k values (1, 7) on conflict do update set n = k.n + excluded.n; delete from s.k using m, s.t where id = t.n + 6
@@ -157,6 +165,17 @@ def test_names_resolve_as_in_duckdb(make_cluster):
             if (refusal is None) != (error is None) or is_query and wanted != got:
                 differences.append(f"{text}: {wanted or refusal} != {got or error}")
         assert not differences, "\n".join(differences)
+
+
+def test_names_resolve_in_the_syntax_of_duckdb_2(sql, s):
+    if sql("select version() like 'v1.%'") == [(True,)]:
+        pytest.skip("this syntax requires DuckDB 2.0")
+    assert sql(f"select t.id from range(21, 22) r(n) join {s}.t nearest 1 by distance abs(t.n - r.n)") == [(2,)]
+    assert sql(f"select t.id from range(1) join {s}.t approx nearest by similarity t.n") == [(3,)]
+    assert sql(f"select i from range(2) r(i) join by (type semi) {s}.t on t.id = i") == [(1,)]
+    sql(f"use {s}")
+    counted = "with recursive t as (select 7 id, 1 n union select * except (n), 2 from t) from t order by n"
+    assert sql(counted) == [(7, 1), (7, 2)]
 
 
 # Schemas

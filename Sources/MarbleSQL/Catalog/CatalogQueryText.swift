@@ -12,13 +12,13 @@ struct CatalogQueryText {
         var position: Int = 0
         while position < tokens.tokens.count {
             defer { position += 1 }
-            if tokens.areWords(position, ["SHOW", "TABLES", "FROM"]) {
+            if tokens.beginsTableListing(position), tokens.isWord(position + 2, "FROM") {
                 let (parts, end) = Self.name(in: tokens, at: position + 3)
                 guard (1...2).contains(parts.count) else { continue }
                 replacements.append((position..<end, try Self.listing(parts, in: catalog)))
                 position = end - 1
             } else if !catalog.searchPath.isEmpty,
-                tokens.areWords(position, ["SHOW", "TABLES"])
+                tokens.beginsTableListing(position)
                     || tokens.areWords(position, ["PRAGMA", "SHOW_TABLES"])
             {
                 // DuckDB 2.0 doesn't call the macro that hides this function by itself.

@@ -17,7 +17,7 @@ enum NestedDescriptions {
             else { continue }
             let range: Range<Int> = open + 1..<close
             let needsStatement: Bool = range.contains { position in
-                tokens.name(position).map { names.isCommonTable($0, at: open) } ?? false
+                tokens.name(position).map { names.isCommonTable([$0], at: open) } ?? false
             }
             let table: String = "marble_description_\(replacements.count)"
             // One with a parameter or an error stays in the statement.

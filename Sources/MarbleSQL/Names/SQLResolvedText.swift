@@ -25,7 +25,7 @@ package struct SQLResolvedText: Sendable {
 
     /// - Parameter isOuterCommonTable: whether the statement that passes this text to `query()` defines a name.
     private init(
-        _ sql: String, path: SQLSearchPath, isOuterCommonTable: (String) -> Bool
+        _ sql: String, path: SQLSearchPath, isOuterCommonTable: ([String]) -> Bool
     ) throws(FlightError) {
         text = sql
         tokens = SQLTokens(sql)
@@ -35,16 +35,15 @@ package struct SQLResolvedText: Sendable {
         var replacements: [Replacement] = []
         for call in found.calls {
             replacements += try resolve(call, path: path) {
-                isOuterCommonTable($0) || found.isCommonTable($0, at: call.firstArgument.lowerBound)
+                isOuterCommonTable($0) || found.isCommonTable($0, at: call.source.lowerBound)
             }
         }
         var sources: [QualifiedColumns.Source] = []
         for reference in found.references {
-            let name: String = reference.parts[0]
             let isCommonTable: Bool =
-                reference.parts.count == 1 && !reference.isTarget
-                && (isOuterCommonTable(name)
-                    || found.isCommonTable(name, at: reference.range.lowerBound))
+                !reference.isTarget
+                && (isOuterCommonTable(reference.parts)
+                    || found.isCommonTable(reference.parts, at: reference.range.lowerBound))
             guard !isCommonTable else { continue }
             var path: SQLSearchPath = path
             // The name may be that of a setting.
@@ -63,8 +62,8 @@ package struct SQLResolvedText: Sendable {
         for (reference, relation) in sources {
             let isHidden: Bool =
                 !reference.isTarget
-                && (isOuterCommonTable(relation.stored)
-                    || found.isCommonTable(relation.stored, at: reference.range.lowerBound))
+                && (isOuterCommonTable([relation.stored])
+                    || found.isCommonTable([relation.stored], at: reference.range.lowerBound))
             let alias: String? =
                 columns.aliases[relation.stored.sqlKey]
                 ?? namesakes.aliases[reference.range.lowerBound]
@@ -119,25 +118,19 @@ package struct SQLResolvedText: Sendable {
 
     /// Resolves the query or the names that a table function takes as strings.
     private mutating func resolve(
-        _ call: TableReferences.Call, path: SQLSearchPath, isCommonTable: (String) -> Bool
+        _ call: TableReferences.Call, path: SQLSearchPath, isCommonTable: ([String]) -> Bool
     ) throws(FlightError) -> [Replacement] {
-        let argument: Range<Int> = call.firstArgument
+        let argument: Range<Int> = call.source
         let isQuery: Bool = call.function == "query"
         guard isQuery || Self.tableArgumentFunctions.contains(call.function) else { return [] }
+        let open: Int = argument.lowerBound + (tokens.isWord(argument.lowerBound, "ARRAY") ? 1 : 0)
         let isList: Bool =
-            !isQuery && tokens.isSymbol(argument.lowerBound, "[")
-            && tokens.closing(argument.lowerBound) == argument.last
-        var items: [Range<Int>] = [argument]
-        if isList {
-            let close: Int = argument.upperBound - 1
-            let commas: [Int] = tokens.outermost(in: argument.lowerBound + 1..<close).filter {
-                tokens.isSymbol($0, ",")
-            }
-            items = zip([argument.lowerBound] + commas, commas + [close]).map { $0 + 1..<$1 }
-        }
+            !isQuery && tokens.isSymbol(open, "[") && tokens.closing(open) == argument.last
+        let items: [Range<Int>] =
+            isList ? tokens.outermostItems(in: open + 1..<argument.upperBound - 1) : [argument]
         var replacements: [Replacement] = []
         for item in items where !item.isEmpty {
-            let literal: String? = item.count == 1 ? tokens.string(item.lowerBound) : nil
+            let literal: String? = tokens.anyString(item)
             if isQuery, let literal {
                 let nested = try SQLResolvedText(
                     literal, path: path, isOuterCommonTable: isCommonTable)
@@ -145,7 +138,7 @@ package struct SQLResolvedText: Sendable {
                 spellings.formUnion(nested.spellings)
                 replacements.append((item, nested.text.sqlText))
             } else if !isQuery, let parts = name(in: item) {
-                guard parts.count > 1 || !isCommonTable(parts[0]),
+                guard !isCommonTable(parts),
                     let stored = try path.relation(parts)?.stored
                 else { continue }
                 relations.append(stored)
@@ -162,7 +155,7 @@ package struct SQLResolvedText: Sendable {
 
     /// The parts of an argument that is nothing but a dotted name, or a string with one.
     private func name(in argument: Range<Int>) -> [String]? {
-        let literal: String? = argument.count == 1 ? tokens.string(argument.lowerBound) : nil
+        let literal: String? = tokens.anyString(argument)
         let text: SQLTokens = literal.map { SQLTokens($0) } ?? tokens
         let range: Range<Int> = literal == nil ? argument : text.tokens.indices
         guard !text.isUnbalanced, let (parts, end) = text.dottedName(at: range.lowerBound),

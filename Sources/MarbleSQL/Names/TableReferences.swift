@@ -18,7 +18,8 @@ struct TableReferences {
     struct Call {
         /// In lowercase.
         var function: String
-        var firstArgument: Range<Int>
+        /// The value of the argument named `source`, or else the first argument.
+        var source: Range<Int>
     }
 
     /// Where a table's name is due.
@@ -65,8 +66,8 @@ struct TableReferences {
     private(set) var calls: [Call] = []
     /// The parts of each name after `SHOW TABLES FROM`.
     private(set) var listedSchemas: [[String]] = []
-    /// Where common table expressions are visible, by `sqlKey`.
-    private var commonTables: [[UInt8]: [Range<Int>]] = [:]
+    /// Where common table expressions are visible, by the `sqlKey` of `t` or of the parts of `recurring.t`.
+    private var commonTables: [[[UInt8]]: [Range<Int>]] = [:]
     private var level: Level
     private var outer: [Level] = []
 
@@ -90,9 +91,10 @@ struct TableReferences {
         commonTables = commonTables.mapValues(Self.merged)
     }
 
-    /// Whether a name without a schema stands for a common table expression at a position.
-    func isCommonTable(_ name: String, at position: Int) -> Bool {
-        guard !commonTables.isEmpty, var ranges = commonTables[name.sqlKey]?[...] else {
+    /// Whether a dotted name stands for a common table expression at a position. As in DuckDB, its catalog doesn't matter.
+    func isCommonTable(_ parts: [String], at position: Int) -> Bool {
+        guard !commonTables.isEmpty, var ranges = commonTables[parts.suffix(2).map(\.sqlKey)]?[...]
+        else {
             return false
         }
         while ranges.count > 1 {
@@ -121,9 +123,13 @@ struct TableReferences {
             return position + 1
         }
         if let expected, !tokens.beginsQuery(position) { return readTable(at: position, expected) }
-        guard case .word(let word) = kind, word.utf8.first ?? 0 > UInt8(ascii: "9"),
-            position == level.head || !tokens.isLabel(position)
+        guard case .word(var word) = kind, position == level.head || !tokens.isLabel(position)
         else { return position + 1 }
+        if word.utf8.first ?? 0 <= UInt8(ascii: "9") {
+            // A keyword may follow a number without a space, as in `SELECT 1FROM t`.
+            guard word.utf8.last ?? 0 > UInt8(ascii: "9") else { return position + 1 }
+            word = String(word.drop { $0.isNumber || $0 == "_" })
+        }
         return position + read(word, at: position, isExpected: expected != nil)
     }
 
@@ -156,7 +162,14 @@ struct TableReferences {
         case "FROM" where beginsFromClause(position):
             (level.isQuery, level.clause, level.expected) = (true, .from, .source)
             if !level.joinsTarget { level.scope = position }
-        case "JOIN" where level.clause != .other: level.expected = .source
+        case "JOIN" where level.clause != .other:
+            level.expected = .source
+            // `JOIN BY (TYPE semi) t`
+            if tokens.isWord(position + 1, "BY"), tokens.isSymbol(position + 2, "("),
+                tokens.isWord(position + 3, "TYPE"), tokens.isSymbol(position + 5, ")")
+            {
+                return 6
+            }
         case "USING":
             if let clause = level.using.take() {
                 (level.clause, level.expected) = (clause, .source)
@@ -177,7 +190,7 @@ struct TableReferences {
                 && !tokens.isSymbol(position + 2, ".")
             (level.isQuery, level.clause) = (!isListing, .other)
             if !isListing { level.expected = .bare }
-            if tokens.areWords(position, ["SHOW", "TABLES", "FROM"]),
+            if tokens.beginsTableListing(position), tokens.isWord(position + 2, "FROM"),
                 let (parts, _) = tokens.dottedName(at: position + 3)
             {
                 listedSchemas.append(parts)
@@ -225,13 +238,18 @@ struct TableReferences {
             return position + 1
         }
         if !isTarget, tokens.isSymbol(end, "("), let close = tokens.closing(end) {
-            let comma: Int? = tokens.outermost(in: end + 1..<close).first {
-                tokens.isSymbol($0, ",")
+            let arguments: [Range<Int>] = tokens.outermostItems(in: end + 1..<close)
+            let named: Range<Int>? = arguments.first {
+                tokens.name($0.lowerBound)?.sqlKey == "source".sqlKey
+                    && (tokens.isSymbol($0.lowerBound + 1, ":")
+                        && tokens.isSymbol($0.lowerBound + 2, "=")
+                        || tokens.isSymbol($0.lowerBound + 1, "=")
+                            && tokens.isSymbol($0.lowerBound + 2, ">"))
             }
             calls.append(
                 Call(
                     function: parts.last?.lowercased() ?? "",
-                    firstArgument: end + 1..<(comma ?? close)))
+                    source: named?.dropFirst(3) ?? arguments[0]))
             return end
         }
         references.append(
@@ -251,7 +269,16 @@ struct TableReferences {
         case .word(let word):
             guard place != .insertTarget else { return word != "AS" }
             return Self.followingWords.contains(word) || place == .target && word == "SET"
+                || beginsNearest(position)
         }
+    }
+
+    /// Whether `[APPROX | EXACT] NEAREST [count] BY` begins at a position. Elsewhere, these words are names.
+    private func beginsNearest(_ position: Int) -> Bool {
+        let keyword: Int = position + (tokens.isWord(position, "APPROX", "EXACT") ? 1 : 0)
+        let hasCount: Bool = tokens.name(keyword + 1)?.first?.isNumber == true
+        return tokens.isWord(keyword, "NEAREST")
+            && tokens.isWord(keyword + (hasCount ? 2 : 1), "BY")
     }
 
     /// Notes the names that a `WITH` defines. Any other use of the word defines none.
@@ -275,24 +302,49 @@ struct TableReferences {
             repeat { position += 1 } while tokens.isWord(position, "NOT", "MATERIALIZED")
             guard let body = skipParentheses() else { return }
             let visible: Int = isRecursive ? recursion(in: body) : body.upperBound
-            commonTables[name.sqlKey, default: []].append(visible..<max(visible, level.end))
+            commonTables[[name.sqlKey], default: []].append(visible..<max(visible, level.end))
+            // The rows of all iterations so far.
+            commonTables[["recurring".sqlKey, name.sqlKey], default: []]
+                .append(visible..<body.upperBound)
             (level.head, level.isQuery, level.clause) = (position, true, .other)
             guard tokens.isSymbol(position, ",") else { return }
             position += 1
         }
     }
 
-    /// Where a recursive common table expression begins to see itself: at its outermost and last `UNION`.
+    /// Where a recursive common table expression begins to see itself: at its outermost and last `UNION`. It isn't recursive
+    /// if that is `UNION BY NAME`, or if `EXCEPT` follows.
     private func recursion(in body: Range<Int>) -> Int {
         var body: Range<Int> = body
         while let first = body.first, tokens.closing(first) == body.last {
             body = first + 1..<body.upperBound - 1
         }
-        return tokens.outermost(in: body).last { tokens.isWord($0, "UNION") } ?? body.upperBound
+        let last: Int? = tokens.outermost(in: body).last {
+            // `* EXCEPT (c)` omits a column, and `x::UNION(a int)` is a type.
+            tokens.isWord($0, "UNION", "EXCEPT") && !tokens.isLabel($0)
+                && !tokens.isSymbol($0 - 1, ":")
+                && !(tokens.isWord($0, "EXCEPT") && tokens.isSymbol($0 - 1, "*"))
+        }
+        guard let last, tokens.isWord(last, "UNION"),
+            !tokens.isWord(last + (tokens.isWord(last + 1, "ALL", "DISTINCT") ? 2 : 1), "BY")
+        else { return body.upperBound }
+        return last
     }
 }
 
 extension SQLTokens {
+    /// Whether `SHOW TABLES` or a synonym begins at a position.
+    func beginsTableListing(_ position: Int) -> Bool {
+        isWord(position, "SHOW", "DESCRIBE", "DESC") && isWord(position + 1, "TABLES")
+            && !isSymbol(position + 2, ".") && !isLabel(position)
+    }
+
+    /// The parts of a range between the commas that aren't inside its parentheses or brackets. There is at least one.
+    func outermostItems(in range: Range<Int>) -> [Range<Int>] {
+        let commas: [Int] = outermost(in: range).filter { isSymbol($0, ",") }
+        return zip([range.lowerBound - 1] + commas, commas + [range.upperBound]).map { $0 + 1..<$1 }
+    }
+
     /// The positions in a range that aren't inside its parentheses or brackets. It takes no time for those that are.
     func outermost(in range: Range<Int>) -> [Int] {
         Array(

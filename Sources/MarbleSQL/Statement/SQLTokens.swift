@@ -121,10 +121,34 @@ struct SQLTokens {
     /// The content of the plain string literal at a position; nil for any other token.
     func string(_ position: Int) -> String? {
         guard tokens.indices.contains(position), tokens[position].kind == .text, !isUnbalanced,
-            !isWord(position - 1, "E"),
+            !hasEscapePrefix(position),
             bytes[tokens[position].range.lowerBound] == UInt8(ascii: "'")
         else { return nil }
         return String(unquoting: bytes[tokens[position].range])
+    }
+
+    /// The content of a range that is one string literal: plain, between dollar tags, or after `E` without backslashes.
+    func anyString(_ range: Range<Int>) -> String? {
+        guard let last = range.last, tokens[last].kind == .text, !isUnbalanced else { return nil }
+        let literal: ArraySlice<UInt8> = bytes[tokens[last].range]
+        guard literal.first == UInt8(ascii: "$") else {
+            guard range.count == 2, hasEscapePrefix(last),
+                !literal.contains(UInt8(ascii: "\\"))
+            else { return range.count == 1 ? string(last) : nil }
+            return String(unquoting: literal)
+        }
+        guard range.count == 1, let end = literal.dropFirst().firstIndex(of: UInt8(ascii: "$"))
+        else { return nil }
+        let (tag, rest): (ArraySlice<UInt8>, ArraySlice<UInt8>) = (
+            literal[...end], literal[(end + 1)...]
+        )
+        return rest.suffix(tag.count) == tag
+            ? String(decoding: rest.dropLast(tag.count), as: UTF8.self) : nil
+    }
+
+    private func hasEscapePrefix(_ position: Int) -> Bool {
+        isWord(position - 1, "E")
+            && tokens[position - 1].range.upperBound == tokens[position].range.lowerBound
     }
 
     /// The position of the token that closes the parenthesis at a position.
@@ -203,7 +227,14 @@ struct SQLTokens {
 
     /// Whether a word is a name by its place, even if it is reserved: `t.order`, `1 AS limit`.
     func isLabel(_ position: Int) -> Bool {
-        guard isSymbol(position - 1, ".") else { return isWord(position - 1, "AS") }
+        // `AS` can be a label too. The longest such sequence is `t.as AS as`.
+        var start: Int = position
+        while position - start < 3, isWord(start - 1, "AS") { start -= 1 }
+        return followsDot(start) == (position - start).isMultiple(of: 2)
+    }
+
+    private func followsDot(_ position: Int) -> Bool {
+        guard isSymbol(position - 1, ".") else { return false }
         // `1. FROM t` ends a number.
         guard position >= 2, case .word(let word) = tokens[position - 2].kind else { return true }
         return word.first?.isNumber == false

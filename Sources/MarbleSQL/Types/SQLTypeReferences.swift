@@ -30,12 +30,28 @@ package struct SQLTypeReferences {
         let definitions: [Int: String?] = definedTypes()
         var position: Int = 0
         var open: [Int] = []
+        let isPivotStatement: Bool =
+            tokens.first(["PIVOT", "PIVOT_WIDER", "FROM"]).map { !tokens.isWord($0, "FROM") }
+            ?? false
+        // The innermost open parenthesis of each `PIVOT` whose columns are being listed; nil outside of all.
+        var pivots: Set<Int?> = []
         while position < tokens.tokens.count {
             open.removeLast(max(open.count - tokens.tokens[position].depth, 0))
             if tokens.closing(position) != nil { open.append(position) }
+            if tokens.isWord(position, "ON", "FOR", "USING"),
+                open.last.map(isPivot) ?? isPivotStatement
+            {
+                if tokens.isWord(position, "USING") {
+                    pivots.remove(open.last)
+                } else {
+                    pivots.insert(open.last)
+                }
+            }
             if let column = definitions[position] {
                 position = takeType(at: position, column: column)
-            } else if beginsCastType(position, opening: open.last) {
+            } else if beginsCastType(position, opening: open.last)
+                || pivots.contains(open.last) && tokens.isWord(position - 1, "IN")
+            {
                 position = takeType(at: position, column: nil)
             } else {
                 position += 1
@@ -91,6 +107,11 @@ package struct SQLTypeReferences {
         }
         let end: Int = endOfName(at: position)
         return tokens.string(end) != nil
+    }
+
+    /// Whether a `PIVOT` statement or the arguments of that operator begin after a parenthesis. There, `IN` can take an enum.
+    private func isPivot(_ opening: Int) -> Bool {
+        tokens.isWord(opening + 1, "PIVOT", "PIVOT_WIDER") || tokens.isWord(opening - 1, "PIVOT")
     }
 
     /// Records a type's name and those of its members, and returns the position after them.
