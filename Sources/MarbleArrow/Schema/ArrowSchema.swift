@@ -1,3 +1,5 @@
+internal import Synchronization
+
 /// The columns of a record batch, in order. Copies share their storage.
 public struct ArrowSchema: Sendable {
     /// What the decoder needs of a column, without the strings that its type may hold.
@@ -32,6 +34,8 @@ public struct ArrowSchema: Sendable {
         let bufferCount: Int
         let isFlat: Bool
         let nestedColumnCount: Int
+        /// Built by the first lookup of a name in a wide schema.
+        let positions: AtomicLazyReference<Positions> = AtomicLazyReference()
 
         init(fields: [ArrowField], metadata: ArrowMetadata, dictionaryIDs: [Int64]?) {
             self.fields = fields
@@ -59,6 +63,19 @@ public struct ArrowSchema: Sendable {
             for child in type.children { find(child.type, &found) }
         }
     }
+
+    /// The position of the first column with each name.
+    private final class Positions: Sendable {
+        let byName: [ExactText: Int]
+
+        init(_ fields: [ArrowField]) {
+            byName = Swift.Dictionary(zip(fields.lazy.map(\.name.exact), 0...)) { first, _ in first
+            }
+        }
+    }
+
+    /// Up to this many columns, comparing their names is faster than hashing one.
+    private static let searchedColumnCountMax: Int = 16
 
     private let storage: Storage
 
@@ -145,7 +162,12 @@ public struct ArrowSchema: Sendable {
 
     /// The position of the first column with the name, or nil. Names are the same if their UTF-8 bytes are.
     public func index(of name: String) -> Int? {
-        storage.fields.firstIndex { $0.name.exact == name.exact }
+        guard storage.fields.count > Self.searchedColumnCountMax else {
+            return storage.fields.firstIndex { $0.name.exact == name.exact }
+        }
+        let positions: Positions =
+            storage.positions.load() ?? storage.positions.storeIfNil(Positions(storage.fields))
+        return positions.byName[name.exact]
     }
 
     /// A schema with the columns at these positions, in this order, and the same metadata.

@@ -174,6 +174,7 @@ final class Table: Sendable {
                 "\"columns\" names no column; name at least one, or omit it to read all columns")
         }
         var positions: [Int] = []
+        var isNamed: [Bool] = Array(repeating: false, count: schema.fields.count)
         for column in columns {
             guard let position = schema.index(of: column) else {
                 throw DatabaseError(
@@ -182,10 +183,11 @@ final class Table: Sendable {
                         + schema.fields.map(\.name).joined(separator: ", ")
                         + (lookalike(of: column).map { "; \($0)" } ?? ""))
             }
-            guard !positions.contains(position) else {
+            guard !isNamed[position] else {
                 throw DatabaseError(
                     .invalidArgument, "\"columns\" names \(JSONValue.quoted(column)) twice")
             }
+            isNamed[position] = true
             positions.append(position)
         }
         return positions
