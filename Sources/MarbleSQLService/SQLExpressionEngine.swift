@@ -40,9 +40,8 @@ package struct SQLExpressionEngine: ExpressionEngine {
         while columns.fields.contains(where: { $0.name.sqlKey == filler.sqlKey }) { filler += "_" }
         let target: String = SQLChange.target
         let change = SQLRowChange(
-            preparations: [
-                "CREATE TEMP TABLE \(target) AS SELECT *, true AS \(filler) FROM \(Self.table) LIMIT 0"
-            ] + columns.settingDefaults(of: target),
+            preparations: columns.creating(
+                target, like: "SELECT *, true AS \(filler) FROM \(Self.table)", flag: filler),
             result: "SELECT * EXCLUDE (\(filler)) FROM \(target)", reads: nil, tables: [Self.table])
         let state = try DatabaseState(rows: .empty(columns), named: Self.table)
         let values: ArrowRecordBatch = try await run(

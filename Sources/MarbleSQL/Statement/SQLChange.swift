@@ -174,6 +174,8 @@ package struct SQLRows: Sendable, Equatable {
     package var returning: String?
     /// The columns that an `UPDATE` sets.
     package var assigned: [String]?
+    /// The parts of an `UPDATE`'s query.
+    package var replacement: SQLReplacement?
 
     package init(
         table: String, alias: String? = nil, columns: [String]?, query: String,

@@ -205,12 +205,14 @@ struct StatementReader {
             from =
                 ", \(tokens.text(valuesEnd + 1..<end))" + firstMatch(keys, alias ?? table.sqlName)
         }
-        return .update(
-            SQLRows(
-                table: table, alias: alias, columns: nil,
-                query:
-                    "\(prefix)SELECT \(alias ?? table.sqlName).* REPLACE (\(replaced.joined(separator: ", "))) FROM \(source)\(from)",
-                returning: returning, assigned: assignments.map(\.column.name)))
+        let replacement = SQLReplacement(
+            prefix: prefix, alias: alias ?? table.sqlName, columns: assignments.map(\.column.name),
+            items: replaced, source: source + from)
+        var rows = SQLRows(
+            table: table, alias: alias, columns: nil, query: replacement.query,
+            returning: returning, assigned: replacement.columns)
+        rows.replacement = replacement
+        return .update(rows)
     }
 
     /// Of several rows that one is joined with, the first counts.

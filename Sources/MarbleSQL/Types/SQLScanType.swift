@@ -43,15 +43,10 @@ struct SQLScanType {
     /// The select list that gives the columns of a scan the remaining declared types.
     static func selectList(of schema: ArrowSchema) -> String {
         guard schema.hasDeclaredTypes else { return "*" }
-        // Of names that differ only in case, SQL reaches the first.
-        var names: Set<[UInt8]> = []
-        let casts: [String] = schema.fields.compactMap { field in
-            guard names.insert(field.name.sqlKey).inserted, !field.name.isEmpty,
-                field.declaresType(where: needsCast), let type = field.sqlTypeName
-            else { return nil }
-            return "CAST(\(field.name.sqlName) AS \(type)) AS \(field.name.sqlName)"
+        return schema.selectList { field in
+            guard field.declaresType(where: needsCast) else { return nil }
+            return field.sqlTypeName.map { "CAST(\(field.name.sqlName) AS \($0))" }
         }
-        return casts.isEmpty ? "*" : "* REPLACE (\(casts.joined(separator: ", ")))"
     }
 
     private static func needsCast(_ type: DeclaredType) -> Bool {

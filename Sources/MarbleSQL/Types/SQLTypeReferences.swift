@@ -81,11 +81,13 @@ package struct SQLTypeReferences {
             })
     }
 
-    /// The types in the definition of a column that the statement creates or changes.
-    package func types(ofColumn name: String, by lookup: Lookup) -> [SQLNamedType] {
-        references.filter { $0.column?.sqlKey == name.sqlKey }.compactMap {
-            lookup(parts($0.range))
+    /// The types in the definition of each column that the statement creates or changes, by the column's `sqlKey`.
+    package func typesOfColumns(by lookup: Lookup) -> [[UInt8]: [SQLNamedType]] {
+        var types: [[UInt8]: [SQLNamedType]] = [:]
+        for case (let range, let column?) in references {
+            if let type = lookup(parts(range)) { types[column.sqlKey, default: []].append(type) }
         }
+        return types
     }
 
     private func parts(_ range: Range<Int>) -> [String] { range.compactMap(tokens.name) }

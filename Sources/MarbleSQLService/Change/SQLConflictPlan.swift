@@ -41,9 +41,8 @@ struct SQLConflictPlan {
         guard insert.conflict != nil || insert.isIgnoring || insert.isReplacing else { return nil }
         let names: [String] = table.schema.fields.map(\.name)
         // With a conflict clause, DuckDB 1.5 silently drops the values of a column that is named in another case.
-        func spelled(_ column: String) -> String {
-            names.first { $0.sqlKey == column.sqlKey } ?? column
-        }
+        let spellings = [[UInt8]: String](names.map { ($0.sqlKey, $0) }) { first, _ in first }
+        func spelled(_ column: String) -> String { spellings[column.sqlKey] ?? column }
         let key: [String] = table.primaryKey
         (self.insert, self.table) = (insert, table)
         let columns: [String] = insert.columns?.map(spelled) ?? names
@@ -107,7 +106,8 @@ struct SQLConflictPlan {
             if columns != table.primaryKey { existing.keyCountMax = Self.indexedValueCountMax }
             return existing
         }
-        change.preparations[0] = creation(of: target, like: "FROM \(table.name.sqlName)")
+        change.preparations = table.schema.creating(
+            target, like: pruned("FROM \(table.name.sqlName)"))
         switch kind {
         case .ignore: change.steps = ignoringSteps(change.existing)
         case .upsert: upsert(&change, change.existing[0].view)
@@ -149,8 +149,7 @@ struct SQLConflictPlan {
     private func upsert(_ change: inout SQLRowChange, _ view: String) {
         let key: String = Self.list(constraints[0])
         change.steps =
-            [creation(of: Self.rows, like: "FROM \(view)")]
-            + table.schema.settingDefaults(of: Self.rows) + [
+            table.schema.creating(Self.rows, like: pruned("FROM \(view)")) + [
                 "ALTER TABLE \(Self.rows) ADD PRIMARY KEY (\(key))",
                 copyOfConflicting("SELECT * FROM \(view)"),
             ] + refusalOfRepeats
@@ -175,11 +174,13 @@ struct SQLConflictPlan {
             \(zip(identity, identityNames).map { "\($0.sqlName) AS \($1)" }.joined(separator: ", ")), \
             0::BIGINT AS \(Self.nullColumn) FROM \(view)
             """
+        let hidden: [String] = (["clause"] + identity.indices.map { "\($0)" } + ["null"])
+            .map { Self.hiddenPrefix + $0 }
         change.steps =
-            [creation(of: Self.rows, like: existing)]
+            ["CREATE TEMP TABLE \(Self.rows) AS \(pruned(existing, others: hidden)) LIMIT 0"]
             + table.schema.settingDefaults(of: Self.rows) + [
                 "CREATE UNIQUE INDEX marble_conflicts ON \(Self.rows) (\(unique), \(Self.nullColumn))",
-                copyOfConflicting(existing),
+                copyOfConflicting(existing, others: hidden),
             ] + refusalOfRepeats
         let replacing: String = columns.map { "\($0.sqlName) = excluded.\($0.sqlName)" }
             .joined(separator: ", ")
@@ -198,16 +199,16 @@ struct SQLConflictPlan {
     }
 
     /// Unused columns lose their types: DuckDB can't resolve conflicts beside some, such as arrays of size 0.
-    private func creation(of name: String, like query: String) -> String {
+    private func pruned(_ query: String, others: [String] = []) -> String {
         let defaulted: [String] = table.schema.fields.filter { $0.sqlDefault != nil }.map(\.name)
         let needed: [String] = columns + defaulted + constraints.flatMap { $0 }
-        return
-            "CREATE TEMP TABLE \(name) AS \(table.pruned(query, for: use, needed: needed)) LIMIT 0"
+        return table.pruned(query, for: use, needed: needed, others: others)
     }
 
-    private func copyOfConflicting(_ existing: String) -> String {
+    private func copyOfConflicting(_ existing: String, others: [String] = []) -> String {
         let query: String = "\(existing) SEMI JOIN \(target) USING (\(Self.list(constraints[0])))"
-        return "INSERT INTO \(Self.rows) \(table.pruned(query, for: use, needed: constraints[0]))"
+        let rows: String = table.pruned(query, for: use, needed: constraints[0], others: others)
+        return "INSERT INTO \(Self.rows) \(rows)"
     }
 
     private var alias: String { insert.alias ?? table.name.sqlName }

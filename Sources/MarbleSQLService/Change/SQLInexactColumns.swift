@@ -15,15 +15,17 @@ extension DatabaseState.TableOutline {
     }
 
     /// A query of the table's columns, with nulls in the inexact columns that are neither read nor in `needed`.
-    func pruned(_ query: String, for use: SQLColumnUse, needed: [String] = []) -> String {
-        // Of names that differ only in case, SQL reaches the first.
-        let nulls: [String] = inexactColumns(except: needed).filter { name in
-            let key: [UInt8] = name.sqlKey
-            return !use.mayRead(name) && !name.isEmpty
-                && schema.fields.first { $0.name.sqlKey == key }?.name == name
-        }.map { "NULL AS \($0.sqlName)" }
-        return nulls.isEmpty
-            ? query : "SELECT * REPLACE (\(nulls.joined(separator: ", "))) FROM (\(query))"
+    ///
+    /// - Parameter others: the columns that the query has after the table's own.
+    func pruned(
+        _ query: String, for use: SQLColumnUse, needed: [String] = [], others: [String] = []
+    ) -> String {
+        let unused = Set<ExactText>(
+            inexactColumns(except: needed).filter { !use.mayRead($0) }.map(\.exact))
+        guard !unused.isEmpty else { return query }
+        let list: String = ArrowSchema(schema.fields + others.map { ArrowField($0, .null) })
+            .selectList { unused.contains($0.name.exact) ? "NULL" : nil }
+        return "SELECT \(list) FROM (\(query))"
     }
 
     private func inexactColumns(except names: [String]) -> [String] {
@@ -142,7 +144,7 @@ extension ArrowField {
 }
 
 extension ArrowType {
-    fileprivate var isExactInSQL: Bool {
+    var isExactInSQL: Bool {
         switch self {
         case .bool, .int8, .int16, .int32, .int64, .uint8, .uint16, .uint32, .uint64, .float32,
             .float64, .utf8, .largeUtf8, .binary, .largeBinary, .date32, .time64(.microsecond),

@@ -1,3 +1,4 @@
+internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleFlight
 internal import MarbleSQL
@@ -18,8 +19,7 @@ extension SQLRowSearch {
         let name = insert.alias ?? table.name.sqlName
         text = insert.text
         change = SQLRowChange(
-            preparations: [Self.target(like: table, columns: nil)]
-                + table.schema.settingDefaults(of: target),
+            preparations: table.schema.creating(target, like: "FROM \(table.name.sqlName)"),
             result: "SELECT \(name).*\(Self.list(insert.returning)) FROM \(target) AS \(name)",
             reads: insert.reads, tables: [table.name])
         conflicts = try SQLConflictPlan(insert, of: table)
@@ -30,7 +30,7 @@ extension SQLRowSearch {
     /// - Parameter rowCountMax: the search ends once it has found one row more; nil for no limit.
     init(_ rows: SQLRows, of table: DatabaseState.TableOutline, rowCountMax: Int? = nil) {
         let name = rows.alias ?? table.name.sqlName
-        var query: String = rows.query
+        var query: String = rows.replacement?.query(listing: table.schema) ?? rows.query
         if rows.columns == nil {
             query = table.pruned(
                 query, for: SQLColumnUse(by: rows.returning, alias: name),

@@ -31,6 +31,12 @@ struct NamedTypes: Sendable {
         if resolver.hasTypes { request.resolveTypes(by: lookup(inDefinitionOf:)) }
     }
 
+    /// The types that a view's query names.
+    func used(by view: SQLView) -> [SQLNamedType] {
+        guard resolver.hasTypes else { return [] }
+        return SQLTypeReferences(view.query).resolved(by: lookup(inDefinitionOf: view.name)).types
+    }
+
     /// Whether an expression of the statement names a type.
     func areUsed(in expression: String) -> Bool {
         !SQLTypeReferences(expression).resolved(by: lookup(inDefinitionOf: nil)).types.isEmpty
@@ -46,12 +52,10 @@ struct NamedTypes: Sendable {
     /// Notes in each column which named types a statement has defined it with.
     func noted(in fields: [ArrowField], definedBy statement: String) -> [ArrowField] {
         guard resolver.hasTypes else { return fields }
-        let references = SQLTypeReferences(statement)
+        let types: [[UInt8]: [SQLNamedType]] = SQLTypeReferences(statement).typesOfColumns(
+            by: lookup(inDefinitionOf: nil))
         return fields.map { field in
-            let names: [String] = references.types(
-                ofColumn: field.name, by: lookup(inDefinitionOf: nil)
-            ).map(
-                \.name)
+            let names: [String] = types[field.name.sqlKey]?.map(\.name) ?? []
             return names.isEmpty ? field : Self.noting(names, in: field)
         }
     }

@@ -1,0 +1,35 @@
+internal import MarbleArrow
+internal import MarbleQuery
+internal import MarbleSQL
+
+extension ArrowSchema {
+    /// The statements that create an empty temporary table with these columns and their defaults.
+    ///
+    /// DuckDB copies a table's definition for each `SET DEFAULT`, so the table is defined at once if its types can be named.
+    ///
+    /// - Parameters:
+    ///   - query: returns these columns, followed by `flag`.
+    ///   - flag: the name of an additional `BOOLEAN` column.
+    func creating(_ table: String, like query: String, flag: String? = nil) -> [String] {
+        guard let definitions else {
+            return ["CREATE TEMP TABLE \(table) AS \(query) LIMIT 0"] + settingDefaults(of: table)
+        }
+        let all: [String] = definitions + (flag.map { ["\($0) BOOLEAN"] } ?? [])
+        return ["CREATE TEMP TABLE \(table) (\(all.joined(separator: ", ")))"]
+    }
+
+    /// Nil if no column has a default, or if only a scan can give some column its name or type.
+    private var definitions: [String]? {
+        guard fields.contains(where: { $0.sqlDefault != nil }), hasDistinctSQLNames else {
+            return nil
+        }
+        let definitions: [String] = fields.compactMap { field in
+            guard field.type.isExactInSQL || field.type == .interval(.monthDayNano),
+                field.extensionName == nil, let type = field.sqlTypeName
+            else { return nil }
+            let clause: String = field.enclosedDefault.map { " DEFAULT \($0)" } ?? ""
+            return "\(field.name.sqlName) \(type)\(clause)"
+        }
+        return definitions.count == fields.count ? definitions : nil
+    }
+}

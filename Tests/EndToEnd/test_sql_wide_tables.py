@@ -1,0 +1,43 @@
+"""Statements on many columns, which are rewritten so that DuckDB binds them in linear time. DuckDB is the reference."""
+
+import duckdb
+import marbledb
+import pytest
+from rig.cluster import Cluster
+
+NUMBERS = range(40)
+
+
+@pytest.fixture(scope="module")
+def db(tmp_path_factory):
+    with (
+        Cluster(tmp_path_factory.mktemp("wide"), size=1) as cluster,
+        marbledb.connect(cluster.endpoints, autocommit=True) as connection,
+    ):
+        yield connection
+
+
+@pytest.mark.parametrize("other", ["uuid", "interval", "enum('a', 'b') default 'b'", "struct(a integer)"])
+def test_changes_of_many_columns_with_defaults(db, table, other):
+    columns = ", ".join(f"c{n} integer default {n} + 1" for n in NUMBERS)
+    shifted = ", ".join(f"C{n} = c{n - 1} + ?" for n in reversed(NUMBERS[1:]))
+    steps = [
+        (f"create table {table} (other {other}, id integer primary key, {columns})", []),
+        (f"insert into {table} (id, c3) select range, range from range(3)", []),
+        (f"update {table} set {shifted} where id > ?", [*NUMBERS[1:], 0]),
+        (f"update {table} t set {shifted} from (values (2, 5)) s(id, n) where t.id = s.id", list(NUMBERS[1:])),
+        (f"insert into {table} (id) values (1), (7) on conflict do update set c1 = c2 + excluded.c5", []),
+    ]
+    query = f"select columns(*)::varchar from {table} order by id"
+    cursor = db.cursor()
+    with duckdb.connect() as reference:
+        for text, values in steps:
+            cursor.execute(text, values)
+            assert cursor.execute(query).fetchall() == reference.execute(text, values).execute(query).fetchall()
+
+
+@pytest.mark.parametrize(("column", "message"), [("missing", '"missing" not found'), ("C0", "(?i)duplicate|multiple")])
+def test_a_long_assignment_list_reports_a_wrong_column(db, table, column, message):
+    db.sql(f"create table {table} (id integer primary key, {', '.join(f'c{n} integer' for n in NUMBERS)})")
+    with pytest.raises(marbledb.DatabaseError, match=message):
+        db.sql(f"update {table} set {', '.join(f'c{n} = 1' for n in NUMBERS)}, {column} = 1")
