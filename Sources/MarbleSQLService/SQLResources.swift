@@ -13,8 +13,7 @@ package final class SQLResources: Sendable {
     let returnedRows = ReturnedRows()
     let statements = StatementCache<ParsedStatement>()
     let descriptions = StatementCache<StatementDescription>()
-    /// By the views' stored names.
-    let reboundViews = StatementCache<ViewDefinition?>()
+    let reboundViews: ReboundViews = ReboundViews()
 
     package init(
         _ database: Database, running: RunningStatements, nodeID: @escaping @Sendable () -> UInt64

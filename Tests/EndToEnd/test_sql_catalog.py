@@ -217,6 +217,22 @@ def test_a_view_has_the_columns_that_its_table_gives_it_now(node, client, table)
         query(client, statement)
 
 
+def test_a_changed_view_follows_the_types_and_tables_that_it_gains(client, table):
+    def types(*statements):
+        for statement in statements:
+            query(client, statement.replace("#", table))
+        return [row[2] for row in rows(client, "from pragma_table_info(?)", f"{table}_outer")]
+
+    types("create table # (a int)", "create view #_inner as from #", "create view #_outer as from #_inner")
+    inner = "create or replace view #_inner as select *, null::#_kind as k from #_new"
+    assert types("create table #_new (b date)", "create type #_kind as int", inner) == ["DATE", "INTEGER"]
+    assert types("create table #_unrelated (a int)") == ["DATE", "INTEGER"]
+    assert types("alter table #_new add column c time") == ["DATE", "TIME", "INTEGER"]
+    assert types("create or replace type #_kind as bigint") == ["DATE", "TIME", "BIGINT"]
+    for each in "view #_outer", "view #_inner", "table #", "table #_new", "table #_unrelated", "type #_kind":
+        query(client, "drop " + each.replace("#", table))
+
+
 def test_another_client_sees_no_temporary_objects(node, client):
     with flight.connect(node.location, generic_options=[("grpc.use_local_subchannel_pool", 1)]) as other:
         assert rows(other, "from duckdb_columns where database_name = 'temp' or table_name like 'marble%'") == []

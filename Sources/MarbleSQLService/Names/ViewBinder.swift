@@ -87,13 +87,48 @@ struct ViewBinder: Sendable {
     func rebound(_ view: SQLView) async throws -> ViewDefinition? {
         let (cache, access) = (sql.resources.reboundViews, sql.host.access)
         let version: Int = sql.host.database.catalog.version
-        if let known = cache.find(view.name, for: access, catalogVersion: version) { return known }
-        var found: ViewDefinition?
-        do { found = try await definition(of: view) } catch let error as FlightError
-            where [.invalidArgument, .notFound, .permissionDenied, .aborted, .unimplemented]
-            .contains(error.code)
-        {}
-        cache.remember(found, of: view.name, for: access, catalogVersion: version)
-        return found
+        let known: ReboundViews.Entry? = cache.find(view.name, for: access)
+        if let known, known.catalogVersion == version, known.session == access.session {
+            return known.definition
+        }
+        var entry = ReboundViews.Entry(
+            fingerprint: try? fingerprint(of: view), catalogVersion: version,
+            session: access.session)
+        if let known, known.fingerprint != nil, known.fingerprint == entry.fingerprint {
+            entry.definition = known.definition
+        } else {
+            do { entry.definition = try await definition(of: view) } catch let error as FlightError
+                where [.invalidArgument, .notFound, .permissionDenied, .aborted, .unimplemented]
+                .contains(error.code)
+            {
+                if error.code == .aborted { entry.fingerprint = nil }
+            }
+        }
+        // After a concurrent change, the fingerprint and the columns may be those of different catalogs.
+        if sql.host.database.catalog.version != version { entry.fingerprint = nil }
+        cache.remember(entry, of: view.name, for: access)
+        return entry.definition
+    }
+
+    /// A hash of the views, tables and types that a view's names stand for now, for this caller.
+    private func fingerprint(of view: SQLView) throws -> UInt64 {
+        let names: StatementNames = try sql.resolver.names(ofNew: view)
+        let types: NamedTypes = try sql.bound(to: names).namedTypes
+        var hash = StableHash()
+        func combine(_ texts: [String]) {
+            hash.combine(UInt64(texts.count))
+            for text in texts { hash.combine(text) }
+        }
+        for read in names.views {
+            combine([read.name, read.query] + read.aliases)
+            combine(types.used(by: read).flatMap { [$0.name, $0.definition] })
+        }
+        for name in names.tables {
+            let table: DatabaseState.TableOutline? = try? sql.host.database.catalog.outline(
+                of: name)
+            combine([name] + (table.map { [$0.name] } ?? []))
+            table?.schemaMessage.withUnsafeReadableBytes { hash.combine($0) }
+        }
+        return hash.value
     }
 }

@@ -1,0 +1,55 @@
+internal import Foundation
+internal import MarbleArrow
+internal import NIOConcurrencyHelpers
+
+/// The current columns of views whose sources have changed since their creation.
+///
+/// Only callers that see the same tables share an entry.
+final class ReboundViews: Sendable {
+    struct Entry: Sendable {
+        /// Nil if the view can't be queried.
+        var definition: ViewDefinition?
+        /// A hash of everything that the columns depend on; nil if the entry holds only for its catalog version.
+        var fingerprint: UInt64?
+        /// For this version and session, the fingerprint is known to be current.
+        var catalogVersion: Int
+        var session: NameSession?
+
+        /// An estimate.
+        fileprivate var byteCount: Int {
+            guard let definition else { return 512 }
+            return 512 + definition.query.utf8.count + 2 * definition.schema.count
+                + 32 * definition.sources.count
+        }
+    }
+
+    private struct Key: Hashable {
+        var view: ExactText
+        var visibility: [[ExactText]]?
+    }
+
+    private struct Known {
+        var entries: [Key: Entry] = [:]
+        var byteCount: Int = 0
+    }
+
+    /// As much as the definitions of all views can take.
+    private static let byteCountMax: Int = 64 << 20
+
+    private let known = NIOLockedValueBox<Known>(Known())
+
+    /// - Parameter view: a stored name.
+    func find(_ view: String, for access: TableAccess) -> Entry? {
+        let key = Key(view: view.exact, visibility: access.visibility)
+        return known.withLockedValue { $0.entries[key] }
+    }
+
+    func remember(_ entry: Entry, of view: String, for access: TableAccess) {
+        let key = Key(view: view.exact, visibility: access.visibility)
+        known.withLockedValue { known in
+            if known.byteCount > Self.byteCountMax { known = Known() }
+            let replaced: Entry? = known.entries.updateValue(entry, forKey: key)
+            known.byteCount += entry.byteCount - (replaced?.byteCount ?? 0)
+        }
+    }
+}
