@@ -232,6 +232,22 @@ def test_a_long_list_keeps_its_types_beside_an_ambiguous_parameter(client, refer
     assert statement.parameters.types == [pa.utf8()] + [pa.int64()] * 500
 
 
+@pytest.mark.parametrize(
+    ("condition", "times"),
+    [("seen > ? - interval 1 day", 1), ("seen between ? - interval 1 day and ? + interval 1 day", 2),
+     ("seen > ? - '1 day'::interval", 1)],
+)  # fmt: skip
+def test_a_long_list_keeps_its_types_beside_arithmetic_on_times(client, reference, condition, times):
+    statement = Prepared(client, f"select id from items where {condition} and id in ({', '.join('?' * 500)})")
+    assert statement.parameters.types == [pa.timestamp("ms")] * times + [pa.int64()] * 500
+
+
+def test_all_rows_of_a_long_insert_have_the_same_types(client, reference):
+    rows = ", ".join(["(?, ? * 2, upper(?))"] * 500)
+    types = Prepared(client, f"insert into items (id, rate, name) values {rows}").parameters.types
+    assert types == [pa.int64(), pa.float64(), pa.utf8()] * 500
+
+
 @pytest.mark.parametrize(("agent", "unit"), [("other", "us"), ("grpc-java-netty/1.71.0", "ms")])
 def test_a_coarse_timestamp_is_widened_unless_the_driver_may_ignore_units(node, reference, agent, unit):
     with connect(node, agent) as other:

@@ -44,7 +44,10 @@ struct ParameterInference {
         }
     }
 
-    private let sites: ParameterSites
+    private let original: ParameterSites
+    private let repeated: RepeatedParameters
+    /// Those whose types are inferred.
+    private var sites: ParameterSites { repeated.sites }
     private let connection: SQLConnection
     private let reported: ArrowSchema
     private let isChange: Bool
@@ -69,11 +72,12 @@ struct ParameterInference {
     init(_ sql: String, _ statement: SQLStatement, isChange: Bool, on connection: SQLConnection)
         throws(FlightError)
     {
-        sites = ParameterSites(statement.parameterCount > 0 ? sql : "")
+        original = ParameterSites(statement.parameterCount > 0 ? sql : "")
+        repeated = RepeatedParameters(original)
         reported = try statement.parameterSchema()
         self.connection = connection
         self.isChange = isChange
-        remainingVariantCount = 8 + Self.boundTokenCountMax / (sites.text.tokens.count + 1)
+        remainingVariantCount = 8 + Self.boundTokenCountMax / (repeated.sites.text.tokens.count + 1)
         choose()
     }
 
@@ -81,7 +85,7 @@ struct ParameterInference {
         let indices = Dictionary(grouping: sites.all.indices) { sites.all[$0].identifier }
         return ArrowSchema(
             reported.fields.map { field -> ArrowField in
-                let own: [Int] = indices[field.name.lowercased()] ?? []
+                let own: [Int] = indices[repeated.representative(of: field.name.lowercased())] ?? []
                 let choice: Choice? =
                     Self.common(own.compactMap { choices[$0] })
                     ?? own.first.flatMap(choice(beside:))
@@ -98,15 +102,18 @@ struct ParameterInference {
     /// for an update.
     func resultSchema(form: SQLResultForm) -> ArrowSchema {
         func schema(_ expression: (_ identifier: String) -> String) -> ArrowSchema? {
-            let text: String = sites.statement { expression(sites.all[$0].identifier) }
+            let text: String = original.statement { expression(original.all[$0].identifier) }
             return try? SQLStatement(text, on: connection, form: form).expectedSchema()
         }
+        func guess(_ identifier: String) -> Candidate? {
+            guesses[repeated.representative(of: identifier)]
+        }
         func cast(_ identifier: String) -> String {
-            guesses[identifier].map { "CAST($\(identifier) AS \($0.rawValue))" } ?? "$\(identifier)"
+            guess(identifier).map { "CAST($\(identifier) AS \($0.rawValue))" } ?? "$\(identifier)"
         }
         guard let typed = schema(cast) else {
             // Some functions need a constant.
-            return schema { guesses[$0]?.sample ?? "NULL" } ?? schema { _ in "NULL" }
+            return schema { guess($0)?.sample ?? "NULL" } ?? schema { _ in "NULL" }
                 ?? ArrowSchema([ArrowField("unknown", .null)])
         }
         // A column without an alias is named after its expression.
@@ -147,15 +154,20 @@ struct ParameterInference {
         for index in plain where known[all[index].identifier] != .null {
             types[index] = known[all[index].identifier]
         }
-        types.merge(infer(plain.filter { types[$0] == nil })) { first, _ in first }
+        let needsOperands: Bool = all.contains(where: \.isArithmetic) && !bindsWithGuesses()
+        if needsOperands { guessTimesBesideIntervals() }
+        types.merge(inferAll(plain.filter { types[$0] == nil })) { first, _ in first }
         for index in all.indices where all[index].isArithmetic {
             choices[index] = choice(ofArithmetic: index)
+        }
+        if needsOperands {
+            types.merge(inferAll(plain.filter { types[$0] == nil })) { first, _ in first }
         }
         // In `id * ? > ?`, the first value decides whether the second can have a fraction.
         let exact: [Int] = plain.filter {
             all[$0].role != .converted && types[$0]?.exactDigits != nil
         }
-        let promoted: [Int: ArrowType] = guesses.values.contains(.number) ? infer(exact) : [:]
+        let promoted: [Int: ArrowType] = guesses.values.contains(.number) ? inferAll(exact) : [:]
         for index in plain {
             if promoted[index] == .float64 {
                 choices[index] = .number(exactScale: 0)
@@ -164,8 +176,16 @@ struct ParameterInference {
             }
         }
         let typed = Set<String>(choices.keys.map { all[$0].identifier })
+        var isBindable: Bool?
         for index in plain where types[index] == nil {
-            let guess: Candidate = guess(index, among: Candidate.allCases)
+            // Only an argument's type can make a statement bind that doesn't yet.
+            if all[index].role == .other {
+                isBindable = nil
+            } else if isBindable == nil {
+                isBindable = bindsWithGuesses()
+            }
+            let guess: Candidate = guess(
+                index, among: isBindable == false ? [] : Candidate.allCases)
             if guess != .text || !typed.contains(all[index].identifier) {
                 choices[index] = guess.choice
             }
@@ -236,9 +256,24 @@ struct ParameterInference {
 
     // MARK: Asking DuckDB
 
-    /// The first candidate with which the statement binds, or else the first.
+    /// DuckDB rejects `NULL - INTERVAL 1 DAY` as ambiguous, so each such site would fail the variants of the others.
+    private mutating func guessTimesBesideIntervals() {
+        for site in sites.all where site.role == .term {
+            if sites.text.isWord(site.tokens.upperBound + 1, "INTERVAL") {
+                guesses[site.identifier] = .timestamp
+            }
+        }
+    }
+
+    private mutating func bindsWithGuesses() -> Bool {
+        let (all, guesses): ([ParameterSite], [String: Candidate]) = (sites.all, guesses)
+        return variant { guesses[all[$0].identifier]?.sample ?? "NULL" } != nil
+    }
+
+    /// The first candidate with which the statement binds, or else the first; a string if there is none.
     private mutating func guess(_ index: Int, among candidates: [Candidate]) -> Candidate {
-        let found: Candidate = candidates.first { binds(index, as: $0) } ?? candidates[0]
+        let found: Candidate =
+            candidates.first { binds(index, as: $0) } ?? candidates.first ?? .text
         guesses[sites.all[index].identifier] = found
         return found
     }
@@ -249,6 +284,14 @@ struct ParameterInference {
             all[other].identifier == all[index].identifier
                 ? candidate.sample : guesses[all[other].identifier]?.sample ?? "NULL"
         } != nil
+    }
+
+    /// Like `infer`, but doesn't bisect sites whose variants would all fail for another reason.
+    private mutating func inferAll(_ indices: [Int]) -> [Int: ArrowType] {
+        guard indices.count > 2, !bindsWithGuesses() else { return infer(indices) }
+        let types: [Int: ArrowType] = bind(indices, usesGuesses: true)
+        let arguments: [Int] = indices.filter { types[$0] == nil && sites.all[$0].role == .other }
+        return types.merging(infer(arguments)) { first, _ in first }
     }
 
     /// The types that DuckDB infers for sites. One ambiguous site hides those of the others, so they are bisected.
