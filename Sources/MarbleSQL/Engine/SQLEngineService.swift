@@ -85,16 +85,16 @@ package final class SQLEngineService: FlightService {
         let parameters = try request.parameterRows()
         try await withQuery(request, parameters) { query, state in
             var output = ResultWriter(writer)
-            for row in 0..<(parameters?.rowCount ?? 1) {
+            var next: Int = 0
+            while next < parameters?.rowCount ?? 1 {
+                let row: Int = next
+                next += 1
                 if request.change == nil {
                     try await self.copy(query, to: &output) {
                         try query.start(row: row, of: parameters)
                     }
                 } else {
-                    try await self.step(query) {
-                        try query.start(row: row, of: parameters)
-                        while try query.next() != nil {}
-                    }
+                    next = try await self.step(query) { try query.fill(from: row, of: parameters) }
                 }
             }
             if request.change != nil {

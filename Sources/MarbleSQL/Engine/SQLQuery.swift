@@ -27,6 +27,8 @@ final class SQLQuery: @unchecked Sendable {
     private var isReadOnly = false
     private let isCancelled = NIOLockedValueBox(false)
     private var resultParameters: ArrowRecordBatch?
+    private lazy var parameterRows: SQLParameterRows? = SQLParameterRows(
+        sql, statement, on: connection)
     private static let batchCountAtOnce = 8
 
     /// - Parameters:
@@ -204,6 +206,18 @@ final class SQLQuery: @unchecked Sendable {
         try naming { () throws(FlightError) in
             try statement.start(isInReadOnlyTransaction: isReadOnly)
         }
+    }
+
+    /// Runs a change for one or more rows of parameters, and returns the row after them.
+    func fill(from row: Int, of parameters: ArrowRecordBatch?) throws(FlightError) -> Int {
+        if let parameters, parameters.rowCount > 1, !isCancelled.withLockedValue({ $0 }),
+            let end = parameterRows?.run(from: row, of: parameters)
+        {
+            return end
+        }
+        try start(row: row, of: parameters)
+        while try next() != nil {}
+        return row + 1
     }
 
     private func bind(_ row: Int, of parameters: ArrowRecordBatch) throws(FlightError) {

@@ -21,7 +21,9 @@ final class SQLStatement {
     private var options: duckdb_arrow_options?
     private let form: SQLResultForm
     private var resultColumns: SQLResultColumns?
-    private var parameters: [SQLParameter] = []
+    private var boundParameters: [SQLParameter] = []
+    /// The latest parameters whose types alone have decided in which form the statement ran, and that form.
+    private(set) var acceptedForm: (parameters: [SQLParameter], form: SQLParameterForm)?
     /// Read before the first values are bound, after which DuckDB reports the types of those.
     private lazy var targets: [SQLParameterTarget] = (0..<parameterCount).map { position in
         var type: duckdb_logical_type? = duckdb.param_logical_type(handle, idx_t(position + 1))
@@ -104,6 +106,14 @@ final class SQLStatement {
 
     var parameterCount: Int { Int(duckdb.nparams(handle)) }
 
+    var parameterNames: [String] {
+        (0..<parameterCount).map { position in
+            let name: UnsafePointer<CChar>? = duckdb.parameter_name(handle, idx_t(position + 1))
+            defer { duckdb.free(UnsafeMutableRawPointer(mutating: name)) }
+            return name.map { String(cString: $0) } ?? ""
+        }
+    }
+
     /// The parameters' names and types; `null` where a value of any type may stand.
     func parameterSchema() throws(FlightError) -> ArrowSchema {
         var fields: [ArrowField] = []
@@ -125,6 +135,7 @@ final class SQLStatement {
         guard targets.contains(where: { $0.kind == nil }) else { return }
         let sites = ParameterSites(sql)
         let uses = Dictionary(grouping: sites.all, by: \.identifier)
+        var assigned: [(position: Int, column: String)] = []
         for site in sites.all where uses[site.identifier]?.count == 1 {
             let (start, end): (Int, Int) = (site.tokens.lowerBound, site.tokens.upperBound)
             guard sites.text.isSymbol(start - 1, "("), sites.text.isSymbol(end, ")"),
@@ -132,10 +143,25 @@ final class SQLStatement {
                 sites.text.isWord(end + 1, "AS"), sites.text.name(end + 2) != nil,
                 let number = Int(site.identifier), targets.indices.contains(number - 1)
             else { continue }
-            let column: String = sites.text.text(end + 2..<end + 3)
-            let insert: SQLStatement? = try? SQLStatement(
-                "INSERT INTO \(table) (\(column)) VALUES (?)", on: connection)
-            if let target = insert?.targets.first { targets[number - 1] = target }
+            assigned.append((number - 1, sites.text.text(end + 2..<end + 3)))
+        }
+        inferTypes(of: assigned[...], from: table)
+    }
+
+    /// Prepares one insert for all columns. An unknown or repeated column fails it, so they are then bisected.
+    private func inferTypes(
+        of assigned: ArraySlice<(position: Int, column: String)>, from table: String
+    ) {
+        guard !assigned.isEmpty else { return }
+        let columns: String = assigned.map(\.column).joined(separator: ", ")
+        let marks: String = assigned.map { _ in "?" }.joined(separator: ", ")
+        if let insert = try? SQLStatement(
+            "INSERT INTO \(table) (\(columns)) VALUES (\(marks))", on: connection)
+        {
+            for (site, target) in zip(assigned, insert.targets) { targets[site.position] = target }
+        } else if assigned.count > 1 {
+            inferTypes(of: assigned.prefix(assigned.count / 2), from: table)
+            inferTypes(of: assigned.dropFirst(assigned.count / 2), from: table)
         }
     }
 
@@ -150,26 +176,40 @@ final class SQLStatement {
         guard batch.columns.count == parameterCount else {
             throw Self.misfit(parameterCount, batch.columns.count)
         }
-        parameters = batch.columns.indices.map { position in
+        boundParameters = parameters(row, of: batch)
+        try bind(values(of: boundParameters, as: []))
+    }
+
+    /// - Parameter batch: has a column for each parameter.
+    func parameters(_ row: Int, of batch: ArrowRecordBatch) -> [SQLParameter] {
+        batch.columns.indices.map { position in
             let parameter = SQLParameter(position, row: row, of: batch)
             guard let coarse = SQLParameterTarget.inMicroseconds(parameter) else {
                 return parameter
             }
             return calendarArguments.contains(position) ? coarse : parameter
         }
-        try bindParameters(as: [])
     }
 
-    private func bindParameters(as form: SQLParameterForm) throws(FlightError) {
+    /// The values that the statement binds for a row of parameters.
+    func values(of parameters: [SQLParameter], as form: SQLParameterForm) throws(FlightError)
+        -> [SQLValue]
+    {
+        var values: [SQLValue] = []
         for (position, parameter) in parameters.enumerated() {
-            let value: SQLValue
             do throws(FlightError) {
-                value = try .make(
-                    parameter, form: form, target: targets[position], on: connection)
+                values.append(
+                    try .make(parameter, form: form, target: targets[position], on: connection))
             } catch {
                 throw FlightError(error.code, "parameter \(position + 1) \(error.message)")
             }
-            defer { withExtendedLifetime(value) {} }
+        }
+        return values
+    }
+
+    private func bind(_ values: [SQLValue]) throws(FlightError) {
+        defer { withExtendedLifetime(values) {} }
+        for (position, value) in values.enumerated() {
             guard duckdb.bind_value(handle, idx_t(position + 1), value.handle) == 0 else {
                 throw SQLFailure.error(duckdb.prepare_error(handle))
             }
@@ -200,17 +240,25 @@ final class SQLStatement {
 
     /// Executes the statement with the first form of its parameters that DuckDB accepts.
     private func executeWithAcceptedForm(isInReadOnlyTransaction: Bool) throws(FlightError) {
-        guard var reported = execute() else { return }
+        guard var reported = execute() else {
+            acceptedForm = (boundParameters, [])
+            return
+        }
+        var isByBinder: Bool = reported.type == Self.binderError
         let rejections: [Int32] = [Self.binderError, Self.conversionError]
-        for form in SQLParameterForm.alternatives(for: parameters)
+        for form in SQLParameterForm.alternatives(for: boundParameters)
         where rejections.contains(reported.type) {
             if isInReadOnlyTransaction {
                 // The failure has aborted it.
                 try connection.run("ROLLBACK")
                 try connection.run("BEGIN TRANSACTION READ ONLY")
             }
-            try bindParameters(as: form)
-            guard let failure = execute() else { return }
+            try bind(values(of: boundParameters, as: form))
+            guard let failure = execute() else {
+                if isByBinder { acceptedForm = (boundParameters, form) }
+                return
+            }
+            isByBinder = isByBinder && failure.type == Self.binderError
             // Report what remains wrong once the integers are no obstacle.
             if !rejections.contains(failure.type)
                 || form == .narrowIntegers && reported.type == Self.binderError
@@ -227,6 +275,18 @@ final class SQLStatement {
         var types = (0..<count).map { duckdb.column_logical_type(&result, $0) }
         defer { for position in types.indices { duckdb.destroy_logical_type(&types[position]) } }
         resultColumns = try columns(types, (0..<count).map { duckdb.column_name(&result, $0) })
+    }
+
+    /// Runs a statement whose result doesn't matter, with exactly these values.
+    func run(with values: [SQLValue]) throws(FlightError) {
+        try bind(values)
+        if let failure = execute() { throw failure.error }
+        while true {
+            var chunk: duckdb_data_chunk? = duckdb.fetch_chunk(result)
+            guard chunk != nil else { break }
+            duckdb.destroy_data_chunk(&chunk)
+        }
+        if let message = duckdb.result_error(&result) { throw SQLFailure.error(message) }
     }
 
     /// The next rows of the result; nil at its end.

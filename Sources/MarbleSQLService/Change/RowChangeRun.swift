@@ -19,6 +19,9 @@ struct RowChangeRun: Sendable {
     let scope: StatementScope
     let context: FlightCallContext
 
+    /// With more keys, a conflict clause would read, and conflict on, the whole table.
+    private static let groupKeyCountMax: Int = 64
+
     func perform() async throws -> SQLChangeResult {
         let result: SQLChangeResult = try await performChange()
         guard result.rows?.columns.isEmpty != true else {
@@ -50,16 +53,32 @@ struct RowChangeRun: Sendable {
     private func perform(_ insert: SQLInsert) async throws -> SQLChangeResult {
         let table = try scope.table(insert.table)
         let search = try SQLRowSearch(insert, of: table)
-        let isUpsert: Bool = insert.isReplacing || search.conflicts?.kind == .upsert
-        let operation: RowOperation = isUpsert ? .upsert : .insert
         if !search.isDependent, let rows = insert.rows(for: table, parameters) {
-            return try await write(rows, operation, to: table)
+            return try await write(rows, insert.isReplacing ? .upsert : .insert, to: table)
         }
         if let parameters, insert.values != nil { try table.checkSpansAreMicroseconds(parameters) }
-        if search.isDependent, hasSeveralRuns { return try await performEach() }
+        guard search.isDependent, hasSeveralRuns else {
+            return try await perform(insert, search, table)
+        }
+        // Runs with different keys affect each other only through unique values.
+        guard search.conflicts?.kind == .upsert, table.options.unique.isEmpty, !insert.isReplacing,
+            let rowCount = insert.independentRowCount
+        else { return try await performEach() }
+        return try await performInGroups(of: max(Self.groupKeyCountMax / rowCount, 1)) {
+            try await $0.perform(insert, search, table)
+        }
+    }
+
+    private func perform(
+        _ insert: SQLInsert, _ search: SQLRowSearch, _ table: DatabaseState.TableOutline
+    ) async throws -> SQLChangeResult {
+        let isUpsert: Bool = insert.isReplacing || search.conflicts?.kind == .upsert
+        let operation: RowOperation = isUpsert ? .upsert : .insert
         let found = try await sql.engine.findRows(search.text, search.change, parameters, in: scope)
         // Each run must see the rows of the runs before it.
-        if hasSeveralRuns, scope.hasScanned(table) { return try await performEach() }
+        if hasSeveralRuns, !search.isDependent, scope.hasScanned(table) {
+            return try await performEach()
+        }
         if case .edit(let edit)? = search.conflicts?.kind {
             return try await write(found, as: edit, to: table, returns: insert.returning != nil)
         }
@@ -91,7 +110,16 @@ struct RowChangeRun: Sendable {
         if let point = statement.pointChange, let result = try await perform(point, table) {
             return result
         }
-        if hasSeveralRuns { return try await performEach() }
+        if hasSeveralRuns {
+            if let parameters, let update = SQLKeyedUpdate(statement.text),
+                let updated = try await KeyedUpdateRun(
+                    sql: sql, update: update, table: table, parameters: parameters, scope: scope
+                ).updatedRows()
+            {
+                return try await write(updated, .upsert, to: table)
+            }
+            return try await performEach()
+        }
         // DuckDB stops at the first row that certainly exceeds the limit, instead of finding all rows first.
         let (byteCountMax, keyCountMax) = (
             sql.host.statementByteCountMax, sql.host.statementRowCountMax
@@ -131,6 +159,25 @@ struct RowChangeRun: Sendable {
             return nil
         }
         return try await write(updated, .upsert, to: table)
+    }
+
+    /// Runs groups of rows of parameters as one statement each. A group that fails, as for a repeated key, is run row by row.
+    private func performInGroups(
+        of runCount: Int, _ body: (RowChangeRun) async throws -> SQLChangeResult
+    ) async throws -> SQLChangeResult {
+        scope.bufferWrites()
+        let total: Int = parameters?.rowCount ?? 0
+        var rowCount: Int64 = 0
+        for start in stride(from: 0, to: total, by: runCount) {
+            let group = RowChangeRun(
+                sql: sql, statement: statement,
+                parameters: parameters?.slice(offset: start, length: min(runCount, total - start)),
+                scope: scope, context: context)
+            do { rowCount += try await body(group).rowCount ?? 0 } catch {
+                rowCount += try await group.performEach().rowCount ?? 0
+            }
+        }
+        return SQLChangeResult(rowCount: rowCount)
     }
 
     /// Runs the statement once for each row of parameters. Each run sees the writes of those before it.
@@ -214,7 +261,8 @@ struct RowChangeRun: Sendable {
 extension DatabaseState.TableOutline {
     /// How many bytes a row with these columns takes at least; nil for all columns.
     func byteCountMin(of columns: [String]?) -> Int {
-        let fields = schema.fields.filter { columns?.contains($0.name) ?? true }
+        let names: Set<String>? = columns.map { Set<String>($0) }
+        let fields = schema.fields.filter { names?.contains($0.name) ?? true }
         return max(fields.reduce(0) { $0 + ($1.type.byteWidth ?? 0) }, 1)
     }
 }

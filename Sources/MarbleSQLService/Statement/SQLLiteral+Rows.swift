@@ -11,10 +11,16 @@ private struct LiteralColumn {
     let type: ArrowType
     let declaredType: DeclaredType?
     let hasDeclaredTypes: Bool
+    /// Whether SQL sees the column as its Arrow type.
+    let isPlain: Bool
+    /// Those of an `ENUM`.
+    let labels: Set<ExactText>
 
     init(_ field: ArrowField) {
         (type, declaredType) = (field.type, field.declaredType)
         hasDeclaredTypes = field.hasDeclaredTypes
+        isPlain = !hasDeclaredTypes && field.extensionName == nil
+        labels = if case .enumeration(let labels)? = declaredType { Set(labels) } else { [] }
     }
 }
 
@@ -42,14 +48,38 @@ extension SQLLiteral {
     fileprivate func value(
         _ row: Int, of parameters: ArrowRecordBatch?, for column: LiteralColumn
     ) -> ArrowValue? {
-        guard let value = value(row, of: parameters, for: column.type) else { return nil }
+        guard let value = value(row, of: parameters, for: column.type) else {
+            return column.isPlain ? respelled(row, of: parameters, for: column.type) : nil
+        }
         guard column.hasDeclaredTypes, value != .null else { return value }
         guard case .text(let text) = value else { return nil }
         return switch column.declaredType {
         case .uuid: UUIDText.canonical(text).map { .text($0) }
-        case .enumeration(let labels): labels.contains(text.exact) ? value : nil
+        case .enumeration: column.labels.contains(text.exact) ? value : nil
         case .json: JSONSyntax.isValid(text) ? value : nil
         default: nil
+        }
+    }
+
+    /// The integer or date that a value of another type denotes exactly, so that a cast and a comparison agree on it.
+    private func respelled(
+        _ row: Int, of parameters: ArrowRecordBatch?, for type: ArrowType
+    ) -> ArrowValue? {
+        guard let (value, given) = given(row, of: parameters, for: type) else { return nil }
+        switch (value, given) {
+        case (.decimal(let number), .decimal128(_, let scale)?)
+        where type.isWholeNumber && (0...18).contains(scale):
+            let unit: Int128 = (0..<scale).reduce(1) { unit, _ in unit * 10 }
+            guard let unscaled = number.int128, unscaled % unit == 0 else { return nil }
+            return Int64(exactly: unscaled / unit).map { .int($0) }
+        case (.text(let text), _) where type.isWholeNumber:
+            return Int64(text).flatMap { String($0) == text ? .int($0) : nil }
+        case (.text(let text), _) where type == .date32 && text.utf8.count == 10:
+            guard let day = TimeText.date(text).flatMap({ Int64(exactly: $0) }),
+                ArrowValueText.text(.int(day), type) == text
+            else { return nil }
+            return .int(day)
+        default: return nil
         }
     }
 
@@ -180,9 +210,18 @@ extension SQLPointChange {
     func keys(
         of table: DatabaseState.TableOutline, _ parameters: ArrowRecordBatch?
     ) -> ArrowRecordBatch? {
-        guard !table.primaryKey.isEmpty, values.count == table.primaryKey.count,
-            ((assignments ?? []).map(\.value) + values.map(\.value)).takes(parameters)
-        else { return nil }
+        guard ((assignments ?? []).map(\.value) + values.map(\.value)).takes(parameters) else {
+            return nil
+        }
+        return Self.keys(with: values, of: table, parameters)
+    }
+
+    /// The keys that a condition's values form; nil unless they are exactly the primary key.
+    static func keys(
+        with values: [(column: String, value: SQLLiteral)], of table: DatabaseState.TableOutline,
+        _ parameters: ArrowRecordBatch?
+    ) -> ArrowRecordBatch? {
+        guard !table.primaryKey.isEmpty, values.count == table.primaryKey.count else { return nil }
         let positions = table.primaryKey.compactMap { table.schema.index(of: $0) }
         let literals = table.primaryKey.compactMap { key in
             values.first { $0.column == key }?.value
@@ -284,9 +323,10 @@ extension SQLPointQuery {
         guard parameters?.rowCount ?? 1 == 1, values.map(\.value).takes(parameters),
             Set(columns).count == columns.count,
             columns.allSatisfy({ name in
-                schema.fields.contains {
-                    $0.name == name && $0.type.isKept && $0.declaredType != .timeWithZone
+                guard let field = schema.index(of: name).map({ schema.fields[$0] }) else {
+                    return false
                 }
+                return field.type.isKept && field.declaredType != .timeWithZone
             }),
             hasKey(of: table)
                 || (table.options.unique + table.options.indexes).contains(where: {
