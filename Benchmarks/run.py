@@ -1,6 +1,6 @@
 """`make bench [NAME=…]`: runs the benchmarks, prints tables, writes bench-results/NAME.json.
 
-run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [shapes] [index] [space] [soak] [idle] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [rounds] [cost] [failover]
+run.py [--rounds N] [arrow] [flight] [tls] [tcp] [memory] [store] [tables] [partitions] [sql] [shapes] [index] [space] [soak] [idle] [dimensions] [import] [transactions] [python] [scale] [nodes] [wan] [commit] [latency] [rounds] [cost] [failover]
 
 Each round starts one side, runs all rows against it, ends it, and does the same with the other; the
 sides take turns at going first. The data is under bench-results/, on the working tree's disk.
@@ -16,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Scripts"))
 
-from bench import cost, failover, files, idle, index, memory, nodes, partitions, pauses, python_client, round_goals, scale, shapes, soak, space, sql, store, tables, transactions, wan  # noqa: E402
+from bench import cost, dimensions, failover, files, idle, index, memory, nodes, partitions, pauses, python_client, round_goals, scale, shapes, soak, space, sql, store, tables, transactions, wan  # noqa: E402
 from bench.report import ratio_of, summarise, table  # noqa: E402
 from bench.rows import BENCHMARKS  # noqa: E402
 from rig.processes import ROOT  # noqa: E402
@@ -38,7 +38,7 @@ INDEX = "index"
 SHAPES = "shapes"
 # Has its own options, and runs only when it is named.
 ROUNDS = "rounds"
-NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "python", "failover", "soak", "idle", *(name for name in BENCHMARKS if name != "flight"))
+NAMES = ("flight", "memory", "store", "tables", "partitions", "sql", "import", "transactions", "python", "failover", "soak", "idle", "dimensions", *(name for name in BENCHMARKS if name != "flight"))
 
 
 def measure(benchmark, rounds):
@@ -160,6 +160,11 @@ def run_idle():
     write("idle", {"benchmark": "idle", "machine": machine(), "runs": idle.run()})
 
 
+def run_dimensions(rounds):
+    print("\n## Large statements and table definitions\n")
+    write("dimensions", {"benchmark": "dimensions", "machine": machine(), "rows": dimensions.run(rounds)})
+
+
 def run_space(options):
     print("\n## Compressed files\n")
     write(SPACE, {"benchmark": SPACE, "machine": machine(), **space.run(options)})
@@ -256,6 +261,8 @@ def main():
             run_soak()
         elif name == "idle":
             run_idle()
+        elif name == "dimensions":
+            run_dimensions(min(arguments.rounds, 3))
         elif name == SPACE:
             run_space(arguments)
         elif name == INDEX:

@@ -14,7 +14,7 @@ from rig.processes import ROOT, binary
 sys.path.insert(0, str(ROOT / "Benchmarks"))
 
 import run as runner  # noqa: E402
-from bench import callgrind, cost, cost_thresholds, disk, report, rows  # noqa: E402
+from bench import callgrind, cost, cost_thresholds, dimensions, disk, report, rows  # noqa: E402
 from bench.lock_step import PutStream, flight_data  # noqa: E402
 
 # apply calls itself once, allocates twice through the Swift runtime, and reallocates once.
@@ -233,3 +233,8 @@ def test_marble_bench_commits_seeded_incompressible_values(single, arguments, pa
     assert any(value.startswith((0x910A2DEC89025CC1).to_bytes(8, "little")) for value in values)
     distinct = b"".join(set(values))
     assert len(pa.compress(distinct, "zstd")) >= len(distinct)
+
+
+def test_a_dimension_reports_the_cpu_time_of_its_named_steps():
+    load, _ = dimensions.DIMENSIONS["parameters"]
+    assert list(dimensions.measure(load, 3)) == [step.name for step in load(3) if step.name]

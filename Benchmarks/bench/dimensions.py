@@ -1,0 +1,80 @@
+"""CPU time of a node and its SQL process when one dimension of a statement or of a table definition grows tenfold."""
+
+import ctypes
+import sys
+import tempfile
+import time
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from adbc_driver_flightsql import dbapi
+from rig.cluster import Cluster
+from rig.processes import ROOT
+
+from bench.dimension_loads import DIMENSIONS, Load, Step
+
+sys.path.insert(0, str(ROOT / "clients/python/src"))
+
+import marbledb  # noqa: E402
+
+FACTOR = 10
+#: Linear growth, with a margin for noise.
+GOAL = 15
+
+
+def cpu_seconds(node: int) -> float:
+    """Of a process and its children. Linux only: /proc counts ticks of 10 ms, which exceed most statements."""
+    children = [int(pid) for file in Path(f"/proc/{node}/task").glob("*/children") for pid in file.read_text().split()]
+    total = 0.0
+    for pid in (node, *children):
+        clock = ctypes.c_int()
+        if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
+            raise ProcessLookupError(f"process {pid} has exited")
+        total += time.clock_gettime(clock.value)
+    return total
+
+
+def measure(load: Load, size: int) -> dict[str, float]:
+    """The CPU milliseconds of each named step, on a new node."""
+    with tempfile.TemporaryDirectory() as folder, Cluster(folder, size=1) as cluster:
+        node = cluster.nodes[0]
+        with (
+            marbledb.connect(cluster.endpoints, autocommit=True) as db,
+            dbapi.connect(f"grpc://{node.endpoint}", autocommit=True) as driver,
+            driver.cursor() as preparer,
+        ):
+
+            def perform(step: Step) -> None:
+                if step.is_prepared:
+                    preparer.adbc_prepare(step.sql)
+                elif step.is_many:
+                    db.cursor().executemany(step.sql, step.params)
+                else:
+                    db.sql(step.sql, list(step.params))
+
+            # Starts the SQL process.
+            db.sql("from information_schema.columns")
+            costs = {}
+            for step in load(size):
+                before = cpu_seconds(node.process.pid)
+                perform(step)
+                if step.name is not None:
+                    costs[step.name] = 1000 * (cpu_seconds(node.process.pid) - before)
+            return costs
+
+
+def run(rounds: int, names: Iterable[str] = DIMENSIONS) -> list[dict[str, Any]]:
+    """Prints a table, and returns its rows. Each cost is the lowest of the rounds."""
+    print(f"| dimension | size | statement | CPU, ms | at {FACTOR}× the size | growth; goal ≤ {GOAL}× |")
+    print("|---|---|---|---|---|---|")
+    rows = []
+    for name in names:
+        load, size = DIMENSIONS[name]
+        usual, large = ([measure(load, each) for _ in range(rounds)] for each in (size, FACTOR * size))
+        for step in usual[0]:
+            low, high = (min(costs[step] for costs in runs) for runs in (usual, large))
+            verdict = "" if high <= GOAL * low else ", NOT reached"
+            print(f"| {name} | {size:,} | {step} | {low:.1f} | {high:.1f} | {high / low:.1f}×{verdict} |", flush=True)
+            rows.append({"dimension": name, "size": size, "statement": step, "usual_ms": low, "large_ms": high})
+    return rows
