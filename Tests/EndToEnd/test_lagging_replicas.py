@@ -5,6 +5,7 @@ from rig import placement
 from rig.client import act, keyed, read, status_of, write
 from rig.processes import wait_until
 from rig.shards import partitioned
+from test_doctor import marble
 
 COLUMNS = keyed(pa.schema([("id", pa.int64())]), "id")
 FLAGS = [*placement.FLAGS, "--snapshot-distance", "20"]
@@ -39,8 +40,8 @@ def discard_logs_through(cluster, index):
     wait_until(are_discarded, 60, "the logs are trimmed")
 
 
-def test_the_only_replica_fetches_the_entries_that_a_new_leader_never_had(make_cluster):
-    cluster = make_cluster(flags=[*FLAGS, "--shard-replicas", "1"])
+def lag_behind_a_new_leader(cluster, joined_count):
+    """Returns a stopped node, and a leader that has joined after the node's last entry was compacted."""
     placement.distribute(cluster, 3)
     leader, lagging = cluster.leader(), cluster.followers()[0]
     write_ids(leader, range(1000))
@@ -48,15 +49,37 @@ def test_the_only_replica_fetches_the_entries_that_a_new_leader_never_had(make_c
     lagging.kill()
     end = root_of(leader)["commit_index"]
     wait_until(lambda: fill_log(leader) or snapshot_index(leader) > end + 1, 60, "a snapshot is written")
-    (joined,) = placement.join(cluster)
+    joined = placement.join(cluster, joined_count)
     cluster.wait_applied()
-    act(leader, "promote_member", {"node_id": joined.number})
-    act(leader, "transfer_leadership", {"node_id": joined.number})
-    assert root_of(joined)["first_index"] > end + 1
+    for node in joined:
+        act(leader, "promote_member", {"node_id": node.number})
+    act(leader, "transfer_leadership", {"node_id": joined[0].number})
+    assert root_of(joined[0])["first_index"] > end + 1
+    return lagging, joined[0]
 
+
+def test_the_only_replica_fetches_the_entries_that_a_new_leader_never_had(make_cluster):
+    cluster = make_cluster(flags=[*FLAGS, "--shard-replicas", "1"])
+    lagging, _ = lag_behind_a_new_leader(cluster, 1)
     lagging.start()
     placement.wait_settled(cluster)
     assert ids_at(lagging) == list(range(1000))
+
+
+def test_doctor_explains_that_a_replica_waits_for_the_nodes_with_its_entries(make_cluster):
+    cluster = make_cluster(flags=[*FLAGS, "--shard-replicas", "1"])
+    lagging, leader = lag_behind_a_new_leader(cluster, 4)
+    holders = [node for node in cluster.nodes[:3] if node is not lagging]
+    for node in holders:
+        node.kill()
+    lagging.start(wait=False)
+
+    def is_explained():
+        return "log entries that the leader no longer has" in marble("doctor", "--endpoint", leader.endpoint).stdout
+
+    wait_until(is_explained, 60, "doctor names the cause")
+    holders[0].start()
+    wait_until(lambda: not is_explained(), 60, "the node has the entries")
 
 
 def test_writes_resume_after_a_restart_in_which_a_current_replica_stays_down(make_cluster):

@@ -96,7 +96,9 @@ struct GroupHealth {
             "\(lag) committed entries are not applied yet (applied \(applied) of \(target)); "
         reason +=
             published.installFailure.map { "the leader's snapshot can't be installed: \($0)" }
-            ?? "the node is catching up, wait for it"
+            ?? (published.awaitsBackfill
+                ? "a shard needs log entries that the leader no longer has, so this node requests them from the others; if that persists, start the nodes that are down, because nothing is rebuilt without them"
+                : "the node is catching up, wait for it")
         if let byteCount = published.fetchedByteCount {
             reason += " (it has fetched \(byteCount) bytes of the leader's snapshot)"
         }

@@ -26,6 +26,7 @@ final class RaftGroup: @unchecked Sendable {
         var fetchedByteCount: Int?
         /// Why the leader's snapshot wasn't installed at the last attempt.
         var installFailure: String?
+        var awaitsBackfill: Bool = false
         /// The log's disk is full, or nearly.
         var isSpaceLow = false
         /// Why the next entries can't be read from the log to be applied.
@@ -86,6 +87,7 @@ final class RaftGroup: @unchecked Sendable {
     private static let earlyFlushCount = 32
     private var publishedCommitIndex: RaftIndex = 0
     private var publishedReads = ReadProgress()
+    private var publishedBackfill: Bool = false
     private var publishedLeaseEnd: RaftInstant?
     private var readCheck: ReadCheck?
     private var maintenance: RepeatedTask?
@@ -332,9 +334,11 @@ final class RaftGroup: @unchecked Sendable {
         gatheredProposalCount = 0
         // Others may hear of this by what the flush sends: nobody may read less here then.
         publishCommit(driver.core.commitIndex)
+        publishBackfill(driver.awaitsBackfill)
         publishLease(driver.core.leaseEnd)
         driver.flush(now: Self.now())
         publishCommit(driver.core.commitIndex)
+        publishBackfill(driver.awaitsBackfill)
         publishLease(driver.core.leaseEnd)
         publishReads(driver.readProgress)
         // `RaftShards` ticks the leaders of shards together, so that their heartbeats share a packet.
@@ -355,6 +359,12 @@ final class RaftGroup: @unchecked Sendable {
         publishedCommitIndex = index
         published.withLockedValue { $0.commitIndex = index }
         groupMetrics?.committed(index)
+    }
+
+    private func publishBackfill(_ isAwaited: Bool) {
+        guard isAwaited != publishedBackfill else { return }
+        publishedBackfill = isAwaited
+        published.withLockedValue { $0.awaitsBackfill = isAwaited }
     }
 
     private func publishLease(_ end: RaftInstant?) {

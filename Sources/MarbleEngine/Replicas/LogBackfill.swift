@@ -9,19 +9,34 @@ struct LogBackfill: Sendable {
 
     private var host: any ShardHost { get throws { try node.replicas.host } }
 
+    private enum Outcome {
+        case advanced
+        /// Every working node has answered that it lacks the entries.
+        case lacking
+        /// A working node may have them.
+        case unknown
+    }
+
     /// After this many steps in a row without entries, no node counts as having them.
     private static let failureCountMax: Int = 4
+    /// The same if a working node doesn't answer, as version 0.3.0 never does, or if this node can't store entries.
+    private static let unknownCountMax: Int = 120
     private static let timeout: Duration = .seconds(60)
     private static let byteCountMax: Int = 1 << 20
 
     /// Fetches entries until none is missing, or no node supplies more.
     func step(failureCount: inout Int) async throws {
         while let missing = try await host.duties({ $0.missingEntries }) {
-            guard let view = currentView, try await host.duties({ $0.hasRoomForEntries }) else {
-                return
-            }
-            guard await fetch(missing, from: view.liveReports.map(\.nodeID)) else {
+            guard let view = currentView else { return }
+            let hasRoom: Bool = try await host.duties { $0.hasRoomForEntries }
+            // A slow disk soon has room again.
+            guard try hasRoom || host.isSpaceLow else { return }
+            let outcome: Outcome = hasRoom ? await fetch(missing, view) : .unknown
+            guard outcome == .advanced else {
                 failureCount += 1
+                let countMax: Int =
+                    outcome == .lacking ? Self.failureCountMax : Self.unknownCountMax
+                guard failureCount >= countMax else { return }
                 return try await waive(missing, failureCount: failureCount)
             }
             failureCount = 0
@@ -35,16 +50,23 @@ struct LogBackfill: Sendable {
         return node.directory.view
     }
 
-    /// Returns whether the log has advanced.
-    private func fetch(_ missing: ClosedRange<RaftIndex>, from nodes: [RaftNodeID]) async -> Bool {
+    private func fetch(_ missing: ClosedRange<RaftIndex>, _ view: ClusterView) async -> Outcome {
         let request: ByteBuffer = ShardMessages.encode([
             (missing.lowerBound, ByteBuffer(integer: missing.upperBound, endianness: .little))
         ])
-        for peer in node.directory.nearestFirst(nodes.filter { $0 != node.id }) {
+        let peers: [RaftNodeID] = view.liveReports.map(\.nodeID).filter { $0 != node.id }
+        var outcome: Outcome = .lacking
+        for peer in node.directory.nearestFirst(peers) {
             guard
                 let answer = try? await node.peers.call(
                     .readLog, request, at: peer, timeout: Self.timeout),
-                let (previousTerm, entries) = try? Self.decode(answer),
+                let (previousTerm, entries) = try? Self.decode(answer)
+            else {
+                if view.nodes[peer]?.isWorking == true { outcome = .unknown }
+                continue
+            }
+            // Only the entries through the leader's snapshot are known to be committed.
+            guard
                 let last = entries.last, last.index <= missing.upperBound,
                 (try? await host.withDrivers({ root, _, _ in
                     root.appendCommitted(entries, previousTerm: previousTerm)
@@ -54,19 +76,19 @@ struct LogBackfill: Sendable {
                 level: last.index == missing.upperBound ? .info : .debug,
                 "fetched log entries that the leader no longer has",
                 metadata: ["from": "\(peer)", "index": "\(last.index)"])
-            return true
+            return .advanced
         }
-        return false
+        return outcome
     }
 
     private func waive(_ missing: ClosedRange<RaftIndex>, failureCount: Int) async throws {
-        guard failureCount >= Self.failureCountMax, let view = currentView else { return }
+        guard let view = currentView else { return }
         let needed: ShardSet? = try await host.withDrivers { _, coordinator, now in
             coordinator?.waiveEntries(given: view, now: now)
         }
         guard let needed, !needed.isEmpty, failureCount % 120 == 20 else { return }
         node.logger.warning(
-            "this node can't catch up: no running node has the log entries that it lacks, and its copies can't be replaced yet; start the nodes that are down",
+            "this node can't catch up: no running node supplies the log entries that it lacks, and its copies can't be replaced yet; start the nodes that are down",
             metadata: ["shards": "\(needed.shards)", "index": "\(missing.lowerBound)"])
     }
 

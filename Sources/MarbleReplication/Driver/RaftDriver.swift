@@ -355,6 +355,9 @@ package final class RaftDriver {
         }
     }
 
+    /// Whether this node has declined the leader's snapshot, and still lacks its entries.
+    package var awaitsBackfill: Bool { custody.declinedIndex > core.commitIndex }
+
     /// Takes consecutive committed entries from any member's log. Returns whether they advanced the commit index.
     package func appendCommitted(_ entries: [RaftEntry], previousTerm: RaftTerm) -> Bool {
         guard let first = entries.first, let last = entries.last, first.index > 0 else {

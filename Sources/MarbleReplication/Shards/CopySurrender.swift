@@ -14,11 +14,12 @@ struct CopySurrender {
     /// It requires a newer, durable copy to fetch from. Lagging replicas take turns, because a node that is down may still have
     /// their entries. A voter doesn't wait for its turn if the root needs it, because no fetch starts without a quorum.
     func isAllowed(of shard: Int, _ placement: ShardPlacement) -> Bool {
-        let others: [NodeReport] = view.liveReports.filter { $0.nodeID != nodeID }
-        guard others.contains(where: { $0.secured[shard] && $0.appliedIndex > ownIndex }) else {
+        let working: [NodeReport] = view.liveReports.filter {
+            $0.nodeID != nodeID && view.nodes[$0.nodeID]?.isWorking == true
+        }
+        guard working.contains(where: { $0.secured[shard] && $0.appliedIndex > ownIndex }) else {
             return false
         }
-        let working: [NodeReport] = others.filter { view.nodes[$0.nodeID]?.isWorking == true }
         let currentVoterCount: Int = working.count {
             membership.voters.contains($0.nodeID) && $0.isEligible
                 && $0.appliedIndex >= snapshotIndex

@@ -55,6 +55,7 @@ import Testing
         let node = Self(replicas: replicas)
         #expect(node.root.driver.installing == nil)
         #expect(node.coordinator.duties.missingEntries == 4...20)
+        #expect(node.root.driver.awaitsBackfill)
         node.secure(through: 6)
         #expect(node.coordinator.duties.missingEntries == nil)
         node.offer()
@@ -96,6 +97,12 @@ import Testing
         #expect(coordinator.waiveEntries(given: Self.view([2: (20, true)]), now: root.now).isEmpty)
         offer()
         #expect(root.driver.installing == 20)
+    }
+
+    @Test func `a copy on a stalled node is no replacement`() {
+        var view = Self.view([2: (20, true)])
+        view.nodes[2]?.isStalled = true
+        #expect(coordinator.waiveEntries(given: view, now: root.now) == .all(1))
     }
 
     @Test func `a waiver expires`() {
