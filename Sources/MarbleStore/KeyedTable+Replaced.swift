@@ -40,7 +40,21 @@ extension KeyedTable {
         case write(batch: Int, row: Int)
     }
 
+    /// What all parts of a write share, so that a file's batch isn't decoded again for each part.
+    private struct Sources {
+        var gather: ArrowGather
+        /// The first source.
+        let blank: ArrowRecordBatch
+        /// The rows of the table that have yet to be decoded.
+        var found: ArraySlice<ScanStep>
+        /// The decoded rows that have yet to be gathered.
+        var steps: ArraySlice<ScanStep> = []
+        /// The sources of the write's batches, by position.
+        var written: [Int: Int] = [:]
+    }
+
     private static let replacedByteCountMax: Int = 4 << 20
+    private static let decodedByteCountMax: Int = 16 << 20
 
     /// Finds the rows that a write is about to replace or delete. Only the table's writer may call it.
     ///
@@ -54,6 +68,14 @@ extension KeyedTable {
         by batches: [ArrowRecordBatch], keyColumns: [Int], isDelete: Bool, blank: ArrowRecordBatch
     ) throws -> [ReplacedRows] {
         let origins: [Origin] = try origins(of: batches, keyColumns: keyColumns, isDelete: isDelete)
+        let steps: [ScanStep] = origins.compactMap {
+            if case .table(let place) = $0 { place.step } else { nil }
+        }
+        var sources = Sources(
+            gather: ArrowGather(
+                schema: blank.schema, rowCountMax: blank.rowCount,
+                byteCountMax: Self.replacedByteCountMax),
+            blank: blank, found: steps[...])
         var parts: [ReplacedRows] = []
         var start: Int = 0
         for batch in batches {
@@ -71,7 +93,7 @@ extension KeyedTable {
             }
             var first: Int = 0
             while first < own.count {
-                let (previous, existed) = try gather(own[first...], batches: batches, blank: blank)
+                let (previous, existed) = try gather(own[first...], batches: batches, &sources)
                 parts.append(
                     ReplacedRows(
                         written: written.slice(offset: first, length: existed.count),
@@ -120,39 +142,39 @@ extension KeyedTable {
 
     /// Copies the rows of the first origins, as many as make one part.
     private func gather(
-        _ origins: ArraySlice<Origin>, batches: [ArrowRecordBatch], blank: ArrowRecordBatch
+        _ origins: ArraySlice<Origin>, batches: [ArrowRecordBatch], _ sources: inout Sources
     ) throws -> (rows: ArrowRecordBatch, existed: [Bool]) {
-        var gather = ArrowGather(
-            schema: blank.schema, rowCountMax: blank.rowCount,
-            byteCountMax: Self.replacedByteCountMax)
-        let blankSource: Int = try gather.addSource(blank)
-        var found: ArraySlice<ScanStep> = origins.prefix(blank.rowCount).compactMap {
-            if case .table(let place) = $0 { place.step } else { nil }
-        }[...]
-        var steps: ArraySlice<ScanStep> = []
-        var batchSources: [Int: Int] = [:]
+        var hasDecoded: Bool = !sources.steps.isEmpty
+        if !hasDecoded {
+            sources.gather.removeSources()
+            sources.written = [:]
+            _ = try sources.gather.addSource(sources.blank)
+        }
         var existed: [Bool] = []
         for origin in origins {
+            // The next part releases the decoded rows before it decodes more.
+            if case .table = origin, hasDecoded, sources.steps.isEmpty { break }
             switch origin {
-            case .none: gather.append(source: blankSource, row: existed.count)
+            case .none: sources.gather.append(source: 0, row: existed.count)
             case .write(let batch, let row):
-                let source: Int = try batchSources[batch] ?? gather.addSource(batches[batch])
-                batchSources[batch] = source
-                gather.append(source: source, row: row)
+                let source: Int =
+                    try sources.written[batch] ?? sources.gather.addSource(batches[batch])
+                sources.written[batch] = source
+                sources.gather.append(source: source, row: row)
             case .table:
-                if steps.isEmpty {
-                    steps = try gather.addSources(
-                        for: &found, columns: Array(blank.columns.indices),
-                        byteCountMax: Self.replacedByteCountMax,
+                if !exchange(&hasDecoded, with: true) {
+                    sources.steps = try sources.gather.addSources(
+                        for: &sources.found, columns: Array(sources.blank.columns.indices),
+                        byteCountMax: Self.decodedByteCountMax,
                         noting: configuration.files?.directory.lookups, rows(ofChunk:))
                 }
-                let step: ScanStep = steps.removeFirst()
-                gather.append(source: step.chunk, rows: step.rows)
+                let step: ScanStep = sources.steps.removeFirst()
+                sources.gather.append(source: step.chunk, rows: step.rows)
             }
             if case .none = origin { existed.append(false) } else { existed.append(true) }
-            if gather.isFull { break }
+            if sources.gather.isFull { break }
         }
-        return (try gather.finish(), existed)
+        return (try sources.gather.finish(), existed)
     }
 
     private func rows(ofChunk place: Int) -> ChunkRows {

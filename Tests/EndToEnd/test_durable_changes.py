@@ -182,6 +182,21 @@ def test_columns_of_all_types_have_previous_values(cluster, table, layout):
         assert repr(sorted(previous, key=lambda row: row["key"])) == repr(stored.to_pylist())
 
 
+def test_a_large_scattered_write_has_all_its_previous_values(make_cluster):
+    node, count = make_cluster(size=1).nodes[0], 20_000
+    create(node, "wide")
+    # The rows that the write replaces take 40 MB, and are decoded in several steps.
+    put(node, "wide", {key: key for key in range(count)}, text="x" * 2000)
+    act(node, "compact", {"table": "wide"})
+    index, expected, latest = put(node, "wide", {-1: 0}), [], {key: key for key in range(count)}
+    keys = random.Random(1).choices(range(count + 1000), k=2 * count)
+    for price, key in enumerate(keys):
+        expected.append({"id": key, "price": latest[key]} if key in latest else None)
+        latest[key] = price
+    put(node, "wide", [(key, price) for price, key in enumerate(keys)])
+    assert changes(node, "wide", after=index, columns=["id", "price"], previous=True)["_previous"].to_pylist() == expected
+
+
 @LAYOUTS
 def test_a_condition_keeps_a_copy_of_the_matching_rows(cluster, table, layout):
     node = cluster.nodes[0]
