@@ -112,6 +112,20 @@ def test_each_run_of_a_change_follows_the_runs_before_it(db, table, statement, r
     assert many == single
 
 
+def test_an_update_reads_the_row_of_a_table_named_like_a_function(db):
+    statement = 'update {t} set w = to_json("user")::varchar || ? where id = ?'
+    single, many = outcomes(db, '"user"', "id integer primary key, w varchar", statement, [("a", 0), ("b", 1)], stored=2)
+    assert many == single == (2, [("0", '{"id":0,"w":null}a'), ("1", '{"id":1,"w":null}b')])
+
+
+@pytest.mark.parametrize(("kind", "key"), [("tinyint", "128"), ("tinyint", "-129"), ("uinteger", "-1")])
+def test_a_key_whose_text_is_out_of_range_is_an_error(db, table, kind, key):
+    db.cursor().execute(f"create table {table} (id {kind} primary key)")
+    db.cursor().execute(f"insert into {table} values (1)")
+    with pytest.raises(marbledb.DatabaseError, match="Conversion Error"):
+        db.cursor().execute(f"select * from {table} where id = '{key}'")
+
+
 def test_a_unique_value_is_free_only_after_the_run_that_releases_it(db, table):
     cursor = db.cursor().execute(f"create table {table} (id integer primary key, v integer unique)")
     cursor.execute(f"insert into {table} values (1, 1), (2, 2)")

@@ -76,10 +76,11 @@ struct SQLTokens {
             return Int(digits).map { (token.range, $0) }
         }
         let numbers = Set(places.map(\.number)).sorted()
+        let renumbered: [Int: Int] = Dictionary(uniqueKeysWithValues: zip(numbers, 1...))
         var text: [UInt8] = []
         var start = 0
         for place in places {
-            let number = (numbers.firstIndex(of: place.number) ?? 0) + 1
+            let number: Int = renumbered[place.number] ?? 1
             text += bytes[start..<place.range.lowerBound] + Array("$\(number)".utf8)
             start = place.range.upperBound
         }

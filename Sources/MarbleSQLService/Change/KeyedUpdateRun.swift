@@ -11,7 +11,6 @@ struct KeyedUpdateRun {
     let parameters: ArrowRecordBatch
     let scope: StatementScope
 
-    /// Where no column has such a name, DuckDB reads it as a function call.
     private static let functionPrefixes: [String] = ["current_", "localtime", "session_user"]
 
     /// The rows as each run leaves them; nil if the runs must be made singly, which also reports their errors.
@@ -42,13 +41,19 @@ struct KeyedUpdateRun {
         let use = SQLColumnUse(by: update.expressions, alias: table.name.sqlName)
         guard Set(positions).count == update.columns.count, table.schema.hasDistinctSQLNames,
             !positions.contains(where: { excluded.contains(fields[$0].name) }),
-            !fields.contains(where: { field in
-                let name: String = field.name.lowercased()
-                return (name == "user" || Self.functionPrefixes.contains(where: name.hasPrefix))
-                    && use.mayRead(name)
+            !Self.isFunction(table.name),
+            !fields.contains(where: {
+                Self.isFunction($0.name) && use.mayRead($0.name.lowercased())
             })
         else { return nil }
         return positions
+    }
+
+    /// Whether DuckDB reads a name as a function call, where no column or table has it.
+    private static func isFunction(_ name: String) -> Bool {
+        // A table's stored name begins with its schema.
+        let name: Substring = name.lowercased().split(separator: ".").last ?? ""
+        return name == "user" || functionPrefixes.contains(where: name.hasPrefix)
     }
 
     /// The new values with the columns' types, for each row of parameters.

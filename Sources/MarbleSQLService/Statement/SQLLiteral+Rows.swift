@@ -73,7 +73,7 @@ extension SQLLiteral {
             guard let unscaled = number.int128, unscaled % unit == 0 else { return nil }
             return Int64(exactly: unscaled / unit).map { .int($0) }
         case (.text(let text), _) where type.isWholeNumber:
-            return Int64(text).flatMap { String($0) == text ? .int($0) : nil }
+            return Int64(text).flatMap { String($0) == text && type.holds($0) ? .int($0) : nil }
         case (.text(let text), _) where type == .date32 && text.utf8.count == 10:
             guard let day = TimeText.date(text).flatMap({ Int64(exactly: $0) }),
                 ArrowValueText.text(.int(day), type) == text
@@ -346,5 +346,14 @@ extension SQLPointQuery {
         }
         request.condition = conditions.joined(separator: " and ")
         return request
+    }
+}
+
+extension ArrowType {
+    /// Whether an integer type has a value.
+    fileprivate func holds(_ number: Int64) -> Bool {
+        let bitCount: Int = 8 * (byteWidth ?? 0)
+        return [.uint8, .uint16, .uint32, .uint64].contains(self)
+            ? number >= 0 && number >> bitCount == 0 : number >> (bitCount - 1) == number >> 63
     }
 }
