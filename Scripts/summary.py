@@ -52,9 +52,12 @@ def main(folder, failed_steps):
         path = Path(folder) / file
         if not path.exists():
             continue
-        for failure in failures(path):
+        try:
+            found, numbers = list(failures(path)), counts(path)
+        except ElementTree.ParseError:
+            found, numbers = [f"{runner} ended before it wrote its results"], (0, 1, 0)
+        for failure in found:
             print(f"failed: {failure}")
-        numbers = counts(path)
         if any(numbers):
             print(f"{runner}: {line(*numbers)}")
         totals = [total + number for total, number in zip(totals, numbers, strict=True)]
