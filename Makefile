@@ -76,7 +76,7 @@ chaos: ## kill, freeze, cut off, slow down, replace, add and remove real nodes f
 	$(RELEASE) --product marble-bench
 	@PYTHONPATH=Scripts .venv/bin/python -m chaos --duration $(or $(DURATION),60) --nodes $(or $(NODES),3) --grow-to $(or $(GROW_TO),7) --paths $(or $(PATHS),2) $(if $(SEED),--seed $(SEED))
 
-bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, partitions, sql, import, transactions, python, soak, dimensions, commit, latency or failover: only that; NAME=cost: instructions, allocations and system calls per entry against their thresholds; NAME=rounds: CPU and latency of small writes beside three bare processes; NAME=index: lookups by a secondary index beside lookups by key; NAME=space: compressed files beside DuckDB and ClickHouse; NAME=wan: slow links and several paths; NAME=nodes: throughput by cluster size, needs root; ARGS=--help: options)
+bench: ## measure against C++ Arrow Flight, plain TCP, etcd and PostgreSQL (NAME=arrow, flight, tls, tcp, memory, store, tables, partitions, sql, import, transactions, python, soak, dimensions, commit, latency or failover: only that; NAME=cost: instructions, allocations and system calls per entry against their thresholds; NAME=rounds: CPU and latency of small writes beside three bare processes; NAME=shapes: everyday statements beside DuckDB; NAME=index: lookups by a secondary index beside lookups by key; NAME=space: compressed files beside DuckDB and ClickHouse; NAME=wan: slow links and several paths; NAME=nodes: throughput by cluster size, needs root; ARGS=--help: options)
 	@Scripts/setup.sh bench
 	$(RELEASE)
 	@.venv/bin/python Benchmarks/run.py $(NAME) $(ARGS)

@@ -206,7 +206,7 @@ let package = Package(
             name: "MarbleSQLService",
             dependencies: [
                 "MarbleArrow", "MarbleArrowNIO", "MarbleDB", "MarbleFlight", "MarbleJSON",
-                "MarbleQuery", "MarbleSQL", "MarbleStore", locks, nioCore,
+                "MarbleQuery", "MarbleReplication", "MarbleSQL", "MarbleStore", locks, nioCore,
             ],
             swiftSettings: settings),
         .target(

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Provides the one DuckDB library of the demo, the tests and the packages on Linux, with its licence.
 #
-#   Scripts/duckdb.sh [FOLDER]    writes FOLDER/libduckdb.so; by default in .build/duckdb
+#   Scripts/duckdb.sh [FOLDER]    writes FOLDER/libduckdb.so and its scan hooks; by default in .build/duckdb
 #
 # DUCKDB=PATH names libduckdb.so from DuckDB's release archive, or its folder. Without it, the library comes from DuckDB's
 # Python wheel. Either must have the version in requirements-demo.txt, unless DUCKDB_VERSION names another.
@@ -29,7 +29,8 @@ else
     source=$(compgen -G "$wheel/_duckdb*.so")
 fi
 origin="$version $(stat --dereference --format '%n %s %Y' "$source")"
-[ "$(cat "$target/origin" 2>/dev/null)" != "$origin" ] || exit 0
+hooks() { [ "$version" != "$pinned" ] || Scripts/duckdb-scans.sh "$target" "$version"; }
+[ "$(cat "$target/origin" 2>/dev/null)" != "$origin" ] || { hooks; exit; }
 
 mkdir -p "$target"
 new=$(mktemp -d "$target.XXXXXX")
@@ -60,3 +61,4 @@ cp "$wheel"/duckdb-*.dist-info/licenses/LICENSE "$new/LICENSE.duckdb"
 echo "$origin" >"$new/origin"
 rm -f "$target"/*.so
 mv "$new"/* "$target"
+hooks

@@ -1,6 +1,10 @@
+#define _GNU_SOURCE
 #include "CMarbleDuckDB.h"
 
 #include <dlfcn.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
 
 static marble_duckdb functions;
 
@@ -17,4 +21,23 @@ const char *marble_duckdb_load(const char *path) {
   functions.create_timestamp_tz_ns =
       (duckdb_value(*)(duckdb_timestamp_ns))dlsym(library, "duckdb_create_timestamp_tz_ns");
   return NULL;
+}
+
+const marble_scan_hooks_library *marble_duckdb_load_scan_hooks(void) {
+  Dl_info loaded;
+  if (!dladdr((void *)functions.library_version, &loaded)) return NULL;
+  const char *slash = strrchr(loaded.dli_fname, '/');
+  char path[PATH_MAX];
+  if (!slash || snprintf(path, sizeof path, "%.*s/libmarble-duckdb-scans.so", (int)(slash - loaded.dli_fname),
+                         loaded.dli_fname) >= (int)sizeof path) {
+    return NULL;
+  }
+  void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+  const marble_scan_hooks_library *hooks = library ? dlsym(library, "marble_scan_hooks") : NULL;
+  // The C++ API differs between any two versions, and the hooks must not have brought a second copy of DuckDB.
+  return hooks && hooks->version == MARBLE_SCAN_HOOKS_VERSION &&
+                 dlsym(library, "duckdb_library_version") == (void *)functions.library_version &&
+                 strcmp(hooks->duckdb_version, functions.library_version()) == 0
+             ? hooks
+             : NULL;
 }

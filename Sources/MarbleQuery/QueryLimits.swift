@@ -12,5 +12,5 @@ package enum QueryLimits {
     /// How long the pattern behind `like` may be, in characters.
     package static let patternCharacterCountMax = 4096
     /// How many keys are named one by one instead of by their bounds.
-    package static let keyPointCountMax = 1000
+    package static let keyPointCountMax = 65_536
 }

@@ -61,6 +61,30 @@ package struct RowCondition: Sendable {
     ///
     /// - Parameter keyColumns: the positions of the key's columns, in the key's order.
     package func keyBounds(_ keyColumns: [Int]) -> KeyBounds {
+        if keyColumns.count > 1, let points = listedKeys(keyColumns) {
+            return KeyBounds(points: points)
+        }
+        return keyBounds(keyColumns, of: test)
+    }
+
+    /// The keys of alternatives such as `(a = 1 and b = 2) or (a = 3 and b = 4)`, which are fewer than all combinations.
+    private func listedKeys(_ keyColumns: [Int]) -> [[UInt8]]? {
+        var conjuncts: [RowTest] = [test]
+        if case .all(let tests) = test { conjuncts = tests }
+        alternatives: for case .any(let branches) in conjuncts {
+            var keys: [[UInt8]] = []
+            for branch in branches {
+                guard let points = keyBounds(keyColumns, of: branch).points,
+                    keys.count + points.count <= QueryLimits.keyPointCountMax
+                else { continue alternatives }
+                keys += points
+            }
+            return keys.sorted(by: ByteOrder.isLess).removingRepeated(by: ==)
+        }
+        return nil
+    }
+
+    private func keyBounds(_ keyColumns: [Int], of test: RowTest) -> KeyBounds {
         KeyBounds(
             keyColumns.map { column in
                 let range = test.keyRange(column: column, outcome: true)

@@ -31,6 +31,9 @@ package struct SQLRequest: Codable, Sendable {
     package var names: SQLRequestNames?
     /// For the SQL process, the time zone of the statement's session; nil for UTC.
     package var timeZone: String?
+    /// For the SQL process, if `sql` is another node's query on some rows of this node's shards.
+    package var holderQuery: SQLHolderQuery?
+    package var holderSelection: SQLRowSelection?
 
     package init(
         sql: String, change: SQLRowChange? = nil, parameters: ArrowRecordBatch? = nil,
@@ -68,6 +71,10 @@ package struct SQLRowChange: Codable, Sendable {
     package var existing: [SQLExistingRows] = []
     /// The table whose rows the statement may read as `SQLNumberedRows.view`.
     package var numberedTable: String?
+    /// Whether the statement scans that view several times, so that all scans must select the same rows.
+    package var repeatsNumberedScan: Bool = false
+    /// The words of an `EXPLAIN`, whose result then takes the place of the rows.
+    package var explanation: String?
     /// Statements between the one that fills the temporary table and `result`.
     package var steps: [String]
     /// Reads the rows.
@@ -95,8 +102,6 @@ package struct SQLExistingRows: Codable, Sendable {
     package var table: String
     /// The columns of the primary key, or of a `UNIQUE` constraint.
     package var keys: [String]
-    /// So many keys are looked for one by one.
-    package var keyCountMax: Int = 64
     /// Whether the view has the columns of `SQLNumberedRows`.
     package var isNumbered: Bool = false
 
@@ -143,7 +148,6 @@ package struct SQLRowwiseScan: Codable, Sendable {
 /// The tables of a statement: the body of the node's action `open`.
 package struct SQLStateRequest: Codable, Sendable {
     package static let openAction = "open"
-    package static let closeAction = "close"
 
     /// As the statement writes them; nil for all.
     package var tables: [String]?
@@ -155,9 +159,11 @@ package struct SQLStateRequest: Codable, Sendable {
     package var wantsRowCounts: Bool = false
     /// Whether `SQLState.Table.definition` is wanted.
     package var wantsDefinitions: Bool = false
+    /// Whether `SQLState.Table.bounds` is wanted.
+    package var wantsBounds: Bool = false
 }
 
-/// Tables as they were at one entry of the log, kept until they are closed.
+/// Tables as they were at one entry of the log, kept until the statement ends.
 package struct SQLState: Codable, Sendable {
     package struct Table: Codable, Sendable {
         package var name: String
@@ -169,7 +175,14 @@ package struct SQLState: Codable, Sendable {
         package var isCountedByScan: Bool
         /// Whether some rows are on other nodes, and must be requested with `SQLScanRequest.isRemote`.
         package var hasRemoteRows: Bool
+        package var primaryKey: [String] = []
+        /// Whether the node validates what the statement reads.
+        package var recordsReads: Bool = false
+        /// Whether the statement changes the table. The SQL process sets it.
+        var isChanged: Bool = false
         package var definition: SQLCatalog.Table?
+        /// Those of `firstBoundedColumns(of:)`, which saves most statements a `SQLBoundsRequest`.
+        package var bounds: [SQLColumnBounds?]?
 
         package init(
             name: String, schema: Data, rowCount: Int, isCountedByScan: Bool, hasRemoteRows: Bool
@@ -193,51 +206,6 @@ package struct SQLState: Codable, Sendable {
         self.id = id
         self.index = index
         self.tables = tables
-    }
-}
-
-/// Rows of a table of a state: the ticket of the node's `do_get`.
-package struct SQLScanRequest: Codable, Sendable {
-    /// The node's action that returns how many of its own rows the scan can't skip.
-    package static let extentAction = "extent"
-
-    package var state: UInt64
-    package var table: String
-    package var columns: [String]
-    /// What all rows meet that matter, in the syntax of `where`. The node may pass over it.
-    package var condition: String?
-    /// Whether to read the rows that are on other nodes, instead of the node's own.
-    package var isRemote = false
-    /// Whether to read all rows as `SQLNumberedRows`.
-    package var isNumbered = false
-}
-
-/// Rows of a table that lie in one of its files: the SQL process reads them there, as both are on one machine. In the metadata of
-/// a message without a batch.
-package struct SQLStoredRows: Codable, Sendable {
-    /// Has the node verify the file at a path that can't be opened. It fails if the node finds the file damaged too.
-    package static let verifyAction: String = "verify_file"
-
-    /// Consecutive rows of a batch.
-    package struct Stretch: Codable, Sendable {
-        /// The number of the batch in the file.
-        var batch: Int
-        var rows: Range<Int>
-
-        package init(batch: Int, rows: Range<Int>) {
-            self.batch = batch
-            self.rows = rows
-        }
-    }
-
-    package var path: String
-    /// The positions of the stream's columns in the file, where they may have other names.
-    package var columns: [Int]
-    package var stretches: [Stretch] = []
-
-    package init(path: String, columns: [Int]) {
-        self.path = path
-        self.columns = columns
     }
 }
 

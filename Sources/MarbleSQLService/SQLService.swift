@@ -14,6 +14,8 @@ package struct SQLService: Sendable {
     }
     /// Those of the statement that is being run.
     private(set) var names = StatementNames()
+    /// Nil unless the statement's scans are reported.
+    var scanLog: ScanLog?
 
     package init(host: any SQLHost, resources: SQLResources) {
         self.host = host

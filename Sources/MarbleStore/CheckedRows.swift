@@ -157,18 +157,17 @@ struct ScatteredRows {
         _ steps: [ScanStep], columns: [Int]?, _ checked: (Int) throws(StoreError) -> CheckedRows
     ) throws(StoreError) {
         self.steps = steps
-        var numbers: [Int32: Int] = [:]
+        // The steps of a merge change their chunk all the time, so a dictionary would be hashed for each.
+        let lowest: Int = steps.lazy.map { $0.chunk }.min() ?? 0
+        let highest: Int = steps.lazy.map { $0.chunk }.max() ?? 0
+        var numbers: [Int32] = Array(repeating: -1, count: highest - lowest + 1)
         var groups: [[Int]] = []
-        var last: (chunk: Int32, number: Int) = (-1, 0)
         for (position, step) in steps.enumerated() {
-            if step.source != last.chunk {
-                last = (step.source, numbers[step.source] ?? groups.count)
-                if last.number == groups.count {
-                    numbers[step.source] = groups.count
-                    groups.append([])
-                }
+            if numbers[step.chunk - lowest] < 0 {
+                numbers[step.chunk - lowest] = Int32(groups.count)
+                groups.append([])
             }
-            groups[last.number].append(position)
+            groups[Int(numbers[step.chunk - lowest])].append(position)
         }
         for group in groups { try add(group, of: checked(steps[group[0]].chunk), columns) }
     }

@@ -9,15 +9,6 @@ extension RowChunk {
         kept.keep(try rows.checked(columns: condition.columns).matches(of: condition))
         return kept
     }
-
-    /// Whether a sample of an encoded batch has so many matches that filtering is better left to a reader that maps the file.
-    func hasFrequentMatches(of condition: RowCondition) throws(StoreError) -> Bool {
-        let (sampleRowCount, distanceMax): (Int, Int) = (512, 32)
-        guard rowCount > sampleRowCount, rows.stored?.isEncoded == true else { return false }
-        let first: Int = (rowCount - sampleRowCount) / 2
-        let sample = try rows.read(columns: condition.columns, rows: first..<first + sampleRowCount)
-        return condition.select(in: sample).count * distanceMax >= sampleRowCount
-    }
 }
 
 extension CheckedRows {

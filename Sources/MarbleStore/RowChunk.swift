@@ -116,6 +116,8 @@ final class ChunkRows: Sendable {
     private let order = Mutex<KeyOrder?>(nil)
     /// Made by the first who looks for a key among rows in memory.
     private let filter = Mutex<KeyFilter?>(nil)
+    /// Of rows in memory, by column, once a scan has needed them.
+    private let memoryStatistics = Mutex<[ColumnStatistics?]>([])
     /// See `index(on:)`.
     let indexes = HashIndexes()
 
@@ -175,6 +177,25 @@ final class ChunkRows: Sendable {
         stored.map {
             columnMap?.columns.statistics($0.statistics, rowCount: rowCount) ?? $0.statistics
         }
+    }
+
+    /// The same, and for rows in memory what is known of at least some columns, which the first call computes.
+    func statistics(of columns: [Int]) -> [ColumnStatistics?] {
+        if let statistics { return statistics }
+        var known: [ColumnStatistics?] = memoryStatistics.withLock { $0 }
+        // A column that was added later would have to be produced for all rows.
+        let missing: [Int] = columns.filter {
+            ($0 >= known.count || known[$0] == nil) && storedPositions(of: [$0]) != nil
+        }
+        guard let last = missing.max(),
+            let values = try? checked(columns: missing).select(missing, rows: 0..<rowCount)
+        else { return known }
+        known += Array(repeating: nil, count: max(0, last + 1 - known.count))
+        for (column, array) in zip(missing, values.columns) {
+            known[column] = ColumnStatistics(of: array)
+        }
+        memoryStatistics.withLock { $0 = known }
+        return known
     }
 
     /// Where a file has some of the table's columns; nil if it lacks one of them.

@@ -3,6 +3,10 @@ import MarbleQuery
 
 /// What a scan has to look at, and what it can skip.
 package struct ScanExtent: Sendable, Equatable {
+    /// How a scan finds its rows.
+    package enum AccessPath: Sendable { case scan, keyLookup, indexLookup }
+
+    package var accessPath: AccessPath = .scan
     /// Rows of batches that are looked at; those that were overwritten or deleted aren't counted.
     package var rowCount = 0
     /// What these batches take, all columns together.
@@ -41,26 +45,40 @@ struct ScanSelection {
     private(set) var isInKeyOrder = false
     var extent = ScanExtent()
 
-    /// So many keys are looked up one by one; a condition that names more of them is checked row by row.
-    private static let lookUpCountMax = 64
-    /// The rows that an index has found are copied at once, up to these limits. Others are read when the scan reaches their chunk.
+    /// So many keys are always looked up, and their rows read one by one.
+    private static let singleKeyCountMax: Int = 64
+    /// A lookup takes about as long as scanning so many rows.
+    private static let rowCountPerLookup: Int = 32
+    /// Testing fewer rows in memory takes no longer than computing their statistics.
+    private static let summarizedRowCountMin: Int = 128
+    /// The rows that a lookup has found are copied at once, up to these limits. Others are read when the scan reaches their chunk.
     private static let copiedRowCountMax: (perChunk: Int, total: Int) = (64, 8192)
     private static let copiedByteCountMax: Int = 8 << 20
 
     /// - Parameters:
     ///   - columns: those that will be read; nil for all.
     ///   - isOrdered: whether the rows are wanted in the order of their keys.
+    ///   - keys: if given, rows with other keys may be left out.
     init(
         _ capture: TableCapture, _ condition: RowCondition?, keyColumns: [Int], columns: [Int]?,
-        isOrdered: Bool, index: @autoclosure () -> IndexLookup?
+        isOrdered: Bool, keys: ChunkKeys? = nil, index: @autoclosure () -> IndexLookup?
     ) throws(StoreError) {
         self.condition = condition
-        if let condition, !keyColumns.isEmpty,
-            let points = condition.keyBounds(keyColumns).points, points.count <= Self.lookUpCountMax
-        {
+        let points: [[UInt8]]? =
+            keys != nil || keyColumns.isEmpty ? nil : condition?.keyBounds(keyColumns).points
+        if let condition, let points, points.count <= Self.singleKeyCountMax {
             try lookUp(points, in: capture, condition, columns)
             self.condition = nil
             isInKeyOrder = true
+            return
+        }
+        let orderedBy: [Int] = isOrdered ? keyColumns : []
+        let copied: [Int]? = columns.map { $0 + (condition?.columns ?? []) + orderedBy }
+        if let keyCount = keys?.count ?? points?.count,
+            keyCount <= Self.singleKeyCountMax
+                || keyCount * Self.rowCountPerLookup <= scannedRowCount(of: capture)
+        {
+            try lookUp(keys ?? ChunkKeys(points ?? []), in: capture, copied, orderedBy: orderedBy)
             return
         }
         var indexedFiles: [ObjectIdentifier] = []
@@ -70,31 +88,42 @@ struct ScanSelection {
         for place in capture.chunks.indices {
             let found: [Int]? = candidates?[place]
             if found?.isEmpty == true {
+                extent.accessPath = .indexLookup
                 extent.skippedBatchCount += 1
                 extent.indexSkippedBatchCount += 1
                 continue
             }
             guard let chunk = capture.chunks[place], chunk.liveCount > 0 else { continue }
-            let stored = chunk.rows.stored
-            var isNeeded = true
-            if let stored {
-                isNeeded = condition?.mayMatch(chunk.rows.statistics ?? []) ?? true
-                let file = ObjectIdentifier(stored.file)
+            let isNeeded: Bool = mayMatch(chunk)
+            if let file = chunk.rows.stored.map({ ObjectIdentifier($0.file) }) {
                 files[file] = files[file] == true || isNeeded
             }
+            if found != nil { extent.accessPath = .indexLookup }
             if !isNeeded {
                 extent.skippedBatchCount += 1
-            } else if let found, let condition {
-                let orderedBy: [Int] = isOrdered ? keyColumns : []
-                try add(
-                    found, of: chunk, columns: columns.map { $0 + condition.columns + orderedBy },
-                    keyColumns: orderedBy)
+            } else if let found {
+                try add(found, of: chunk, columns: copied, keyColumns: orderedBy)
             } else {
                 add(chunk)
             }
         }
         extent.fileCount = files.values.count { $0 }
         extent.skippedFileCount = files.count - extent.fileCount
+    }
+
+    private func mayMatch(_ chunk: RowChunk) -> Bool {
+        guard let condition,
+            chunk.rows.stored != nil || chunk.rowCount >= Self.summarizedRowCountMin
+        else { return true }
+        return condition.mayMatch(chunk.rows.statistics(of: condition.columns))
+    }
+
+    /// How many rows remain after the statistics have excluded chunks.
+    private func scannedRowCount(of capture: TableCapture) -> Int {
+        capture.chunks.reduce(0) { sum, chunk in
+            guard let chunk, chunk.liveCount > 0, mayMatch(chunk) else { return sum }
+            return sum + chunk.liveCount
+        }
     }
 
     private mutating func add(_ chunk: RowChunk) {
@@ -125,12 +154,28 @@ struct ScanSelection {
 
     // MARK: Keys
 
+    /// Adds the rows that have one of some keys, chunk by chunk.
+    private mutating func lookUp(
+        _ keys: ChunkKeys, in capture: TableCapture, _ columns: [Int]?, orderedBy: [Int]
+    ) throws(StoreError) {
+        extent.accessPath = .keyLookup
+        var rows: [UInt32: [Int]] = [:]
+        for case .some(let place) in try capture.places(of: keys, extent: &extent) {
+            rows[place.chunk, default: []].append(Int(place.row))
+        }
+        for (place, found) in rows.sorted(by: { $0.key < $1.key }) {
+            guard let chunk = capture.chunks[Int(place)] else { continue }
+            try add(Set(found).sorted(), of: chunk, columns: columns, keyColumns: orderedBy)
+        }
+    }
+
     /// Finds the rows that have one of some keys, and keeps those that match, each as a chunk of its own.
     ///
     /// - Parameter points: the keys, ascending.
     private mutating func lookUp(
         _ points: [[UInt8]], in capture: TableCapture, _ condition: RowCondition, _ columns: [Int]?
     ) throws(StoreError) {
+        extent.accessPath = .keyLookup
         let places = try capture.places(of: ChunkKeys(points), extent: &extent)
         for case .some(let place) in places {
             guard let chunk = capture.chunks[Int(place.chunk)],

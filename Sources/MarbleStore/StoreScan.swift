@@ -42,6 +42,8 @@ package struct StoreScan {
     private var checked: [CheckedRows?]
     /// The size of a row if all wanted columns have a fixed width.
     private let fixedRowByteCount: Int?
+    /// By chunk; negative until it is needed.
+    private var rowByteCounts: [Int]
     /// Short steps of encoded chunks that were decoded together, and aren't gathered yet: those from `decodedStep` on.
     private var decoded: ScatteredRows?
     private var decodedStep = 0
@@ -71,13 +73,14 @@ package struct StoreScan {
     ///   - keyColumns: the key's columns, by which rows can be found that a condition names.
     ///   - indexes: the columns of each secondary index, by which rows can be found as well.
     ///   - condition: which rows are wanted; nil for all.
-    ///   - isConditionLoose: whether other rows of a file may come as well, where most match: they need no copy then.
+    ///   - isConditionLoose: whether other rows of a file may come as well; see `LooseCondition`.
     ///   - part: which of them this scan has to do with; nil for all.
+    ///   - keys: the key's columns. If given, rows with other keys may be left out.
     package init(
         _ capture: TableCapture, schema: ArrowSchema, columns: [Int]?, order: StoreScanOrder,
         offset: Int, rowCountMax: Int?, limit: ScanBatchLimit, keyColumns: [Int] = [],
         indexes: [[Int]] = [], condition: RowCondition? = nil, isConditionLoose: Bool = false,
-        part: ScanPart? = nil
+        part: ScanPart? = nil, keys: ArrowRecordBatch? = nil
     ) throws(StoreError) {
         self.limit = limit
         self.columns = columns
@@ -92,19 +95,23 @@ package struct StoreScan {
             sum.flatMap { sum in field.type.byteWidth.map { sum + $0 } }
         }
         let capture =
-            condition.flatMap { capture.shards?.capture(matching: $0, keyColumns: keyColumns) }
+            keys.flatMap { capture.shards?.capture(withKeys: $0) }
+            ?? condition.flatMap { capture.shards?.capture(matching: $0, keyColumns: keyColumns) }
             ?? capture
         let selection = try ScanSelection(
             part.map { (part) throws(StoreError) in try capture.limited(to: part) } ?? capture,
             condition, keyColumns: keyColumns, columns: columns, isOrdered: order != .stored,
+            keys: keys.map { ChunkKeys(of: $0, columns: Array($0.columns.indices)) },
             index: condition.flatMap { IndexLookup($0, indexes: indexes, schema: schema) })
         extent = selection.extent
         switch order {
         case _ where rowCountMax == 0:
             steps = .stored(StoredScanSteps(selection.chunks))
         case .stored:
-            steps = .stored(
-                StoredScanSteps(selection.chunks, selection.condition, isLoose: isConditionLoose))
+            let loose: LooseCondition? = selection.condition.flatMap {
+                isConditionLoose ? LooseCondition($0, columns: columns, of: schema) : nil
+            }
+            steps = .stored(StoredScanSteps(selection.chunks, selection.condition, loose: loose))
         case _ where selection.isInKeyOrder:
             let chunks = selection.chunks
             steps = .stored(StoredScanSteps(order == .keyAscending ? chunks : chunks.reversed()))
@@ -115,6 +122,7 @@ package struct StoreScan {
                     condition: selection.condition))
         }
         sources = [Int32](repeating: -1, count: steps.chunkCount)
+        rowByteCounts = [Int](repeating: -1, count: steps.chunkCount)
         checked = [CheckedRows?](repeating: nil, count: steps.chunkCount)
     }
 
@@ -230,24 +238,21 @@ package struct StoreScan {
     private mutating func decodeShortSteps(from first: ScanStep) throws(StoreError) {
         var short: [ScanStep] = [first]
         var (rowCount, byteCount): (Int, Int) = (Int(first.count), 0)
-        var rowByteCounts: [Int32: Int] = [:]
-        var last: (chunk: Int32, rowByteCount: Int) = (-1, 0)
         while dueStep < dueSteps.count, rowCount < limit.rowCount, byteCount < limit.byteCount {
             let step: ScanStep = dueSteps[dueStep]
-            if step.source != last.chunk {
-                let known: Int? = rowByteCounts[step.source]
-                last = (step.source, known ?? rowByteCount(of: steps.chunk(step.chunk).rows))
-                if known == nil { rowByteCounts[step.source] = last.rowByteCount }
+            if rowByteCounts[step.chunk] < 0 {
+                rowByteCounts[step.chunk] = rowByteCount(of: steps.chunk(step.chunk).rows)
             }
+            let size: Int = rowByteCounts[step.chunk]
             let count = Int(step.count)
             guard count <= leftCount,
-                !Self.isStretch(rowCount: count, byteCount: count * last.rowByteCount)
+                !Self.isStretch(rowCount: count, byteCount: count * size)
             else { break }
             short.append(step)
             dueStep += 1
             leftCount -= count
             rowCount += count
-            byteCount += count * last.rowByteCount
+            byteCount += count * size
         }
         let rows = try ScatteredRows(short, columns: columns) { (chunk) throws(StoreError) in
             try check(chunk)
@@ -427,16 +432,16 @@ struct StoredScanSteps {
     private(set) var chunks: [RowChunk]
     private(set) var rowsScanned = 0
     private let condition: RowCondition?
-    private let isLoose: Bool
+    private let loose: LooseCondition?
     private var nextChunk = 0
 
     /// - Parameters:
     ///   - condition: which rows are wanted; nil for all.
-    ///   - isLoose: whether others may come as well.
-    init(_ chunks: [RowChunk], _ condition: RowCondition? = nil, isLoose: Bool = false) {
+    ///   - loose: the same condition, if other rows may come as well.
+    init(_ chunks: [RowChunk], _ condition: RowCondition? = nil, loose: LooseCondition? = nil) {
         self.chunks = chunks
         self.condition = condition
-        self.isLoose = isLoose
+        self.loose = loose
     }
 
     var progress: (read: [RowChunk], unread: [RowChunk]) {
@@ -449,14 +454,9 @@ struct StoredScanSteps {
             let chunk = nextChunk
             nextChunk += 1
             rowsScanned += chunks[chunk].liveCount
-            if let condition, isLoose ? try !chunks[chunk].hasFrequentMatches(of: condition) : true
-            {
-                let selected = try chunks[chunk].selecting(condition)
-                let isWhole =
-                    isLoose && chunks[chunk].rows.stored != nil
-                    && selected.liveCount > chunks[chunk].liveCount / 8
-                if !isWhole { chunks[chunk] = selected }
-            }
+            let whole: RowChunk = chunks[chunk]
+            chunks[chunk] =
+                if let loose { try loose.narrow(whole) } else { try whole.selecting(condition) }
             chunks[chunk].forEachLiveRun { steps.append(ScanStep(chunk: chunk, rows: $0)) }
         }
     }

@@ -181,6 +181,16 @@ extension RowChunk {
     }
 }
 
+extension ArrowRecordBatch {
+    /// Of a batch with the columns of a key, each key once.
+    package func distinctKeys() throws(ArrowError) -> ArrowRecordBatch {
+        let repeated = Set<Int>(
+            ChunkKeys(of: self, columns: Array(columns.indices)).repeated.map(\.earlier))
+        return repeated.isEmpty
+            ? self : try take(rows: (0..<rowCount).filter { !repeated.contains($0) })
+    }
+}
+
 extension ChunkKeys {
     /// Rows whose key a later row has too, each with the next of these.
     var repeated: [(earlier: Int, later: Int)] {

@@ -164,6 +164,9 @@ class Generator:
         if draw < 0.94:
             return f"{name} {self.pick(RANGES)} {prefix}{self.partner(column, table).name}"
         other = self.pick([each for each in KINDS.values() if each.family in (column.kind.family, "string")])
+        # DuckDB's own tables ignore an update that changes only the sign of zero, which a text would show.
+        if other.family == "string" and column.kind.name in ("float", "double"):
+            other = column.kind
         value = f"try_cast({column.kind.literal(self.stored(column))} as {other.sql})"
         return f"{self.pick(('cast', 'try_cast'))}({name} as {other.sql}) {self.pick(RANGES)} {value}"
 
@@ -171,6 +174,8 @@ class Generator:
         value = column.kind.literal(self.stored(column))
         unit = self.pick(("second", "hour", "day", "day", "week", "month", "year"))
         width = self.pick(("15 minutes", "1 hour", "1 day", "1 month"))
+        span = f"interval '{self.pick(('', '-'))}{self.pick((width, '13 months', '1 month -1 day', '1 microsecond'))}'"
+        other = column.kind.literal(self.stored(column))
         function = self.pick(
             (
                 f"date_trunc('{unit}', {{}})",
@@ -180,14 +185,20 @@ class Generator:
                 "({})::date",
                 "({})::timestamp",
                 "({})::timestamptz",
-                "({} + interval 1 day)",
+                f"({{}} {self.pick('+-')} {span})",
+                f"({span} + {{}})",
+                self.pick((f"({{}} - {other})", f"({other} - {{}})")),
+                self.pick((f"date_diff('{unit}', {{}}, {other})", f"date_sub('{unit}', {other}, {{}})")),
+                f"{self.pick(('epoch', 'epoch_ms', 'epoch_us'))}({{}}){self.pick(('', '::bigint', '::double'))}",
                 "({} at time zone 'Europe/Berlin')",
             )
         )
         if self.maybe(0.1):
             # No stored value is near this time.
             return f"{name} {self.pick('<>')} now() + interval 30 year"
-        is_comparable = not function.startswith("year") and self.maybe(0.4)
+        if self.maybe(0.15):
+            return f"{function.format(name)} in ({function.format(value)}, {function.format(other)})"
+        is_comparable = not function.startswith(("year", "epoch", "date_diff", "date_sub")) and self.maybe(0.4)
         return f"{function.format(name)} {self.pick(RANGES)} {self.constant(column) if is_comparable else function.format(value)}"
 
     def pattern(self, column, name):
@@ -360,7 +371,7 @@ class Generator:
         column = self.column(table)
         name = f"t.{column.name}"
         expressions = {
-            "number": (f"-({name}::double)", f"abs({name}::double)", f"{name}::varchar"),
+            "number": (f"-({name}::double)", f"abs({name}::double)", f"abs({name}::double)::varchar"),
             "string": (f"{name} collate nocase", f"length({name})"),
             "instant": (f"{name}::date", f"{name}::timestamp", f"date_trunc('day', {name})"),
         }.get(column.kind.family, (f"{name}::varchar",))

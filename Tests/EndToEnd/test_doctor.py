@@ -1,8 +1,10 @@
 """`marble doctor` and `marble top`: what an operator is told."""
 
 import json
+import os
 import socket
 import subprocess
+from pathlib import Path
 
 import pytest
 from pyarrow import flight
@@ -70,6 +72,19 @@ def test_a_machine_that_is_fit_for_a_node_has_no_problem(settings, tmp_path):
     assert found["problem"] == []
     assert any("is free for the node" in text for text in found["good"])
     assert not (tmp_path / "data").exists()
+
+
+def test_a_duckdb_library_without_scan_hooks_is_reported(settings, tmp_path, monkeypatch):
+    def warnings():
+        return [text for text in examine("--config", settings())["warning"] if text.startswith("SQL: ")]
+
+    assert warnings() == []
+    library = Path(os.environ["MARBLE_SQL_LIBRARY_PATH"])
+    for each in library, *library.parent.glob("_duckdb*"):
+        (tmp_path / each.name).symlink_to(each)
+    monkeypatch.setenv("MARBLE_SQL_LIBRARY_PATH", str(tmp_path / library.name))
+    (warning,) = warnings()
+    assert "libmarble-duckdb-scans.so" in warning
 
 
 def test_what_keeps_a_node_from_starting_is_found(settings, tmp_path):

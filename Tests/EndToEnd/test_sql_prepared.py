@@ -223,8 +223,7 @@ def test_a_lookup_by_a_narrow_key_reads_only_its_row(client, table, returns_meta
     if not returns_metadata:
         statement.parameters = pa.schema([each.remove_metadata() for each in statement.parameters])
     [(_, plan)] = statement.execute([5])
-    [(_, scan)] = sql(client, f"explain analyze select id from {table} where id = 5::double")
-    assert "777 rows" in scan and "777 rows" not in plan
+    assert "Rows examined: 1\n" in plan
 
 
 def test_a_long_list_keeps_its_types_beside_an_ambiguous_parameter(client, reference):

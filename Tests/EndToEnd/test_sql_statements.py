@@ -54,7 +54,7 @@ SHARED_STATE = [
     "explain analyze create macro round(x) as 0",
     "explain (analyze) create macro round(x) as 0",
     "explain --\ranalyze create macro round(x) as --\n 0",
-    "explain analyze create table hidden as select 1",
+    "explain analyze create table hidden (id int)",
     "explain analyze attach ':memory:' as other",
     "explain analyze pragma disable_optimizer",
     "explain analyze copy (select 1) to '{spill}/new.csv'",

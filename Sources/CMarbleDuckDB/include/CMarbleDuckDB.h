@@ -4,6 +4,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "marble_scan_hooks.h"
+
 // DuckDB's C API as far as MarbleDB uses it. The library is loaded at run time, so that nothing needs it for building,
 // nor where no SQL is used. Names, types and order of arguments are those of duckdb.h.
 
@@ -223,6 +225,9 @@ typedef struct {
 ///
 /// Returns null on success, else what the system says, or the name of a function that the library lacks.
 const char *marble_duckdb_load(const char *path);
+
+/// Loads the scan hooks that are in the same folder as the loaded library. Returns null unless they were built for it.
+const marble_scan_hooks_library *marble_duckdb_load_scan_hooks(void);
 
 /// The functions of the library that was loaded.
 const marble_duckdb *marble_duckdb_functions(void);

@@ -1,5 +1,6 @@
 package import MarbleArrow
 import MarbleStore
+package import NIOCore
 
 /// The shards of a `DatabaseState` that this node doesn't hold, as of the state's index.
 ///
@@ -21,12 +22,29 @@ package protocol RemoteShards: Sendable {
     /// except that a table without a primary key is read shard by shard unless the request `isUnordered`.
     ///
     /// The batches have the requested columns. At most `limit` rows are returned; `order` and `offset` must not be set.
+    ///
+    /// - Returns: how many rows the holders have examined.
+    @discardableResult
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
+        -> Int
+
+    /// Has each holder run a statement on its rows that a request selects. Nil if the holders' rows aren't those of the table.
+    func query(_ statement: ByteBuffer, on request: ScanRequest) async throws -> [HolderResult]?
 
     /// Returns the rows in remote shards that have one of the keys, with all columns and in any order.
     ///
     /// - Parameter keys: the primary key's columns, in key order and of the same types.
     func rows(withKeys keys: ArrowRecordBatch, of table: String) async throws -> ArrowRecordBatch
+}
+
+/// What one holder has returned for `RemoteShards.query`.
+package struct HolderResult: Sendable {
+    package var shards: ShardSelection
+    /// The messages of an Arrow stream; nil if the holder has declined or failed, so that its shards must be scanned.
+    package var messages: [(header: ByteBuffer, body: ByteBuffer)]?
+    package var examinedRowCount: Int = 0
+
+    package init(shards: ShardSelection) { self.shards = shards }
 }
 
 extension DatabaseState {

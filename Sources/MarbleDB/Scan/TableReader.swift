@@ -1,8 +1,8 @@
 package import MarbleArrow
-import MarbleQuery
+package import MarbleQuery
 package import MarbleRaft
 import MarbleReplication
-import MarbleStore
+package import MarbleStore
 
 /// Reads the tables on this node: their current rows, a pinned snapshot, or a `DatabaseState`. From any thread.
 package struct TableReader: Sendable {
@@ -81,10 +81,12 @@ package struct TableReader: Sendable {
 
     /// Like `Database.scan`. If the state has `remote`, the scan returns the rows of this node's shards.
     ///
-    /// - Parameter state: nil for the current state, or the pinned snapshot that the request specifies.
-    package func scan(_ request: ScanRequest, of state: DatabaseState?) throws(DatabaseError)
-        -> TableScan
-    {
+    /// - Parameters:
+    ///   - state: nil for the current state, or the pinned snapshot that the request specifies.
+    ///   - keys: as for `rows(withKeys:of:in:)`. If given, rows with other keys may be left out.
+    package func scan(
+        _ request: ScanRequest, of state: DatabaseState?, keys: ArrowRecordBatch? = nil
+    ) throws(DatabaseError) -> TableScan {
         let source: Source = try source(of: request, in: state)
         try storage.checkUndamaged()
         let table = source.table
@@ -101,7 +103,7 @@ package struct TableReader: Sendable {
                 limit: configuration.scanLimit(columnCount: schema.nestedColumnCount),
                 keyColumns: table.keyPositions, indexes: table.indexes.columns,
                 condition: condition,
-                isConditionLoose: request.isConditionLoose, part: request.part)
+                isConditionLoose: request.isConditionLoose, part: request.part, keys: keys)
         }
         storage.files?.directory.counters.note(scan.extent)
         return TableScan(
@@ -120,6 +122,30 @@ package struct TableReader: Sendable {
         else { return capture }
         guard isPartial || demand.missing.isEmpty else { throw .notHeld(demand.missing, of: table) }
         return shards.capture(of: demand.needed.shards)
+    }
+
+    /// A state with only the rows of a request's table and shards. Throws if this node lacks one of those.
+    package func state(selectedBy request: ScanRequest, in state: DatabaseState)
+        throws(DatabaseError) -> DatabaseState
+    {
+        let source: Source = try source(of: request, in: state)
+        let capture: TableCapture = try Self.rows(of: request, nil, in: source)
+        return DatabaseState(
+            index: state.index, tables: .named([request.table: (source.table, capture)]))
+    }
+
+    /// Calls `body` with this node's values of a column, and the request's condition.
+    package func summarize<Summary>(
+        _ column: String, of request: ScanRequest, in state: DatabaseState,
+        _ body: (CapturedColumn, RowCondition?) throws(StoreError) -> Summary
+    ) throws(DatabaseError) -> Summary {
+        let (table, capture) = try state.captured(request.table)
+        try storage.checkUndamaged()
+        let position: Int = try table.positions(of: [column])?.first ?? 0
+        let condition: RowCondition? = try condition(of: request, in: table)
+        return try withTableErrors(table.name) {
+            try body(CapturedColumn(position, of: capture), condition)
+        }
     }
 
     /// The shards that a request needs; nil if the table isn't partitioned.
@@ -214,8 +240,11 @@ package struct TableReader: Sendable {
 
     private static let dividedRowCountMin = 65536
 
-    func schema(of request: ScanRequest) throws(DatabaseError) -> ArrowSchema {
-        let (table, capture, _) = try source(of: request)
+    /// The schema of a request's batches. Throws like `scan` for an invalid request.
+    package func schema(of request: ScanRequest, in state: DatabaseState? = nil)
+        throws(DatabaseError) -> ArrowSchema
+    {
+        let (table, capture, _) = try source(of: request, in: state)
         let columns = try table.positions(of: request.columns)
         _ = try condition(of: request, in: table)
         if request.shards != nil {

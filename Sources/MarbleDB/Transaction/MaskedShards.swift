@@ -1,5 +1,6 @@
 import MarbleArrow
 import MarbleStore
+import NIOCore
 
 /// The remote shards of a transaction's snapshot, without the rows that the transaction has replaced or deleted.
 ///
@@ -47,8 +48,9 @@ struct MaskedShards: RemoteShards {
     }
 
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
+        -> Int
     {
-        guard hasShards(of: request.table) else { return }
+        guard hasShards(of: request.table) else { return 0 }
         if let removed = removedRows[request.table] {
             return try await removed.scan(request, of: base, body)
         }
@@ -62,12 +64,20 @@ struct MaskedShards: RemoteShards {
         let columns = wanted + table.primaryKey.filter { !wanted.contains($0) }
         widened.columns = columns
         let keyColumns = table.primaryKey.compactMap { columns.firstIndex(of: $0) }
-        try await base.scan(widened) { batch in
+        return try await base.scan(widened) { batch in
             guard let visible = try written.rows(outside: batch, keyColumns: keyColumns) else {
                 return
             }
             try await body(visible.select(Array(wanted.indices)))
         }
+    }
+
+    func query(_ statement: ByteBuffer, on request: ScanRequest) async throws -> [HolderResult]? {
+        let table: String = request.table
+        guard hasShards(of: table), writtenKeys[table] == nil, removedRows[table] == nil else {
+            return nil
+        }
+        return try await base.query(statement, on: request)
     }
 
     func rows(withKeys keys: ArrowRecordBatch, of table: String) async throws -> ArrowRecordBatch {
@@ -91,14 +101,14 @@ private struct RemovedRows: Sendable {
     func scan(
         _ request: ScanRequest, of shards: any RemoteShards,
         _ body: (ArrowRecordBatch) async throws -> Void
-    ) async throws {
+    ) async throws -> Int {
         precondition(request.limit == nil, "hidden rows would count toward a limit")
         var hidden = RowMultiset(try .concatenate(batches))
         let wanted: [Int] =
             request.columns?.compactMap(schema.index(of:)) ?? Array(schema.fields.indices)
         var whole: ScanRequest = request
         whole.columns = nil
-        try await shards.scan(whole) { batch in
+        return try await shards.scan(whole) { batch in
             let visible: ArrowRecordBatch = try hidden.remove(from: batch)
             if visible.rowCount > 0 { try await body(visible.select(wanted)) }
         }

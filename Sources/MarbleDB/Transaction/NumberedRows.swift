@@ -16,13 +16,14 @@ package struct NumberedRows: Sendable {
     ///   - name: as the snapshot has it.
     ///   - condition: in the syntax of `where`.
     package init(
-        of name: String, where condition: String?, in state: DatabaseState, of database: Database
+        of name: String, where condition: String?, parameters: [ScanParameter] = [],
+        in state: DatabaseState, of database: Database
     ) throws(DatabaseError) {
         captured = try state.captured(name)
         self.database = database
         self.state = state
         request = ScanRequest(table: name)
-        request.condition = condition
+        (request.condition, request.parameters) = (condition, parameters)
     }
 
     /// Calls `body` with the rows in the order of their numbers, which is the same for every scan.

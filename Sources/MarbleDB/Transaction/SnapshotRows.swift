@@ -44,16 +44,17 @@ package struct SnapshotRows: Sendable {
         try await scanRemote(request, body)
     }
 
-    /// The same for only the shards that are on other nodes.
+    /// The same for only the shards that are on other nodes. Returns how many rows those have examined.
+    @discardableResult
     package func scanRemote(
         _ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void
-    ) async throws {
+    ) async throws -> Int {
         let table = try state.captured(request.table).table
-        guard let remote = state.remote(of: table) else { return }
+        guard let remote = state.remote(of: table) else { return 0 }
         var request = request
         request.table = table.name
         request.isUnordered = true
-        try await remote.scan(request, body)
+        return try await remote.scan(request, body)
     }
 
     /// The rows with some keys, in the order of the keys, and the positions of those among the keys that exist.

@@ -12,6 +12,7 @@ package final class NodeContext: Sendable {
     package let peers: any PeerPort
     let replicas: any ReplicaPort
     let sessions: (any SessionPort)?
+    let shardQueries: (any ShardQueryPort)?
     package let electionTimeout: Duration
     package let messageByteCountMax: Int
     package let expressions: any ExpressionEngine
@@ -28,7 +29,7 @@ package final class NodeContext: Sendable {
         database: Database, ports: EnginePorts, electionTimeout: Duration, messageByteCountMax: Int,
         logger: Logger
     ) {
-        (self.database, self.logger) = (database, logger)
+        (self.database, self.logger, shardQueries) = (database, logger, ports.shardQueries)
         (runtime, raft, peers) = (ports.runtime, ports.raft, ports.peers)
         (replicas, expressions, sessions) = (ports.replicas, ports.expressions, ports.sessions)
         (self.electionTimeout, self.messageByteCountMax) = (electionTimeout, messageByteCountMax)

@@ -9,12 +9,15 @@ package struct EnginePorts: Sendable {
     let expressions: any ExpressionEngine
     /// Nil on a node without SQL.
     let sessions: (any SessionPort)?
+    /// Nil on a node without SQL.
+    let shardQueries: (any ShardQueryPort)?
 
     package init(
         runtime: any EngineRuntime, raft: any RaftPort, peers: any PeerPort,
         replicas: any ReplicaPort, expressions: any ExpressionEngine,
-        sessions: (any SessionPort)? = nil
+        sessions: (any SessionPort)? = nil, shardQueries: (any ShardQueryPort)? = nil
     ) {
+        self.shardQueries = shardQueries
         (self.runtime, self.raft, self.peers) = (runtime, raft, peers)
         (self.replicas, self.expressions, self.sessions) = (replicas, expressions, sessions)
     }

@@ -41,8 +41,10 @@ enum PeerTicket {
     case scan(ScanRequest, cut: UInt64)
     /// The rows with the keys in an Arrow record batch.
     case lookUp(table: String, keys: StreamMessage, cut: UInt64)
+    /// The result of a statement for the `ShardQueryPort`, on the rows of a request.
+    case query(ScanRequest, statement: ByteBuffer, cut: UInt64)
 
-    private enum Kind: UInt64 { case forwarded, scan, lookUp, delegated }
+    private enum Kind: UInt64 { case forwarded, scan, lookUp, delegated, query }
 
     var bytes: ByteBuffer {
         let items: [ShardMessages.Item] =
@@ -58,6 +60,8 @@ enum PeerTicket {
                     (Kind.lookUp.rawValue, ByteBuffer(string: table)), (cut, keys.header),
                     (0, keys.body),
                 ]
+            case .query(let request, let statement, let cut):
+                [(Kind.query.rawValue, ByteBuffer(string: request.json)), (cut, statement)]
             }
         return ShardMessages.encode(items)
     }
@@ -72,6 +76,10 @@ enum PeerTicket {
             self = .lookUp(
                 table: String(buffer: items[0].bytes),
                 keys: StreamMessage(header: items[1].bytes, body: items[2].bytes),
+                cut: items[1].number)
+        case (.query, 2):
+            self = .query(
+                try ScanRequest(json: items[0].bytes), statement: items[1].bytes,
                 cut: items[1].number)
         default: throw EngineError.malformedCutMessage
         }

@@ -2,6 +2,7 @@ internal import MarbleArrow
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
+internal import NIOCore
 internal import Synchronization
 
 /// The shards of a cut that are on other nodes, for SQL statements and transactions.
@@ -42,18 +43,37 @@ final class CutShards: RemoteShards {
     }
 
     func scan(_ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void) async throws
+        -> Int
     {
         precondition(request.order == nil && request.offset == 0, "remote rows have no order")
         guard let shards = try reads.database.reader.demand(of: request, in: state)?.missing,
             !shards.isEmpty
-        else { return }
-        try await convertingErrors {
+        else { return 0 }
+        return try await convertingErrors {
             if request.limit != nil || request.part != nil {
                 // The plan divides these among the shards by their row counts.
                 await fetchRowCounts(of: [request.table])
             }
             let scan = try await ShardedScan(request, of: shards, in: cut, state: state, reads)
             while let batch = try await scan.next() { try await body(batch) }
+            return await scan.finish().summary.rowsScanned
+        }
+    }
+
+    func query(_ statement: ByteBuffer, on request: ScanRequest) async throws -> [HolderResult]? {
+        guard let shards = try reads.database.reader.demand(of: request, in: state)?.missing else {
+            return nil
+        }
+        let query: HolderQuery = HolderQuery(request: request, statement: statement, reads: reads)
+        let cut: ShardCut = cut
+        return try await convertingErrors {
+            let places = try cut.places(of: shards, in: request.table, reads.node.directory)
+            let nodes: Set<RaftNodeID> = Set(places.compactMap { $0?.node })
+            return try await concurrently(on: nodes) { node in
+                let own = ShardSet(shards: places.indices.filter { places[$0]?.node == node })
+                return try await query.result(
+                    of: ShardSelection(own, of: places.count), at: node, cut: cut.lease.id)
+            }.map { try $0.result.get() }
         }
     }
 

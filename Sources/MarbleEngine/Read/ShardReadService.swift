@@ -38,6 +38,9 @@ final class ShardReadService: Sendable {
         case .scan(let request, let cut):
             let scan = try reads.database.reader.scan(request, of: state(of: cut))
             try await tables.write(.local(scan), request, to: sink, isForClient: false)
+        case .query(let request, let statement, let cut):
+            try await HolderQuery(request: request, statement: statement, reads: reads)
+                .answer(in: state(of: cut), to: sink)
         case .lookUp(let table, let keys, let cut):
             let state = try state(of: cut)
             let outline = try state.outline(of: table)

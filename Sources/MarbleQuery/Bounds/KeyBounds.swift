@@ -21,12 +21,17 @@ package struct KeyBounds: Sendable, Equatable {
 }
 
 extension KeyBounds {
+    /// - Parameter points: ascending.
+    init(points: [[UInt8]]) {
+        self.init(
+            lower: points.first ?? [], upper: points.last ?? [], includesUpper: !points.isEmpty,
+            points: points)
+    }
+
     /// - Parameter ranges: of the key's columns, in their order.
     init(_ ranges: [KeyRange]) {
         if let points = Self.points(ranges) {
-            self.init(
-                lower: points.first ?? [], upper: points.last ?? [], includesUpper: !points.isEmpty,
-                points: points)
+            self.init(points: points)
             return
         }
         // Columns that can have only one value, then the bounds of the next one.
@@ -51,13 +56,11 @@ extension KeyBounds {
         if ranges.contains(where: { $0.points?.isEmpty == true || $0.upper?.isEmpty == true }) {
             return []
         }
-        var keys: [[UInt8]] = [[]]
-        for range in ranges {
-            guard let points = range.points,
-                keys.count * points.count <= QueryLimits.keyPointCountMax
-            else { return nil }
-            keys = keys.flatMap { key in points.map { key + $0 } }
+        let lists: [[[UInt8]]] = ranges.compactMap(\.points)
+        let count: Int = lists.reduce(1) { min($0 * $1.count, QueryLimits.keyPointCountMax + 1) }
+        guard lists.count == ranges.count, count <= QueryLimits.keyPointCountMax else { return nil }
+        return lists.dropFirst().reduce(lists[0]) { keys, points in
+            keys.flatMap { key in points.map { key + $0 } }
         }
-        return keys
     }
 }

@@ -65,6 +65,14 @@ enum SQLAllowList {
         )
     }
 
+    /// The checked words of an `EXPLAIN`, to put before a statement of our own.
+    static func explanation(_ words: String) throws(FlightError) -> String {
+        let query: String = "SELECT 1"
+        let reading: Reading = try Reading("\(words) \(query)")
+        guard reading.query == query else { throw UnsupportedStatement.error(words) }
+        return String(reading.text.dropLast(query.count))
+    }
+
     /// A statement that is claimed to only read.
     struct Reading {
         /// What DuckDB is to run. It is put together from the checked parts, so DuckDB can't read it in another way.
@@ -76,16 +84,7 @@ enum SQLAllowList {
             let tokens = SQLTokens(sql)
             try UnsupportedStatement.check(tokens)
             let end = tokens.tokens.count
-            var start = 0
-            if tokens.isWord(0, "EXPLAIN") {
-                start = tokens.isWord(1, "ANALYZE", "ANALYSE") ? 2 : 1
-                if tokens.isWord(start, "VERBOSE") { start += 1 }
-                if tokens.isSymbol(start, "("), !tokens.beginsQuery(start + 1),
-                    !tokens.isSymbol(start + 1, "(")
-                {
-                    start = (tokens.closing(start) ?? end - 1) + 1
-                }
-            }
+            let start: Int = SQLExplanation.start(ofStatementIn: tokens)
             let isPragma = tokens.isWord(start, "PRAGMA")
             if isPragma, !pragmas.contains(tokens.name(start + 1)?.lowercased() ?? "") {
                 throw UnsupportedStatement.error(sql)

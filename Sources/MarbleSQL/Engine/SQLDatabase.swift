@@ -48,6 +48,8 @@ package final class SQLDatabase: @unchecked Sendable {
     private let columnTypes = Mutex<[ArrowField: SQLColumnType]>([:])
     private static let columnTypeCountMax = 10_000
     let repeatedTexts: SQLRepeatedTexts
+    /// Whether DuckDB's optimizer drives the scans. Otherwise `ScanConditions` finds what they can skip.
+    package let hasHooks: Bool
 
     /// Loads DuckDB's library and starts it.
     ///
@@ -61,6 +63,7 @@ package final class SQLDatabase: @unchecked Sendable {
                 .failedPrecondition,
                 "DuckDB's library can't be loaded from \(libraryPath): \(String(cString: problem))")
         }
+        hasHooks = !limits.reachesFiles && ScanHooks.areAvailable
         var configuration: duckdb_config?
         _ = duckdb.create_config(&configuration)
         defer { duckdb.destroy_config(&configuration) }

@@ -11,9 +11,12 @@ package final class SQLEngineService: FlightService {
     private let parallelDatabase: SQLDatabase
     private static let parallelRowCountMin = 2_000_000
     private let node: NodeTables
-    private let threads: StatementThreads
-    private let parser: SQLParser
+    private let clients: Lane
+    /// Other nodes' statements wait for these, so they must never wait for a thread behind such a statement.
+    private let holderQueries: Lane
     private let rowwiseQueries: RowwiseQueries
+
+    private typealias Lane = (threads: StatementThreads, parser: SQLParser)
 
     /// - Parameters:
     ///   - database: has no threads of its own.
@@ -27,9 +30,13 @@ package final class SQLEngineService: FlightService {
         self.database = database
         self.parallelDatabase = parallelDatabase
         self.node = NodeTables(client: node)
-        threads = StatementThreads(countMax: statementCountMax)
-        parser = SQLParser(database: database, threads: threads)
-        rowwiseQueries = RowwiseQueries(database: database, threads: threads)
+        func lane(threadCount: Int) -> Lane {
+            let threads = StatementThreads(countMax: threadCount)
+            return (threads, SQLParser(database: database, threads: threads))
+        }
+        clients = lane(threadCount: statementCountMax)
+        holderQueries = lane(threadCount: parallelDatabase.threadCount)
+        rowwiseQueries = RowwiseQueries(database: database, threads: clients.threads)
     }
 
     /// The address space that the thread of a statement reserves.
@@ -59,14 +66,13 @@ package final class SQLEngineService: FlightService {
     }
 
     private func rowwiseScan(_ request: SQLRequest) async throws -> SQLRowwiseScan? {
-        guard let tree = try await parser.tree(ofQuery: request.sql),
+        guard let tree = try await clients.parser.tree(ofQuery: request.sql),
             let name = try await rowwiseQueries.table(of: tree)
         else { return nil }
         let syntax = SQLSyntax([tree], parameters: Self.constants(try request.parameterRows()))
         guard !syntax.readsAnyTable, !syntax.catalogUse.listsObjects else { return nil }
         let state = try await node.open(
             SQLStateRequest(tables: [name], transaction: request.transaction))
-        await node.close(state)
         guard let table = state.tables.first else { return nil }
         let source = try node.source(table, of: state, comparisons: syntax.conditions[name] ?? [])
         return SQLRowwiseScan(table: name, condition: source.scanCondition)
@@ -89,7 +95,7 @@ package final class SQLEngineService: FlightService {
             while next < parameters?.rowCount ?? 1 {
                 let row: Int = next
                 next += 1
-                if request.change == nil {
+                if request.change == nil || request.change?.explanation != nil {
                     try await self.copy(query, to: &output) {
                         try query.start(row: row, of: parameters)
                     }
@@ -97,7 +103,10 @@ package final class SQLEngineService: FlightService {
                     next = try await self.step(query) { try query.fill(from: row, of: parameters) }
                 }
             }
-            if request.change != nil {
+            if request.change?.explanation != nil {
+                // The existing rows that conflict are scans of the statement too.
+                try await self.step(query) { try query.startReadingChange() }
+            } else if request.change != nil {
                 try await self.copy(query, to: &output) { try query.startReadingChange() }
             }
             try await output.finish(state)
@@ -127,6 +136,11 @@ package final class SQLEngineService: FlightService {
         _ body: (SQLQuery, SQLState) async throws -> Result
     ) async throws -> Result {
         let change = request.change
+        if let query = request.holderQuery, !database.hasHooks || query.version != ScanHooks.version
+        {
+            throw FlightError(.unimplemented, "the query was written for another version of DuckDB")
+        }
+        let (threads, parser): Lane = request.holderQuery == nil ? clients : holderQueries
         let (sql, syntax) = try await parser.check(request, parameters: Self.constants(parameters))
         let conditions: [String: [ScanComparison]] = try await ZonedComparisons(
             database: database, threads: threads
@@ -138,7 +152,8 @@ package final class SQLEngineService: FlightService {
                 tables: syntax.readsAnyTable ? nil : names, transaction: request.transaction,
                 wantsCatalog: syntax.catalogUse.listsObjects,
                 wantsRowCounts: syntax.readsAnyTable || syntax.catalogUse.listsRowCounts,
-                wantsDefinitions: syntax.catalogUse.describes))
+                wantsDefinitions: syntax.catalogUse.describes,
+                wantsBounds: database.hasHooks && !syntax.readsAnyTable))
         let result: Swift.Result<Result, any Error>
         do {
             // Of tables whose names differ only in case, DuckDB sees the first: let that be the named one.
@@ -146,8 +161,17 @@ package final class SQLEngineService: FlightService {
             let ordered =
                 state.tables.filter { named.contains($0.name.exact) }
                 + state.tables.filter { !named.contains($0.name.exact) }
-            let tables = try ordered.map {
-                try node.source($0, of: state, comparisons: conditions[$0.name] ?? [])
+            let changed: [[UInt8]] = change?.tables.map(\.sqlKey) ?? []
+            let tables: [NodeTable] = try ordered.map { table in
+                var table: SQLState.Table = table
+                if changed.contains(table.name.sqlKey) {
+                    // Only a scan tells the node that a change depends on its own table.
+                    (table.isChanged, table.isCountedByScan) = (table.recordsReads, true)
+                }
+                let source: NodeTable = try node.source(
+                    table, of: state, comparisons: conditions[table.name] ?? [])
+                if let selection = request.holderSelection { source.fix(selection) }
+                return source
             }
             let existing: [(SQLExistingRows, NodeTable)] = try (change?.existing ?? []).compactMap {
                 rows in
@@ -162,6 +186,7 @@ package final class SQLEngineService: FlightService {
             let numbered: NodeTable? = tables.first {
                 $0.name.lowercased() == change?.numberedTable?.lowercased()
             }?.numbered
+            if change?.repeatsNumberedScan == true { numbered?.fix() }
             let database: SQLDatabase = try await Self.isLarge(tables) ? parallelDatabase : database
             let definitions: [SQLCatalog.Table?] = ordered.map(\.definition)
             let readsRows: Bool = syntax.catalogUse.readsRows
@@ -171,15 +196,13 @@ package final class SQLEngineService: FlightService {
                     readsRows: readsRows,
                     existing: existing, numbered: numbered,
                     catalog: state.catalog, names: request.names, types: request.types ?? [],
-                    timeZone: request.timeZone,
+                    timeZone: request.timeZone, isHolderQuery: request.holderQuery != nil,
                     database: database)
             }
             result = .success(try await body(query, state))
         } catch {
             result = .failure(error)
         }
-        // Nobody waits for it.
-        defer { Task { [node] in await node.close(state) } }
         if case .failure(let error as FlightError) = result,
             let file = error.cause as? UnreadableFile
         {
@@ -206,7 +229,7 @@ package final class SQLEngineService: FlightService {
         defer { isRunning.withLockedValue { $0 = false } }
         return try await withTaskCancellationHandler {
             try Task.checkCancellation()
-            return try await threads.run(body)
+            return try await (query.isHolderQuery ? holderQueries : clients).threads.run(body)
         } onCancel: {
             Task {
                 while isRunning.withLockedValue({ $0 }) {

@@ -23,6 +23,8 @@ final class SQLQuery: @unchecked Sendable {
     private let existing: [(SQLExistingRows, NodeTable)]
     /// Whether a table has an `ENUM`, whose values results have as the table's strings.
     private let readsEnums: Bool
+    /// Whether another node wrote the query, for the types of `marble_scan` instead of the declared ones.
+    let isHolderQuery: Bool
     /// Whether the connection has begun its read-only transaction.
     private var isReadOnly = false
     private let isCancelled = NIOLockedValueBox(false)
@@ -41,9 +43,9 @@ final class SQLQuery: @unchecked Sendable {
         _ sql: String, change: SQLRowChange?, tables: [NodeTable], definitions: [SQLCatalog.Table?],
         readsRows: Bool, existing: [(SQLExistingRows, NodeTable)], numbered: NodeTable?,
         catalog: SQLCatalog?, names: SQLRequestNames?, types: [SQLNamedType], timeZone: String?,
-        database: SQLDatabase
+        isHolderQuery: Bool, database: SQLDatabase
     ) throws(FlightError) {
-        self.database = database
+        (self.database, self.isHolderQuery) = (database, isHolderQuery)
         var catalogText: CatalogQueryText?
         if let catalog { catalogText = try CatalogQueryText(sql, catalog: catalog) }
         var (sql, change) = (catalogText?.text ?? sql, change)
@@ -99,11 +101,14 @@ final class SQLQuery: @unchecked Sendable {
             }
             for preparation in change?.preparations ?? [] { try connection.run(preparation) }
             statement = try SQLStatement(
-                sql, on: connection, form: SQLResultForm(hasEnumStrings: readsEnums))
+                try (change?.explanation.map(SQLAllowList.explanation) ?? "") + sql, on: connection,
+                form: SQLResultForm(hasEnumStrings: readsEnums))
         } catch {
             throw callbackFailure ?? error
         }
-        let kinds = change == nil ? SQLStatement.readingKinds : SQLStatement.fillingKinds
+        let kinds =
+            change == nil || change?.explanation != nil
+            ? SQLStatement.readingKinds : SQLStatement.fillingKinds
         guard kinds.contains(statement.kind) else { throw UnsupportedStatement.error(sql) }
         if change != nil { statement.inferAssignedTypes(from: SQLChange.target) }
     }
@@ -129,8 +134,9 @@ final class SQLQuery: @unchecked Sendable {
         let source = database.add(table)
         sources.append(source)
         tables.append(table)
-        try connection.run(
-            "CREATE TEMP VIEW \(name.sqlName) AS \(SQLScanFunction.query(source, table.schema))")
+        let query: String = SQLScanFunction.query(
+            source, isHolderQuery ? ArrowSchema([]) : table.schema)
+        try connection.run("CREATE TEMP VIEW \(name.sqlName) AS \(query)")
     }
 
     deinit {
@@ -237,7 +243,7 @@ final class SQLQuery: @unchecked Sendable {
     /// Goes on to the rows that the statement has found for a write.
     func startReadingChange() throws(FlightError) {
         guard let change else { return }
-        for (rows, table) in existing { table.narrow(to: try condition(of: rows)) }
+        for (rows, table) in existing { table.fix(try selection(of: rows, in: table)) }
         for step in change.steps {
             try naming { () throws(FlightError) in try connection.run(step) }
         }
@@ -248,30 +254,27 @@ final class SQLQuery: @unchecked Sendable {
         try naming { () throws(FlightError) in try statement.start() }
     }
 
-    /// What rows of a table meet that have the keys of the new rows, in the syntax of `where`; nil where that isn't easily
-    /// said.
-    private func condition(of rows: SQLExistingRows) throws(FlightError) -> String? {
+    /// The rows of a table that have the keys of the new rows.
+    private func selection(of rows: SQLExistingRows, in table: NodeTable) throws(FlightError)
+        -> SQLRowSelection
+    {
         let names = rows.keys.map(\.sqlName)
         let isComplete: String = names.map { "\($0) IS NOT NULL" }.joined(separator: " AND ")
         let search = try SQLStatement(
-            "SELECT DISTINCT \(names.joined(separator: ", ")) FROM \(SQLChange.target) WHERE \(isComplete) LIMIT \(rows.keyCountMax + 1)",
-            on: connection)
+            "SELECT \(names.joined(separator: ", ")) FROM \(SQLChange.target) WHERE \(isComplete)",
+            on: connection, form: SQLResultForm(hasEnumStrings: true))
         try search.start()
         var batches: [ArrowRecordBatch] = []
-        while let batch = try search.next() { batches.append(batch) }
-        let keyCount: Int = batches.reduce(0) { $0 + $1.rowCount }
-        guard keyCount > 0 else { return "false" }
-        guard keyCount <= rows.keyCountMax else { return nil }
-        let conditions = names.indices.compactMap { column -> String? in
-            let values = batches.flatMap { batch in
-                (0..<batch.rowCount).map { SQLConstant(batch.columns[column], row: $0)?.text }
-            }
-            guard !values.contains(nil) else { return nil }
-            let list = Set(values.compactMap { $0?.exact }).map(\.text).sorted().joined(
-                separator: ", ")
-            return "\(names[column]) in (\(list))"
+        var keyCount: Int = 0
+        while let batch = try search.next() {
+            keyCount += batch.rowCount
+            guard keyCount <= table.recordedKeyCountMax else { return SQLRowSelection() }
+            batches.append(batch)
         }
-        return conditions.isEmpty ? nil : conditions.joined(separator: " and ")
+        let columns: [Int] = rows.keys.compactMap(table.schema.index(of:))
+        guard columns.count == rows.keys.count else { return SQLRowSelection() }
+        return table.filter(ScanPredicate(columns: columns, of: table.schema, in: batches))
+            .selection
     }
 
     var resultSchema: ArrowSchema { statement.resultSchema ?? ArrowSchema([]) }

@@ -282,7 +282,7 @@ final class SQLStatement {
         try bind(values)
         if let failure = execute() { throw failure.error }
         while true {
-            var chunk: duckdb_data_chunk? = duckdb.fetch_chunk(result)
+            var chunk: duckdb_data_chunk? = ScanHooks.fetchChunk(&result)
             guard chunk != nil else { break }
             duckdb.destroy_data_chunk(&chunk)
         }
@@ -292,7 +292,7 @@ final class SQLStatement {
     /// The next rows of the result; nil at its end.
     func next() throws(FlightError) -> ArrowRecordBatch? {
         guard let resultColumns else { return nil }
-        var chunk = duckdb.fetch_chunk(result)
+        var chunk = ScanHooks.fetchChunk(&result)
         defer { duckdb.destroy_data_chunk(&chunk) }
         guard chunk != nil else {
             if let message = duckdb.result_error(&result) { throw SQLFailure.error(message) }

@@ -4,7 +4,7 @@ package import MarbleFlight
 package enum UnsupportedStatement {
     private static let supported: String = """
         the statements are SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, CREATE, ALTER and DROP of tables, views, \
-        schemas, indexes and types, USE, BEGIN, COMMIT, ROLLBACK, and EXPLAIN of a query
+        schemas, indexes and types, USE, BEGIN, COMMIT, ROLLBACK, and EXPLAIN of a query or a change of rows
         """
 
     /// What to do instead, by a statement's first word.

@@ -19,8 +19,8 @@ struct RowChangeRun: Sendable {
     let scope: StatementScope
     let context: FlightCallContext
 
-    /// With more keys, a conflict clause would read, and conflict on, the whole table.
-    private static let groupKeyCountMax: Int = 64
+    /// The keys of one group of rows. DuckDB binds a longer list of values more slowly per row.
+    private static let groupKeyCountMax: Int = 512
 
     func perform() async throws -> SQLChangeResult {
         let result: SQLChangeResult = try await performChange()

@@ -50,6 +50,12 @@ struct RowEditRun {
             })
     }
 
+    /// The search for the changes, to be explained.
+    func request() async throws -> SQLRowSearch {
+        try await SQLEditSearch(edit, of: table, sourceColumns: sourceColumns())
+            .search(rowCountMax: sql.host.statementRowCountMax)
+    }
+
     private func find(_ search: SQLRowSearch, _ parameters: ArrowRecordBatch?) async throws
         -> ArrowRecordBatch
     {

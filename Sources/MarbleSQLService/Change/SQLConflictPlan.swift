@@ -33,8 +33,6 @@ struct SQLConflictPlan {
     private static let clauseColumn: String = "marble:clause".sqlName
     /// Distinguishes the new rows with a null in the constraint's columns, of which DuckDB 1.5 would keep only one.
     private static let nullColumn: String = "marble:null".sqlName
-    /// An index finds so many values.
-    private static let indexedValueCountMax: Int = 1000
 
     /// Nil if the statement resolves no conflicts, or if an upsert of its rows does.
     init?(_ insert: SQLInsert, of table: DatabaseState.TableOutline) throws(FlightError) {
@@ -103,7 +101,6 @@ struct SQLConflictPlan {
         change.existing = constraints.enumerated().map { number, columns in
             var existing = SQLExistingRows(table: table.name, keys: columns, number: number)
             existing.isNumbered = isNumbered
-            if columns != table.primaryKey { existing.keyCountMax = Self.indexedValueCountMax }
             return existing
         }
         change.preparations = table.schema.creating(

@@ -113,6 +113,8 @@ struct SQLEditSearch {
                 "CREATE TEMP TABLE \(target) AS SELECT *, 0 AS \(Self.clauseColumn), \(types.joined(separator: ", ")) FROM \(table.name.sqlName) LIMIT 0"
             ], result: result, reads: query(.reads), tables: [table.name])
         if table.primaryKey.isEmpty { change.numberedTable = table.name }
+        change.repeatsNumberedScan =
+            Set(edit.clauses.map(\.match)).subtracting([.sourceOnly]).count > 1
         if edit.isMerge {
             change.steps = [
                 "SELECT error('MERGE can''t change a row twice, and several rows of the source match the same row; combine them first') FROM \(target) WHERE \(identity[0].result) IS NOT NULL GROUP BY \(results) HAVING count(*) > 1"
@@ -176,7 +178,11 @@ struct SQLEditSearch {
             "(SELECT *, struct_pack(*COLUMNS(* EXCLUDE (\(identity[0].source)))) AS \(edit.alias) FROM \(SQLNumberedRows.view)) AS \(edit.alias)"
     }
 
-    private var identityValues: [String] { identity.map { "\(edit.alias).\($0.source)" } }
+    private func identityValues(_ purpose: Purpose) -> [String] {
+        // The client's table has no row numbers.
+        purpose == .reads && table.primaryKey.isEmpty
+            ? ["0"] : identity.map { "\(edit.alias).\($0.source)" }
+    }
 
     /// The columns that a clause keeps are read only for `RETURNING`.
     private func values(ofClause clause: Int) -> [Assignment] {
@@ -205,7 +211,7 @@ struct SQLEditSearch {
                     : purpose == .description || value == "?" || value.hasPrefix("$")
                         ? "(\(value)) AS \(name(of: column))" : "(\(value))"
             }
-            let row: String = identityValues.joined(separator: ", ")
+            let row: String = identityValues(purpose).joined(separator: ", ")
             // Of several rows that one is joined with, the first counts.
             return
                 "\(edit.prefix)SELECT \((values + ["0", row]).joined(separator: ", ")) FROM \(target(purpose)) \(filter)"
@@ -266,7 +272,7 @@ struct SQLEditSearch {
             }
             return change(
                 Dictionary(uniqueKeysWithValues: values),
-                ["\(position)"] + (clause.action.removesRow ? identityValues : []))
+                ["\(position)"] + (clause.action.removesRow ? identityValues(purpose) : []))
         }
     }
 

@@ -40,6 +40,11 @@ struct QueryRun: Sendable {
     ) async throws {
         let statement: ParsedStatement = try sql.parser(in: ticket.transaction).current(
             statement, ticket, in: scope)
+        if let (explanation, change) = statement.explained {
+            return try await ExplainRun(
+                sql: sql, statement: statement, parameters: ticket.parameters, scope: scope
+            ).read(explanation, of: change) { try await take($0, false) }
+        }
         let direct = DirectReads(sql: sql, scope: scope)
         if let (schema, batches) = try await direct.result(of: statement, ticket.parameters) {
             try await take(FlightData(schema: schema), true)

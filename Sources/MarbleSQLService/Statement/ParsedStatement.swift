@@ -10,6 +10,8 @@ struct ParsedStatement: Sendable {
     /// The version of the catalog in which the names were resolved; nil for that of a snapshot.
     let catalogVersion: Int?
     let change: SQLChange
+    /// For an `EXPLAIN`, which counts as a query: its words, and what the explained statement does.
+    private(set) var explained: (explanation: SQLExplanation, change: SQLChange)?
     private(set) var pointChange: SQLPointChange?
     private(set) var pointQuery: SQLPointQuery?
     private(set) var countedTable: (table: String, column: String)?
@@ -27,6 +29,12 @@ struct ParsedStatement: Sendable {
             countedTable = SQLPointQuery.countedTable(sql)
         default: break
         }
+    }
+
+    /// - Parameter text: the `EXPLAIN` of the query that finds the statement's rows.
+    init(text: String, explaining statement: ParsedStatement, by explanation: SQLExplanation) {
+        (self.text, names, catalogVersion) = (text, statement.names, statement.catalogVersion)
+        (change, explained) = (.query, (explanation, statement.change))
     }
 }
 

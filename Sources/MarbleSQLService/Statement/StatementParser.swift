@@ -87,6 +87,10 @@ struct StatementParser: Sendable {
             snapshot.map { NameResolver($0, access: host.access) } ?? sql.resolver
         let path: SQLSearchPath = resolver.path
         let text = try SQLResolvedText(written, path: path)
+        if let explanation = SQLExplanation(written, resolved: text) {
+            return try explanation.explaining(
+                resolve(explanation.statement, in: snapshot, catalogVersion: catalogVersion), sql)
+        }
         let change = try SQLChange(
             text, path: path, isDescribed: isDescribed,
             defaults: { name, column in

@@ -139,6 +139,12 @@ final class StatementScope: Sendable {
         record { $0.add(scanOf: table, condition: condition, parameters: parameters) }
     }
 
+    /// Records a scan that needs only the rows with some keys.
+    func recordScan(of table: DatabaseState.TableOutline, keys: ArrowRecordBatch) {
+        _ = state.withLockedValue { $0.scannedTables.insert(table.name) }
+        record { $0.add(keys: keys, of: table) }
+    }
+
     /// Records that the statement depends on a table's options, constraints, indexes and partitioning.
     func recordSettings(of table: DatabaseState.TableOutline) {
         record { $0.add(settingsOf: table) }

@@ -53,7 +53,9 @@ final class NodeServices: Sendable {
             runtime: SystemRuntime(), raft: raft, peers: peers,
             replicas: ServerReplicas(raft: raft, settings: running),
             expressions: SQLExpressionEngine(tables: sql.tables, process: sqlProcess),
-            sessions: sql.nameSessions)
+            sessions: sql.nameSessions,
+            shardQueries: ShardQueries(
+                runner: HolderQueryRunner(tables: sql.tables, process: sqlProcess)))
         let node = NodeContext(
             database: database, ports: ports, electionTimeout: configuration.electionTimeout,
             messageByteCountMax: configuration.messageByteCountMax, logger: logger)

@@ -115,7 +115,6 @@ actor SQLProcess: SQLEngineProcess {
         await running.server.stop(gracefully: .zero)
         if running.process.isRunning { kill(running.process.processIdentifier, SIGKILL) }
         try? FileManager.default.removeItem(atPath: running.directory)
-        tables.closeAll()
     }
 
     private func start() async throws -> FlightClient {

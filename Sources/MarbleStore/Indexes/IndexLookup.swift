@@ -5,7 +5,8 @@ import MarbleQuery
 ///
 /// It never waits for an index file: nothing is known of a file whose index is missing or damaged.
 struct IndexLookup {
-    private static let valueCountMax: Int = 1000
+    /// A wider range of integers is scanned.
+    private static let rangeCountMax: Int = 1000
     /// Testing fewer rows takes no longer than hashing them.
     private static let memoryRowCountMin: Int = 256
     /// A value that more than one of so many rows have is found faster by a scan.
@@ -83,7 +84,7 @@ struct IndexLookup {
                 return nil
             }
             guard let own = bounds.points ?? numbers(in: bounds, of: schema.fields[column].type),
-                values.count * own.count <= valueCountMax
+                values.count * own.count <= QueryLimits.keyPointCountMax
             else { return nil }
             values = values.flatMap { start in own.map { start + $0 } }
         }
@@ -101,7 +102,7 @@ struct IndexLookup {
         // The upper bound may be exclusive, but a value too many does no harm.
         let first: UInt128 = number(bounds.lower)
         let last: UInt128 = number(bounds.upper ?? [UInt8](repeating: .max, count: width))
-        guard first <= last, last - first < UInt128(valueCountMax) else { return nil }
+        guard first <= last, last - first < UInt128(rangeCountMax) else { return nil }
         return (0...Int(last - first)).map { offset in
             withUnsafeBytes(of: (first + UInt128(offset)).bigEndian) { Array($0.suffix(width)) }
         }

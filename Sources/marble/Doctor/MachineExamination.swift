@@ -40,7 +40,7 @@ struct MachineExamination {
             ?? listed.filter { $0 != configuration.endpoint }
         var result = await addresses(peers, nodeID: owner?.nodeID)
         result.nodeID = owner.map { Int64($0.nodeID) }
-        findings += result.findings + disk()
+        findings += result.findings + disk() + sqlLibrary()
         findings += await certificate()
         for peer in peers where result.overview == nil {
             result.overview = try? await ClusterOverview.fetch(from: peer.description, client)
@@ -55,6 +55,17 @@ struct MachineExamination {
         }.sorted { $0.text < $1.text }
         result.findings = findings
         return result
+    }
+
+    private func sqlLibrary() -> [Finding] {
+        guard DuckDBLibrary.lacksScanHooks(at: configuration.sql.libraryPath) else { return [] }
+        return [
+            .warning(
+                "SQL",
+                "DuckDB's library has no matching libmarble-duckdb-scans.so beside it, so most statements scan whole tables",
+                "use the two libraries from this version's package, or those that Scripts/duckdb.sh builds"
+            )
+        ]
     }
 
     // MARK: Names, ports and firewalls

@@ -27,6 +27,14 @@ enum DuckDBLibrary {
         return error
     }
 
+    /// Whether a library loads, but its optimizer can't drive the scans.
+    static func lacksScanHooks(at path: String?) -> Bool {
+        let limits: SQLLimits = SQLLimits(
+            memoryByteCountMax: 64 << 20, threadCount: 1, spillDirectory: nil, spillByteCountMax: 0)
+        return (try? SQLDatabase(libraryPath: path ?? defaultPath, limits: limits))?.hasHooks
+            == false
+    }
+
     /// A DuckDB that reads and writes this machine's files.
     static func open() throws(FlightError) -> SQLDatabase {
         let processInfo = ProcessInfo.processInfo

@@ -1,4 +1,5 @@
 import MarbleArrow
+import NIOCore
 import Testing
 
 @testable import MarbleDB
@@ -21,10 +22,13 @@ import Testing
 
         func scan(
             _ request: ScanRequest, _ body: (ArrowRecordBatch) async throws -> Void
-        ) async throws {
+        ) async throws -> Int {
             if hasFailed { throw DatabaseError(.failedPrecondition, "", reason: .shardUnavailable) }
             try await SnapshotRows(state, of: database).scan(request, body)
+            return 0
         }
+
+        func query(_ statement: ByteBuffer, on request: ScanRequest) -> [HolderResult]? { nil }
 
         func rows(withKeys keys: ArrowRecordBatch, of table: String) throws -> ArrowRecordBatch {
             try database.reader.rows(withKeys: keys, of: table, in: state).rows

@@ -34,9 +34,12 @@ import Testing
                 [3], [5],
             ])
         let many = (0..<2000).map { "'\($0)'" }.joined(separator: ", ")
-        let range = try bounds("symbol in (\(many))", [0])
+        #expect(try bounds("symbol in (\(many))", [0]).points?.count == 2000)
+        let ids = (0..<40).map { "\($0)" }.joined(separator: ", ")
+        let range = try bounds("symbol in (\(many)) and id in (\(ids))", [0, 1])
         #expect(range.points == nil)
-        #expect(range.lower == [48, 0, 0] && range.upper == [57, 57, 57, 0, 1])
+        #expect(range.lower.starts(with: [48, 0, 0]))
+        #expect(range.upper?.starts(with: [57, 57, 57, 0]) == true)
     }
 
     @Test func `ranges give bounds behind the columns that are known`() throws {

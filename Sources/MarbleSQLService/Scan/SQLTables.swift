@@ -3,7 +3,6 @@ internal import MarbleArrow
 internal import MarbleDB
 package import MarbleFlight
 internal import MarbleSQL
-internal import MarbleStore
 internal import NIOConcurrencyHelpers
 internal import NIOCore
 
@@ -12,13 +11,15 @@ package final class SQLTables: FlightService {
     /// The tables of one statement.
     private enum Opened {
         /// The scope records the scans; it is nil for a query outside a transaction.
-        case snapshot(DatabaseState, StatementScope?)
+        case snapshot(DatabaseState, StatementScope?, SQLService?)
         case endpoint(ScanRequest, any SQLHost)
     }
 
     private struct State {
         var states: [UInt64: Opened] = [:]
         var lastID: UInt64 = 0
+        /// The states of each statement, by its token.
+        var stateIDs: [String: [UInt64]] = [:]
         /// The only tables of the statements that evaluate expressions, by their tokens.
         var rows: [String: DatabaseState] = [:]
         /// The sources of the statements that are in the SQL process, by their tokens.
@@ -39,7 +40,7 @@ package final class SQLTables: FlightService {
     ) async throws -> Result {
         let token = "\(UInt64.random(in: .min ... .max))"
         state.withLockedValue { $0.sources[token] = (source, sql) }
-        defer { state.withLockedValue { ($0.sources[token], $0.withheld[token]) = (nil, nil) } }
+        defer { end(token) }
         do { return try await body(token) } catch let error as FlightError
             where error.reason == .tableNotFound
         {
@@ -54,18 +55,20 @@ package final class SQLTables: FlightService {
     {
         let token = "\(UInt64.random(in: .min ... .max))"
         state.withLockedValue { $0.rows[token] = rows }
-        defer { state.withLockedValue { $0.rows[token] = nil } }
+        defer { end(token) }
         return try await body(token)
     }
 
-    /// Lets go of all states: the process that asked for them has ended.
-    package func closeAll() {
-        let states = state.withLockedValue { state in
-            defer { state.states = [:] }
-            return state.states
+    /// Releases everything that a statement could read.
+    private func end(_ token: String) {
+        let closed: [Opened?] = state.withLockedValue { state in
+            (state.sources[token], state.withheld[token], state.rows[token]) = (nil, nil, nil)
+            return state.stateIDs.removeValue(forKey: token)?.map {
+                state.states.removeValue(forKey: $0)
+            } ?? []
         }
         // What they held is freed outside of the lock.
-        _ = consume states
+        _ = consume closed
     }
 
     package func doAction(
@@ -79,13 +82,20 @@ package final class SQLTables: FlightService {
                 throw error.status
             }
             try await writer.write(FlightResult(body: try ByteBuffer(json: reply)))
-        case SQLStateRequest.closeAction:
-            let id = try action.body.decoded(UInt64.self)
-            let closed = state.withLockedValue { $0.states.removeValue(forKey: id) }
-            _ = consume closed
         case SQLScanRequest.extentAction:
-            let rowCount: Int = try extent(of: action.body.decoded(SQLScanRequest.self))
+            let rowCount: Int = try scan(action.body.decoded(SQLScanRequest.self))?.extent() ?? 0
             try await writer.write(FlightResult(body: try ByteBuffer(json: rowCount)))
+        case SQLBoundsRequest.action:
+            let request = try action.body.decoded(SQLBoundsRequest.self)
+            let bounds: [SQLColumnBounds?]? = try scan(request.scan).map(ColumnSummaries.init)?
+                .bounds(of: request.scan.columns, isExact: request.isExact)
+            try await writer.write(FlightResult(body: try ByteBuffer(json: bounds ?? [])))
+        case SQLThresholdRequest.action:
+            let request = try action.body.decoded(SQLThresholdRequest.self)
+            let value: Data? = try scan(request.scan).map(ColumnSummaries.init)?
+                .threshold(of: request.scan, rank: request.rank, isDescending: request.isDescending)
+            try await writer.write(
+                FlightResult(body: try ByteBuffer(json: value.map { [$0] } ?? [])))
         case SQLStoredRows.verifyAction:
             let name = String(String(buffer: action.body).split(separator: "/").last ?? "")
             try withStatus { () throws(DatabaseError) in try database.storage.verifyFile(name) }
@@ -119,7 +129,8 @@ package final class SQLTables: FlightService {
                 name: $0.name, schema: Data(ArrowIPC.encodeEncapsulatedSchema($0.schema)),
                 rowCount: $0.rowCount, isCountedByScan: false, hasRemoteRows: false)
         }
-        return SQLState(id: try add(.snapshot(rows, nil), for: token), index: 0, tables: tables)
+        return SQLState(
+            id: try add(.snapshot(rows, nil, nil), for: token), index: 0, tables: tables)
     }
 
     private func open(_ request: SQLStateRequest) async throws -> SQLState {
@@ -173,13 +184,22 @@ package final class SQLTables: FlightService {
                 schema: Data(ArrowIPC.encodeEncapsulatedSchema(table.schema)), rowCount: rowCount,
                 isCountedByScan: !isExact || scope?.recordsReads == true,
                 hasRemoteRows: snapshot.remote?.hasShards(of: table.name) == true)
+            opened.primaryKey = table.primaryKey
+            opened.recordsReads = scope?.recordsReads == true
+            if request.wantsBounds, case let columns = opened.firstBoundedColumns(of: table.schema),
+                !columns.isEmpty
+            {
+                opened.bounds = try? ColumnSummaries(
+                    table: table.askedName, snapshot: snapshot, reader: database.reader
+                ).bounds(of: columns, isExact: false)
+            }
             if request.wantsDefinitions {
                 opened.definition = SQLCatalog.Table(table, rowCount: rowCount)
             }
             return opened
         }
         var reply = SQLState(
-            id: try add(.snapshot(snapshot, scope), for: token), index: snapshot.index,
+            id: try add(.snapshot(snapshot, scope, sql), for: token), index: snapshot.index,
             tables: tables)
         reply.catalog = catalog
         return reply
@@ -191,6 +211,7 @@ package final class SQLTables: FlightService {
             guard state.sources[token] != nil || state.rows[token] != nil else { throw Self.ended }
             state.lastID += 1
             state.states[state.lastID] = opened
+            state.stateIDs[token, default: []].append(state.lastID)
             return state.lastID
         }
     }
@@ -201,23 +222,11 @@ package final class SQLTables: FlightService {
         _ ticket: FlightTicket, writer: FlightWriter<FlightData>, context: FlightCallContext
     ) async throws {
         let request = try ticket.bytes.decoded(SQLScanRequest.self)
-        guard let opened = state.withLockedValue({ $0.states[request.state] }) else {
-            throw FlightError(.notFound, "the state \(request.state) isn't open")
-        }
         do {
-            switch opened {
-            case .snapshot(let snapshot, let scope):
-                // A condition that doesn't fit the table's columns counts as none, both here and in the scan.
-                if !request.isRemote {
-                    scope?.recordScan(
-                        of: try snapshot.outline(of: request.table), condition: request.condition)
-                }
-                guard request.isNumbered, let scope else {
-                    return try await write(request, of: snapshot, to: writer)
-                }
-                try await writeNumbered(request, of: snapshot, in: scope, to: writer)
+            switch try opened(request) {
+            case .snapshot: try await scan(request)?.write(to: writer)
             case .endpoint(let endpoint, let host):
-                let (scan, schema) = try Self.begin(request, in: endpoint, database.schema(of:))
+                let (scan, schema) = try request.narrowing(endpoint, database.schema(of:))
                 try await writer.write(FlightData(schema: schema))
                 try await host.scan(scan) {
                     try await writer.write(FlightData(batch: $0))
@@ -228,104 +237,18 @@ package final class SQLTables: FlightService {
         }
     }
 
-    /// How many of this node's rows a scan can't skip.
-    private func extent(of request: SQLScanRequest) throws(FlightError) -> Int {
-        guard case .snapshot(let snapshot, _) = state.withLockedValue({ $0.states[request.state] })
-        else { return 0 }
-        return try withStatus { () throws(DatabaseError) in
-            try Self.begin(request, in: ScanRequest(table: request.table)) {
-                (request) throws(DatabaseError) in try database.reader.scan(request, of: snapshot)
-            }.1.extent.rowCount
+    private func scan(_ request: SQLScanRequest) throws(FlightError) -> SQLTableScan? {
+        guard case .snapshot(let snapshot, let scope, let sql) = try opened(request) else {
+            return nil
         }
+        return SQLTableScan(
+            request: request, snapshot: snapshot, database: database, scope: scope, sql: sql)
     }
 
-    /// Sends this node's rows, or those of the remote shards.
-    private func write(
-        _ request: SQLScanRequest, of snapshot: DatabaseState, to writer: FlightWriter<FlightData>
-    ) async throws {
-        let (narrowed, scan) = try Self.begin(request, in: ScanRequest(table: request.table)) {
-            (request) throws(DatabaseError) in try database.reader.scan(request, of: snapshot)
+    private func opened(_ request: SQLScanRequest) throws(FlightError) -> Opened {
+        guard let opened = state.withLockedValue({ $0.states[request.state] }) else {
+            throw FlightError(.notFound, "the state \(request.state) isn't open")
         }
-        try await writer.write(FlightData(schema: scan.schema))
-        guard !request.isRemote else {
-            return try await SnapshotRows(snapshot, of: database).scanRemote(narrowed) {
-                try await writer.write(FlightData(batch: $0))
-            }
-        }
-        var pending: SQLStoredRows?
-        // The first rows go out at once, for a query that needs few.
-        var stretchCountMax: Int = 1
-        func flush() async throws {
-            guard let rows = pending.take() else { return }
-            stretchCountMax = min(stretchCountMax * 2, Self.stretchCountMax)
-            try await writer.write(FlightData(appMetadata: try ByteBuffer(json: rows)))
-        }
-        while let next = try scan.nextStored() {
-            switch next {
-            case .batch(let batch):
-                try await flush()
-                try await writer.write(FlightData(batch: batch))
-            case .stored(let place):
-                // The state keeps the file where it is.
-                let path: String = "\(database.storage.tableDirectory ?? ".")/\(place.file)"
-                if pending?.path != path {
-                    try await flush()
-                    pending = SQLStoredRows(path: path, columns: place.columns)
-                }
-                pending?.stretches.append(
-                    .init(batch: place.batch, rows: place.row..<place.row + place.rowCount))
-                if pending?.stretches.count == stretchCountMax { try await flush() }
-            }
-        }
-        try await flush()
-    }
-
-    /// Sends the rows of all shards as `SQLNumberedRows`.
-    private func writeNumbered(
-        _ request: SQLScanRequest, of snapshot: DatabaseState, in scope: StatementScope,
-        to writer: FlightWriter<FlightData>
-    ) async throws {
-        var read: SQLScanRequest = request
-        read.columns.removeAll { $0 == SQLNumberedRows.column }
-        if read.columns.isEmpty {
-            read.columns = try snapshot.outline(of: request.table).schema.fields.prefix(1).map(
-                \.name)
-        }
-        let (narrowed, scan) = try Self.begin(read, in: ScanRequest(table: request.table)) {
-            (request) throws(DatabaseError) in try database.reader.scan(request, of: snapshot)
-        }
-        let rows = try NumberedRows(
-            of: request.table, where: narrowed.condition, in: snapshot, of: database)
-        scope.noteScan(of: rows, inState: request.state)
-        let schema = ArrowSchema(scan.schema.fields + [SQLNumberedRows.field])
-        let wanted: [Int] = request.columns.compactMap(schema.index(of:))
-        try await writer.write(FlightData(schema: schema.select(wanted)))
-        try await rows.scan(columns: read.columns) { batch, numbers in
-            let numbered = try ArrowRecordBatch(
-                schema: schema, columns: batch.columns + [ArrowArray(numbers.map { Int64($0) })])
-            try await writer.write(FlightData(batch: numbered.select(wanted)))
-        }
-    }
-
-    /// A message costs more than DuckDB needs for a batch of numbers, so one message names several.
-    private static let stretchCountMax: Int = 16
-
-    /// Narrows a scan to DuckDB's columns and condition, and calls `body` with it; again without the condition if that is refused.
-    private static func begin<Result>(
-        _ request: SQLScanRequest, in whole: ScanRequest,
-        _ body: (ScanRequest) throws(DatabaseError) -> Result
-    ) throws(DatabaseError) -> (ScanRequest, Result) {
-        var scan = whole
-        scan.columns = request.columns
-        scan.isUnordered = true
-        scan.condition = request.condition
-        scan.isConditionLoose = true
-        do throws(DatabaseError) {
-            return (scan, try body(scan))
-        } catch  where scan.condition != nil && error.code == .invalidArgument {
-            // It only says which rows may be left out, and DuckDB may mean something else by it than a ticket does.
-            scan.condition = nil
-            return (scan, try body(scan))
-        }
+        return opened
     }
 }

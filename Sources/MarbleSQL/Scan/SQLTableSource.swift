@@ -14,6 +14,17 @@ package protocol SQLTableSource: Sendable {
     func read(_ columns: [Int]) -> any SQLBatchSource
 }
 
+/// What DuckDB's optimizer may assume about a table.
+struct SQLTableTraits {
+    var estimatedRowCount: Int
+    /// The most keys that a join passes to a scan.
+    var keyCountMax: Int = 0
+    /// Whether the bounds of columns cover all rows, and may be used without recording a read.
+    var hasBounds: Bool = false
+    /// Whether other nodes hold rows.
+    var hasHolders: Bool = false
+}
+
 extension SQLTableSource {
     package var isCountedByScan: Bool { false }
 }

@@ -1,0 +1,150 @@
+// Recognizes the date and time functions whose result determines their argument within a margin.
+#pragma once
+
+#include "duckdb/common/enums/date_part_specifier.hpp"
+#include "duckdb/planner/expression/bound_constant_expression.hpp"
+#include "duckdb/planner/expression/bound_function_expression.hpp"
+#include "operand.hpp"
+
+namespace marble {
+
+// No zone is more than a day from UTC, or has skipped more than a day.
+constexpr int64_t kZoneMargin = 2 * kNanosPerDay;
+
+inline bool HasZone(const LogicalType &type) {
+  return type.id() == LogicalTypeId::TIMESTAMP_TZ || type.id() == LogicalTypeId::TIMESTAMP_TZ_NS;
+}
+
+inline const Value *ValueOf(const Expression &expr) {
+  if (expr.GetExpressionClass() != ExpressionClass::BOUND_CONSTANT) return nullptr;
+  return &expr.Cast<BoundConstantExpression>().GetValue();
+}
+
+// With 30 days per month, as DuckDB compares intervals. Nothing if the parts have different signs.
+inline optional<hugeint_t> Length(const Value *value) {
+  if (!value || value->IsNull() || value->type().id() != LogicalTypeId::INTERVAL) return {};
+  const interval_t span = IntervalValue::Get(*value);
+  if ((span.months < 0 || span.days < 0 || span.micros < 0) && (span.months > 0 || span.days > 0 || span.micros > 0)) return {};
+  return hugeint_t(int64_t(span.months) * 30 + span.days) * kNanosPerDay + hugeint_t(span.micros) * 1000;
+}
+
+class TimeFunctions {
+public:
+  using Finder = std::function<optional<Operand>(const Expression &)>;
+
+  // `zone_margin` applies to the session's time zone.
+  TimeFunctions(int64_t zone_margin, Finder find) : zone_margin(zone_margin), find(std::move(find)) {}
+
+  optional<Operand> Of(const BoundFunctionExpression &call) const {
+    const string name = StringUtil::Lower(call.Function().GetName().GetIdentifierName());
+    auto &arguments = call.GetChildren();
+    if (arguments.size() == 1 && name == "normalized_interval") {
+      // Only a difference of times; an interval column's stored values aren't normalized.
+      auto operand = find(*arguments[0]);
+      return operand && operand->unit != 0 ? operand : optional<Operand>();
+    }
+    if (arguments.size() == 1) return name == "year" ? Year(*arguments[0]) : Epoch(name, *arguments[0]);
+    if (arguments.size() == 3 && (name == "date_diff" || name == "datediff" || name == "date_sub" || name == "datesub")) {
+      const int64_t unit = LengthOfPart(*arguments[0]);
+      if (unit == 0 || unit > 7 * kNanosPerDay) return {};
+      return Widened(Difference(*arguments[2], *arguments[1], unit), 2 * unit);
+    }
+    if (arguments.size() != 2) return {};
+    const Expression &first = *arguments[0], &second = *arguments[1];
+    const int64_t precision = MomentUnit(call.GetReturnType());
+    if (name == "-" && call.GetReturnType().id() == LogicalTypeId::INTERVAL) return Widened(Difference(first, second, 1), 1000);
+    if (precision == 0) return {};
+    if (name == "+") return Widened(ValueOf(first) ? Shifted(second, first, 1) : Shifted(first, second, 1), precision);
+    if (name == "-") return Widened(Shifted(first, second, -1), precision);
+    if (name == "timezone" && first.GetReturnType().id() == LogicalTypeId::VARCHAR) return Widened(FindMoment(second), kZoneMargin);
+    if (name == "date_trunc" || name == "datetrunc") {
+      const int64_t length = LengthOfPart(first);
+      return length == 0 ? optional<Operand>() : Widened(FindLocal(second), length + precision);
+    }
+    if (name != "time_bucket") return {};
+    auto width = Length(ValueOf(first));
+    if (!width || *width < 0) return {};
+    return Widened(FindLocal(second), *width + MonthMargin(*ValueOf(first)) + precision);
+  }
+
+private:
+  const int64_t zone_margin;
+  const Finder find;
+
+  static optional<Operand> Widened(optional<Operand> operand, hugeint_t margin) {
+    if (operand) operand->margin += margin;
+    return operand;
+  }
+
+  // A month has 28 to 31 days, and adding months can move a date to the end of a shorter one.
+  static hugeint_t MonthMargin(const Value &interval) {
+    const int64_t months = std::abs(int64_t(IntervalValue::Get(interval).months));
+    return hugeint_t(months == 0 ? 0 : 2 * months + 3) * kNanosPerDay;
+  }
+
+  // The longest that a part of a date can be; 0 if it is unknown.
+  static int64_t LengthOfPart(const Expression &expr) {
+    const Value *name = ValueOf(expr);
+    DatePartSpecifier part;
+    if (!name || name->IsNull() || name->type().id() != LogicalTypeId::VARCHAR) return 0;
+    if (!TryGetDatePartSpecifier(StringValue::Get(*name), part)) return 0;
+    switch (part) {
+    case DatePartSpecifier::MILLISECONDS: return kNanosPerSecond / 1000;
+    case DatePartSpecifier::SECOND: return kNanosPerSecond;
+    case DatePartSpecifier::MINUTE: return 60 * kNanosPerSecond;
+    case DatePartSpecifier::HOUR: return 3600 * kNanosPerSecond;
+    case DatePartSpecifier::DAY: return kNanosPerDay;
+    case DatePartSpecifier::WEEK: return 7 * kNanosPerDay;
+    case DatePartSpecifier::MONTH: return 31 * kNanosPerDay;
+    case DatePartSpecifier::QUARTER: return 92 * kNanosPerDay;
+    case DatePartSpecifier::YEAR: return 366 * kNanosPerDay;
+    default: return 0;
+    }
+  }
+
+  optional<Operand> FindMoment(const Expression &expr) const {
+    return MomentUnit(expr.GetReturnType()) == 0 ? optional<Operand>() : find(expr);
+  }
+
+  // The argument of a calendar function, which applies the session's time zone.
+  optional<Operand> FindLocal(const Expression &expr) const {
+    return Widened(FindMoment(expr), HasZone(expr.GetReturnType()) ? zone_margin : 0);
+  }
+
+  optional<Operand> Year(const Expression &expr) const {
+    auto operand = FindLocal(expr);
+    if (operand) operand->is_year = true;
+    return operand;
+  }
+
+  optional<Operand> Epoch(const string &name, const Expression &expr) const {
+    const int64_t unit = name == "epoch" ? kNanosPerSecond : name == "epoch_ms" ? 1000000 : name == "epoch_us" ? 1000 : name == "epoch_ns";
+    auto operand = unit == 0 ? optional<Operand>() : FindMoment(expr);
+    if (operand) operand->unit = unit;
+    return Widened(operand, unit);
+  }
+
+  optional<Operand> Shifted(const Expression &moment, const Expression &interval, int sign) const {
+    auto length = Length(ValueOf(interval));
+    if (!length) return {};
+    const interval_t span = IntervalValue::Get(*ValueOf(interval));
+    auto operand = span.months == 0 && span.days == 0 ? FindMoment(moment) : FindLocal(moment);
+    if (operand) operand->shift += *length * sign;
+    return Widened(operand, MonthMargin(*ValueOf(interval)));
+  }
+
+  // One of the two must be a constant.
+  optional<Operand> Difference(const Expression &end, const Expression &start, int64_t unit) const {
+    const bool is_negated = ValueOf(end) != nullptr;
+    const Value *constant = ValueOf(is_negated ? end : start);
+    auto moment = constant ? Moment(*constant) : optional<hugeint_t>();
+    auto operand = moment ? FindLocal(is_negated ? start : end) : optional<Operand>();
+    if (!operand) return {};
+    operand->shift = is_negated ? *moment - operand->shift : operand->shift - *moment;
+    operand->is_negated = is_negated;
+    operand->unit = unit;
+    return operand;
+  }
+};
+
+}  // namespace marble

@@ -1,0 +1,147 @@
+internal import Dispatch
+internal import MarbleArrow
+internal import MarbleFlight
+internal import MarbleStore
+internal import NIOConcurrencyHelpers
+internal import NIOCore
+
+/// The batches of a scan: a task reads them ahead, and DuckDB's threads wait for them.
+final class NodeBatches: SQLBatchSource {
+    typealias Ticket = @Sendable () throws(FlightError) -> FlightTicket
+
+    private struct State {
+        var batches: CircularBuffer<SQLBatch> = []
+        var isComplete = false
+        var failure: FlightError?
+        /// The reading task, while there are enough batches.
+        var pause: CheckedContinuation<Void, Never>?
+        var task: Task<Void, Never>?
+    }
+
+    private static let aheadCountMax = 4
+
+    private let state = NIOLockedValueBox(State())
+    /// Counts the batches that are there, and one for the end.
+    private let available = DispatchSemaphore(value: 0)
+
+    /// Whether the server may name files of this machine in place of rows: only the node that this process belongs to.
+    private let readsFiles: Bool
+    private let client: FlightClient
+
+    init(_ client: FlightClient, readsFiles: Bool = false, _ ticket: @escaping Ticket) {
+        self.client = client
+        self.readsFiles = readsFiles
+        let task = Task { [self] in
+            do throws(FlightError) {
+                try await read(ticket())
+                end(nil)
+            } catch {
+                end(error)
+            }
+        }
+        state.withLockedValue { if !$0.isComplete { $0.task = task } }
+    }
+
+    var failure: FlightError? { state.withLockedValue { $0.failure } }
+
+    private func read(_ ticket: FlightTicket) async throws(FlightError) {
+        // The node has checked what its tables hold.
+        var decoder = FlightBatchDecoder(validation: .structure)
+        var files: [String: TableFileContent] = [:]
+        for try await data in try await client.doGet(ticket) {
+            var batches: [SQLBatch] = []
+            if readsFiles, data.dataHeader.readableBytes == 0, data.appMetadata.readableBytes > 0 {
+                let rows: SQLStoredRows = try data.appMetadata.decoded(SQLStoredRows.self)
+                do throws(FlightError) { batches = try Self.stored(rows, &files) } catch {
+                    // The node reads through its own mapping, and wouldn't notice. It may also have just repaired the file.
+                    try await NodeTables(client: client).verify(rows.path)
+                    batches = try Self.stored(rows, &files)
+                }
+            } else if let rows = try decoder.decode(data), rows.rowCount > 0 {
+                batches = [.rows(rows)]
+            }
+            let isEnough = state.withLockedValue { state in
+                state.batches.append(contentsOf: batches)
+                return state.batches.count >= Self.aheadCountMax
+            }
+            for _ in batches { available.signal() }
+            if isEnough { await pause() }
+            guard state.withLockedValue({ !$0.isComplete }) else { return }
+        }
+    }
+
+    /// Maps a table's file, whose checksums the node has compared.
+    private static func stored(_ rows: SQLStoredRows, _ files: inout [String: TableFileContent])
+        throws(FlightError) -> [SQLBatch]
+    {
+        let file: TableFileContent = try SQLBatch.Place.reading(rows.path) {
+            () throws(ArrowError) in
+            if let known = files[rows.path] { return known }
+            let bytes = try ArrowBuffer(mappingFileAt: rows.path)
+            do throws(StoreError) { return try TableFileContent(bytes, name: rows.path) } catch {
+                throw ArrowError(.malformed, "its footer or index is damaged", cause: error)
+            }
+        }
+        files[rows.path] = file
+        return rows.stretches.map {
+            .stored(
+                SQLBatch.Place(
+                    path: rows.path, file: file, batch: $0.batch, columns: rows.columns,
+                    rows: $0.rows))
+        }
+    }
+
+    private func pause() async {
+        await withCheckedContinuation { continuation in
+            let isResumed = state.withLockedValue { state in
+                guard state.batches.count >= Self.aheadCountMax, !state.isComplete else {
+                    return true
+                }
+                state.pause = continuation
+                return false
+            }
+            if isResumed { continuation.resume() }
+        }
+    }
+
+    private func end(_ failure: FlightError?) {
+        let pause = state.withLockedValue { state in
+            if !state.isComplete { state.failure = failure }
+            state.isComplete = true
+            state.task = nil
+            return state.pause.take()
+        }
+        pause?.resume()
+        available.signal()
+    }
+
+    func next() throws(FlightError) -> SQLBatch? {
+        available.wait()
+        let (batch, failure, pause) = state.withLockedValue { state in
+            let batch = state.batches.popFirst()
+            let pause = state.batches.count < Self.aheadCountMax ? state.pause.take() : nil
+            return (batch, batch == nil ? state.failure : nil, pause)
+        }
+        pause?.resume()
+        if let batch { return batch }
+        // The end stays the end.
+        available.signal()
+        if let failure { throw failure }
+        return nil
+    }
+
+    func fail(_ error: FlightError) {
+        end(error)
+        // The node may have sent its last batch already.
+        state.withLockedValue { $0.failure = error }
+    }
+
+    func cancel() {
+        let task = state.withLockedValue { state in
+            state.batches.removeAll()
+            return state.task
+        }
+        task?.cancel()
+        end(FlightError(.cancelled, "the statement was cancelled"))
+    }
+}
