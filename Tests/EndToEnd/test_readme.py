@@ -44,9 +44,7 @@ def demo(tmp_path):
     [
         "README.md",
         "docs/usage/changes.md",
-        "docs/usage/columns.md",
         "docs/usage/constraints.md",
-        "docs/usage/first-steps.md",
         "docs/usage/indexes.md",
         "docs/usage/parameters.md",
         "docs/usage/partitions.md",
@@ -57,6 +55,7 @@ def demo(tmp_path):
         "docs/usage/retention.md",
         "docs/usage/sql.md",
         "docs/usage/table-options.md",
+        "docs/usage/tables.md",
         "docs/usage/transactions.md",
         "docs/usage/writing.md",
     ],
@@ -76,8 +75,7 @@ def test_the_sql_of_the_pages_about_statements_runs_from_top_to_bottom(demo, tmp
         "generated-values",
         "indexes",
         "schemas",
-        "sql-tables",
-        "temporary-tables",
+        "tables",
         "time-zones",
         "types",
     )
@@ -105,14 +103,10 @@ registry.register("marbledb", "marbledb.sqlalchemy", "MarbleDialect")
 
 def test_the_program_that_keeps_a_copy_reads_a_table_anew_that_has_other_columns(demo, tmp_path):
     change = """
-import base64
-schema = pa.schema([*rows.schema, pa.field("more", pa.utf8())]).serialize().to_pybytes()
-body = {"table": "quotes", "schema": base64.b64encode(schema).decode()}
-list(client.do_action(("alter_table", json.dumps(body).encode())))
-writer, _ = client.do_put(flight.FlightDescriptor.for_path("quotes"), rows.schema)
-writer.write_table(pa.table({"id": [3], "price": [3.5]}, schema=rows.schema))
-writer.close()
+db.sql("alter table quotes add column more varchar")
+db.write("quotes", {"id": [3], "price": [3.5]})
 keep(until=lambda: len(copy) == 3)
+assert all("more" in row for row in copy.values())
 """
     blocks = BLOCK.findall((ROOT / "docs/usage/changes.md").read_text())
     done = run_python("\n".join([*blocks, change]), tmp_path)
