@@ -118,7 +118,8 @@ let package = Package(
         .target(
             name: "MarbleArrow", dependencies: ["CMarbleArrowData", "CMarbleLZ4", "CMarbleZstd"],
             swiftSettings: settings),
-        .target(name: "MarbleJSON", dependencies: [nioCore], swiftSettings: settings),
+        .target(
+            name: "MarbleJSON", dependencies: ["MarbleArrow", nioCore], swiftSettings: settings),
         .target(name: "MarbleMetrics", dependencies: [coreMetrics], swiftSettings: settings),
         .target(name: "CMarbleArrowData"),
         .target(

@@ -66,7 +66,7 @@ extension UnsafeRawBufferPointer {
 
 extension String {
     /// In double quotes, with control characters escaped.
-    var quoted: String { ArrowJSONFormatter.quoted(self) }
+    var quoted: String { JSONText.quoted(self) }
 
     /// As a string in `--csv`.
     var optionLiteral: String { "'\(replacing("'", with: "''"))'" }

@@ -1,3 +1,4 @@
+internal import MarbleArrow
 package import NIOCore
 
 extension JSONValue {
@@ -74,65 +75,50 @@ extension ByteBuffer {
     }
 }
 
-/// A recursive descent over UTF-8 bytes. Only indices below `bytes.count` are looked at.
+/// Builds values by recursive descent. It accepts only RFC 8259, without duplicate keys.
 private struct JSONParser {
     var depthMax: Int = 32
 
-    let bytes: UnsafeRawBufferPointer
-    let subject: String
-    private var position = 0
+    private let subject: String
+    private var tokens: JSONTokens
 
     init(bytes: UnsafeRawBufferPointer, subject: String) {
-        self.bytes = bytes
+        tokens = JSONTokens(bytes)
         self.subject = subject
     }
 
     mutating func parse() throws(JSONError) -> JSONValue {
         let value = try parseValue(depth: 0)
-        skipSpace()
-        guard position == bytes.count else { throw failure("unexpected text after the value") }
+        try finish()
         return value
     }
 
     /// The members of the one object that the text is, with where their values' texts are.
     mutating func parseMemberPlaces() throws(JSONError) -> [(String, Range<Int>)] {
-        skipSpace()
-        guard byte == UInt8(ascii: "{") else { throw failure("an object is expected") }
+        guard tokens.take("{") else { throw failure("an object is expected") }
         var places: [(String, Range<Int>)] = []
-        _ = try parseObject(depth: 0) { key, place in places.append((key, place)) }
-        skipSpace()
-        guard position == bytes.count else { throw failure("unexpected text after the value") }
+        _ = try parseMembers(depth: 0) { key, place in places.append((key, place)) }
+        try finish()
         return places
     }
 
+    private mutating func finish() throws(JSONError) {
+        tokens.skipBlanks()
+        guard tokens.byte == nil else { throw failure("unexpected text after the value") }
+    }
+
     private func failure(_ what: String) -> JSONError {
-        let line = 1 + bytes.prefix(position).count(where: { $0 == 0x0A })
+        let position: Int = tokens.position
+        let line = 1 + tokens.bytes.prefix(position).count(where: { $0 == 0x0A })
         let place = line > 1 ? "line \(line), byte \(position)" : "byte \(position)"
         return JSONError("\(subject) is not valid JSON: \(what) at \(place)")
     }
 
-    private var byte: UInt8? {
-        position < bytes.count ? bytes[position] : nil
-    }
-
-    private mutating func skipSpace() {
-        while let byte, byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 {
-            position += 1
-        }
-    }
-
-    private mutating func take(_ expected: UInt8) -> Bool {
-        guard byte == expected else { return false }
-        position += 1
-        return true
-    }
-
     private mutating func parseValue(depth: Int) throws(JSONError) -> JSONValue {
         guard depth < depthMax else { throw failure("too deeply nested") }
-        skipSpace()
-        switch byte {
-        case UInt8(ascii: "{"): return try parseObject(depth: depth)
-        case UInt8(ascii: "["): return try parseArray(depth: depth)
+        if tokens.take("{") { return try parseMembers(depth: depth) }
+        if tokens.take("[") { return try parseItems(depth: depth) }
+        switch tokens.byte {
         case UInt8(ascii: "\""): return .string(try parseString())
         case UInt8(ascii: "t"): return try parseWord("true", .bool(true))
         case UInt8(ascii: "f"): return try parseWord("false", .bool(false))
@@ -145,144 +131,80 @@ private struct JSONParser {
     private mutating func parseWord(
         _ word: StaticString, _ value: JSONValue
     ) throws(JSONError) -> JSONValue {
-        for offset in 0..<word.utf8CodeUnitCount {
-            guard take(word.utf8Start[offset]) else { throw failure("an unknown word") }
-        }
+        guard tokens.take(word: word) else { throw failure("an unknown word") }
         return value
     }
 
-    private mutating func parseObject(
+    /// Parses the rest of an object, after its opening brace.
+    private mutating func parseMembers(
         depth: Int, eachPlace: (String, Range<Int>) -> Void = { _, _ in }
     ) throws(JSONError) -> JSONValue {
-        position += 1
         var members: [JSONMember] = []
-        skipSpace()
-        if take(UInt8(ascii: "}")) { return .object(members) }
+        if tokens.take("}") { return .object(members) }
         while true {
-            skipSpace()
-            guard byte == UInt8(ascii: "\"") else { throw failure("a key in quotes is missing") }
+            tokens.skipBlanks()
+            guard tokens.byte == UInt8(ascii: "\"") else {
+                throw failure("a key in quotes is missing")
+            }
             let key = try parseString()
             guard members.count < 1024 else { throw failure("an object has too many keys") }
             guard !members.contains(where: { $0.key == key }) else {
                 throw failure("the key \"\(key)\" occurs twice")
             }
-            skipSpace()
-            guard take(UInt8(ascii: ":")) else { throw failure("a colon is missing") }
-            skipSpace()
-            let start = position
+            guard tokens.take(":") else { throw failure("a colon is missing") }
+            tokens.skipBlanks()
+            let start = tokens.position
             members.append(JSONMember(key, try parseValue(depth: depth + 1)))
-            eachPlace(key, start..<position)
-            skipSpace()
-            if take(UInt8(ascii: "}")) { return .object(members) }
-            guard take(UInt8(ascii: ",")) else { throw failure("a comma or brace is missing") }
+            eachPlace(key, start..<tokens.position)
+            if tokens.take("}") { return .object(members) }
+            guard tokens.take(",") else { throw failure("a comma or brace is missing") }
         }
     }
 
-    private mutating func parseArray(depth: Int) throws(JSONError) -> JSONValue {
-        position += 1
+    /// Parses the rest of an array, after its opening bracket.
+    private mutating func parseItems(depth: Int) throws(JSONError) -> JSONValue {
         var values: [JSONValue] = []
-        skipSpace()
-        if take(UInt8(ascii: "]")) { return .array(values) }
+        if tokens.take("]") { return .array(values) }
         while true {
             values.append(try parseValue(depth: depth + 1))
-            skipSpace()
-            if take(UInt8(ascii: "]")) { return .array(values) }
-            guard take(UInt8(ascii: ",")) else { throw failure("a comma or bracket is missing") }
+            if tokens.take("]") { return .array(values) }
+            guard tokens.take(",") else { throw failure("a comma or bracket is missing") }
         }
     }
 
     private mutating func parseString() throws(JSONError) -> String {
-        position += 1
+        let range: Range<Int>
+        do throws(JSONTokens.Flaw) {
+            range = try tokens.takeString(checkingEscapes: true)
+        } catch {
+            guard case .malformed(_, let message) = error else {
+                throw failure("unterminated string")
+            }
+            throw failure(message)
+        }
+        let content = UnsafeRawBufferPointer(rebasing: tokens.bytes[range])
         // Most strings have no escapes, and those with rows in base64 are long.
-        let end: Int =
-            bytes[position...].firstIndex {
-                $0 < 0x20 || $0 == UInt8(ascii: "\"") || $0 == UInt8(ascii: "\\")
-            } ?? bytes.count
-        var text: [UInt8] = Array(UnsafeRawBufferPointer(rebasing: bytes[position..<end]))
-        position = end
-        while let byte {
-            position += 1
-            switch byte {
-            case UInt8(ascii: "\""):
-                guard let string = String(validating: text, as: UTF8.self) else {
-                    throw failure("invalid UTF-8 in the string that ends")
-                }
-                return string
-            case UInt8(ascii: "\\"): try parseEscape(into: &text)
-            case 0..<0x20: throw failure("unescaped control character in a string")
-            default: text.append(byte)
-            }
+        let text: [UInt8]? =
+            content.contains(UInt8(ascii: "\\")) ? JSONText.unescaped(content) : Array(content)
+        guard let text, let string = String(validating: text, as: UTF8.self) else {
+            throw failure("invalid UTF-8 in the string that ends")
         }
-        throw failure("unterminated string")
-    }
-
-    private mutating func parseEscape(into text: inout [UInt8]) throws(JSONError) {
-        guard let escape = byte else { throw failure("unterminated string") }
-        position += 1
-        switch escape {
-        case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): text.append(escape)
-        case UInt8(ascii: "b"): text.append(0x08)
-        case UInt8(ascii: "f"): text.append(0x0C)
-        case UInt8(ascii: "n"): text.append(0x0A)
-        case UInt8(ascii: "r"): text.append(0x0D)
-        case UInt8(ascii: "t"): text.append(0x09)
-        case UInt8(ascii: "u"): text.append(contentsOf: String(try parseScalar()).utf8)
-        default: throw failure("invalid escape sequence")
-        }
-    }
-
-    private mutating func parseScalar() throws(JSONError) -> Unicode.Scalar {
-        let first = try parseHexadecimal()
-        if let scalar = Unicode.Scalar(first) { return scalar }
-        guard 0xD800..<0xDC00 ~= first, take(UInt8(ascii: "\\")), take(UInt8(ascii: "u")) else {
-            throw failure("unpaired surrogate")
-        }
-        let second = try parseHexadecimal()
-        guard 0xDC00..<0xE000 ~= second,
-            let scalar = Unicode.Scalar(0x10000 + ((first - 0xD800) << 10) + (second - 0xDC00))
-        else { throw failure("unpaired surrogate") }
-        return scalar
-    }
-
-    private mutating func parseHexadecimal() throws(JSONError) -> UInt32 {
-        var value: UInt32 = 0
-        for _ in 0..<4 {
-            guard let byte, let digit = Character(Unicode.Scalar(byte)).hexDigitValue else {
-                throw failure("four hexadecimal digits are missing")
-            }
-            position += 1
-            value = value << 4 | UInt32(digit)
-        }
-        return value
+        return string
     }
 
     private mutating func parseNumber() throws(JSONError) -> JSONValue {
-        let start = position
-        var isWhole = true
-        _ = take(UInt8(ascii: "-"))
-        let leadingZero = byte == UInt8(ascii: "0")
-        let digits = skipDigits()
-        guard digits > 0, !(leadingZero && digits > 1) else { throw failure("a value is expected") }
-        if take(UInt8(ascii: ".")) {
-            isWhole = false
-            guard skipDigits() > 0 else { throw failure("a digit is missing") }
+        let start = tokens.position
+        guard tokens.takeNumber() else {
+            throw failure(tokens.position == start ? "a value is expected" : "a digit is missing")
         }
-        if take(UInt8(ascii: "e")) || take(UInt8(ascii: "E")) {
-            isWhole = false
-            if !take(UInt8(ascii: "+")) { _ = take(UInt8(ascii: "-")) }
-            guard skipDigits() > 0 else { throw failure("a digit is missing") }
-        }
-        let text = String(decoding: bytes[start..<position], as: UTF8.self)
+        guard tokens.byte?.isDigit != true else { throw failure("a number has a leading zero") }
+        let digits = tokens.bytes[start..<tokens.position]
+        let isWhole = digits.dropFirst().allSatisfy { $0.isDigit }
+        let text = String(decoding: digits, as: UTF8.self)
         if isWhole, let integer = Int64(text) { return .integer(integer) }
         guard let number = Double(text), number.isFinite else {
             throw failure("number out of range")
         }
         return isWhole ? .largeInteger(text) : .number(number)
-    }
-
-    private mutating func skipDigits() -> Int {
-        let start = position
-        while let byte, 0x30...0x39 ~= byte { position += 1 }
-        return position - start
     }
 }

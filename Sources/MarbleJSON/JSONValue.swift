@@ -1,3 +1,5 @@
+internal import MarbleArrow
+
 /// A JSON value (RFC 8259). Whole numbers are kept exactly.
 package enum JSONValue: Sendable, Equatable {
     case null
@@ -25,23 +27,7 @@ package enum JSONValue: Sendable, Equatable {
     }
 
     /// The text in quotes, with everything escaped that has to be.
-    package static func quoted(_ text: String) -> String {
-        var result = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": result += "\\\""
-            case "\\": result += "\\\\"
-            case "\n": result += "\\n"
-            case "\r": result += "\\r"
-            case "\t": result += "\\t"
-            case _ where scalar.value < 0x20:
-                let digits = String(scalar.value, radix: 16)
-                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: result.unicodeScalars.append(scalar)
-            }
-        }
-        return result + "\""
-    }
+    package static func quoted(_ text: String) -> String { JSONText.quoted(text) }
 }
 
 /// A key and its value in a JSON object.

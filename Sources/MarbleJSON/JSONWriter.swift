@@ -1,3 +1,4 @@
+internal import MarbleArrow
 package import NIOCore
 
 /// Writes JSON text into a `ByteBuffer`: commas and quoting are the writer's business.
@@ -133,18 +134,12 @@ package struct JSONWriter {
     }
 
     private mutating func quote(_ text: String) {
-        buffer.writeInteger(UInt8(ascii: "\""))
-        for byte in text.utf8 {
-            switch byte {
-            case UInt8(ascii: "\""): buffer.writeStaticString("\\\"")
-            case UInt8(ascii: "\\"): buffer.writeStaticString("\\\\")
-            case 0x0A: buffer.writeStaticString("\\n")
-            case 0..<0x20:
-                let hex = String(byte, radix: 16)
-                buffer.writeString("\\u" + String(repeating: "0", count: 4 - hex.count) + hex)
-            default: buffer.writeInteger(byte)
-            }
+        guard !text.utf8.contains(where: JSONText.needsEscape) else {
+            buffer.writeString(JSONText.quoted(text, abbreviatesAll: false))
+            return
         }
+        buffer.writeInteger(UInt8(ascii: "\""))
+        buffer.writeString(text)
         buffer.writeInteger(UInt8(ascii: "\""))
     }
 }

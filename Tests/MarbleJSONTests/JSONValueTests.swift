@@ -29,10 +29,16 @@ import Testing
     @Test(arguments: [
         "", " ", "{", "}", "[1,]", "[1 2]", "{\"a\"}", "{\"a\":}", "{\"a\":1,}", "{a:1}", "01", "-",
         "1.", "1e", "+1", "tru", "nul", "\"", "\"\\", "\"\\u12\"", "\"\\ud800\"", "\"\\x\"",
-        "\"\n\"", "1 1", "{\"a\":1,\"a\":2}", "1e999", "NaN",
+        "\"\n\"", "1 1", "{\"a\":1,\"a\":2}", "1e999", "NaN", "- 1", "1 .5", "[-01]",
+        #""\ud83d\xde00""#, #""\ude00""#,
     ])
     func `what is not JSON is refused`(text: String) {
         #expect(throws: JSONError.self) { try parse(text) }
+    }
+
+    @Test func `an error has the line and the byte`() {
+        let error = #expect(throws: JSONError.self) { try parse("{\n\"a\" 1}") }
+        #expect(error?.message.hasSuffix("a colon is missing at line 2, byte 6") == true)
     }
 
     @Test func `deep nesting is refused`() {

@@ -3,6 +3,12 @@ import NIOCore
 import Testing
 
 @Suite struct JSONWriterTests {
+    @Test func `escapes keep their released form`() {
+        let text = JSONWriter.object { $0.member("a", "\t\r\n\"") }
+        #expect(String(buffer: text) == #"{"a":"\u0009\u000d\n\""}"#)
+        #expect(JSONValue.quoted("\t\r\n\"") == #""\t\r\n\"""#)
+    }
+
     @Test func `what is written is read back`() throws {
         let text = JSONWriter.object { writer in
             writer.member("text", "a\"b\\c\nd\u{1}é")

@@ -187,7 +187,7 @@ final class CSVTable {
             return ArrowError(.malformed, "\(place): the text is not in UTF-8; save it as UTF-8")
         }
         let text = scanner.text(of: value, in: window)
-        let shown = ArrowJSONFormatter.quoted(text.count > 60 ? text.prefix(60) + "…" : text)
+        let shown = JSONText.quoted(text.count > 60 ? text.prefix(60) + "…" : text)
         let isUndecided = format.dateOrder == nil && field.type.isMoment && text.contains("/")
         let remedy =
             isUndecided

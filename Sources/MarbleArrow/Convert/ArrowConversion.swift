@@ -145,7 +145,7 @@ extension ArrowArray {
         guard byteCount(in: row..<row + 1) <= 256 else { return nil }
         let value = value(at: row)
         let text = ArrowValueText.text(value, type)
-        if case .text = value { return ArrowJSONFormatter.quoted(text) }
+        if case .text = value { return JSONText.quoted(text) }
         return text
     }
 

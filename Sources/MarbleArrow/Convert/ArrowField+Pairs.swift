@@ -35,13 +35,18 @@ extension ArrowField {
         let text = Array((extensionMetadata ?? "").utf8)
         guard text.first == UInt8(ascii: "{") else { return text }
         var parameters: [UInt8] = []
-        var isQuoted = false
-        var isEscaped = false
-        for byte in text {
-            if !isQuoted, [0x20, 0x0A, 0x0D, 0x09].contains(byte) { continue }
-            if byte == UInt8(ascii: "\""), !isEscaped { isQuoted.toggle() }
-            isEscaped = byte == UInt8(ascii: "\\") && !isEscaped
-            parameters.append(byte)
+        text.withUnsafeBytes { bytes in
+            var tokens = JSONTokens(bytes)
+            while let byte = tokens.byte {
+                let start: Int = tokens.position
+                if byte == UInt8(ascii: "\"") {
+                    _ = try? tokens.takeString()
+                } else {
+                    tokens.position += 1
+                }
+                parameters += bytes[start..<min(tokens.position, bytes.count)]
+                tokens.skipBlanks()
+            }
         }
         return parameters == Array("{}".utf8) ? [] : parameters
     }

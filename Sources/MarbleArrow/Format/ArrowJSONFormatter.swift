@@ -8,7 +8,7 @@ public struct ArrowJSONFormatter: Sendable {
 
     /// Creates a formatter for a schema.
     public init(schema: ArrowSchema) {
-        keys = schema.fields.map { Self.quoted($0.name) + ":" }
+        keys = schema.fields.map { JSONText.quoted($0.name) + ":" }
     }
 
     /// Returns one newline-terminated line for each row of a batch.
@@ -39,7 +39,7 @@ public struct ArrowJSONFormatter: Sendable {
         case .uint, .bool: text += ArrowValueText.text(value, type)
         case .int where type.isPlainInteger: text += ArrowValueText.text(value, type)
         case .int, .decimal, .interval, .text, .bytes:
-            text += quoted(ArrowValueText.text(value, type))
+            text += JSONText.quoted(ArrowValueText.text(value, type))
         case .list(let items):
             let item = type.items
             text += "["
@@ -51,7 +51,7 @@ public struct ArrowJSONFormatter: Sendable {
         case .structure(let values):
             text += "{"
             for (index, (field, value)) in zip(type.structFields, values).enumerated() {
-                text += (index > 0 ? "," : "") + quoted(field.name) + ":"
+                text += (index > 0 ? "," : "") + JSONText.quoted(field.name) + ":"
                 append(value, field.type, to: &text)
             }
             text += "}"
@@ -68,29 +68,6 @@ public struct ArrowJSONFormatter: Sendable {
             text += "]"
         case .union(let typeID, let value): append(value, type.member(typeID), to: &text)
         }
-    }
-
-    /// A string with its quotes (RFC 8259, section 7).
-    package static func quoted(_ string: String) -> String {
-        let isPlain = string.utf8.allSatisfy {
-            $0 >= 0x20 && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\")
-        }
-        if isPlain { return "\"\(string)\"" }
-        var text = "\""
-        for scalar in string.unicodeScalars {
-            switch scalar {
-            case "\"": text += "\\\""
-            case "\\": text += "\\\\"
-            case "\n": text += "\\n"
-            case "\r": text += "\\r"
-            case "\t": text += "\\t"
-            case "\u{0}"..."\u{1F}":
-                let digits = String(scalar.value, radix: 16)
-                text += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: text.unicodeScalars.append(scalar)
-            }
-        }
-        return text + "\""
     }
 }
 

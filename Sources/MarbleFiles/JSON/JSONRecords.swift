@@ -8,6 +8,7 @@ struct JSONRecords: Sendable {
     /// The end of the last complete record in `bytes`, of at most `countMax`; 0 if there is none.
     ///
     /// Only strings and brackets are examined, so that one thread can divide a file for many that parse its parts.
+    /// Unlike `JSONTokens`, it continues after malformed text.
     func end(of bytes: Bytes, isEnd: Bool, countMax: Int) -> Int {
         var (position, end, depth, count) = (0, 0, 0, 0)
         while position < bytes.count {

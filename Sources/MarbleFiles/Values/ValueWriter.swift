@@ -64,7 +64,7 @@ struct ValueWriter {
         bytes.append(0x22)
         let start = bytes.count
         append(value, type)
-        if bytes[start...].contains(where: { $0 < 0x20 || $0 == 0x22 || $0 == 0x5C }) {
+        if bytes[start...].contains(where: JSONText.needsEscape) {
             let text = String(decoding: bytes[start...], as: UTF8.self)
             bytes.replaceSubrange((start - 1)..., with: text.quoted.utf8)
         } else {

@@ -25,9 +25,7 @@ struct RowText {
     /// Precedes a value of the open object.
     mutating func append(name: String) {
         separate()
-        if name.utf8.allSatisfy({
-            $0 >= 0x20 && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\")
-        }) {
+        if !name.utf8.contains(where: JSONText.needsEscape) {
             bytes.append(UInt8(ascii: "\""))
             append(raw: name)
             bytes.append(UInt8(ascii: "\""))

@@ -28,7 +28,7 @@ final class ColumnNames {
         if let position = exactPosition(name.exact) { return (position, "") }
         let alike = folded[name.lowercased()] ?? []
         if !isQuoted && alike.count == 1 { return (alike[0], "") }
-        let shown = ArrowJSONFormatter.quoted(name.shortened)
+        let shown = JSONText.quoted(name.shortened)
         if !isQuoted && alike.count > 1 {
             return (
                 nil,
@@ -55,7 +55,7 @@ final class ColumnNames {
     }
 
     private func list(_ positions: [Int]) -> String {
-        positions.prefix(3).map { ArrowJSONFormatter.quoted(fields[$0].name) }
+        positions.prefix(3).map { JSONText.quoted(fields[$0].name) }
             .joined(separator: " or ")
     }
 

@@ -110,7 +110,7 @@ extension ConditionBinder {
 
     /// A column's name and type, for messages.
     func describe(_ column: Int) -> String {
-        "\(ArrowJSONFormatter.quoted(fields[column].name)) (\(fields[column].type))"
+        "\(JSONText.quoted(fields[column].name)) (\(fields[column].type))"
     }
 
     // MARK: Lists

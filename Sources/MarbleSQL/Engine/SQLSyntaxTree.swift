@@ -116,39 +116,37 @@ private struct JSONMemberScanner {
 
     /// The next member. Values other than strings, null and false are returned as an empty object.
     mutating func next() -> (key: String, value: JSONValue)? {
-        while position < bytes.count {
-            guard let key = takeString() else {
-                position += 1
+        let text: [UInt8] = bytes
+        return text.withUnsafeBytes {
+            var tokens = JSONTokens($0)
+            tokens.position = position
+            defer { position = tokens.position }
+            return Self.takeMember(&tokens)
+        }
+    }
+
+    private static func takeMember(_ tokens: inout JSONTokens) -> (key: String, value: JSONValue)? {
+        while tokens.byte != nil {
+            guard let key = takeString(&tokens) else {
+                tokens.position += 1
                 continue
             }
-            guard position < bytes.count, bytes[position] == UInt8(ascii: ":") else { continue }
-            position += 1
-            if let text = takeString() { return (key, .string(text)) }
-            let rest = bytes[position...]
-            if rest.starts(with: "null".utf8) { return (key, .null) }
-            return (key, rest.starts(with: "false".utf8) ? .bool(false) : .object([]))
+            guard tokens.take(":") else { continue }
+            if let text = takeString(&tokens) { return (key, .string(text)) }
+            if tokens.take(word: "null") { return (key, .null) }
+            return (key, tokens.take(word: "false") ? .bool(false) : .object([]))
         }
         return nil
     }
 
-    private mutating func takeString() -> String? {
-        guard position < bytes.count, bytes[position] == UInt8(ascii: "\"") else { return nil }
-        let start = position
-        var hasEscapes = false
-        position += 1
-        while position < bytes.count, bytes[position] != UInt8(ascii: "\"") {
-            if bytes[position] == UInt8(ascii: "\\") {
-                hasEscapes = true
-                position += 1
-            }
-            position += 1
+    private static func takeString(_ tokens: inout JSONTokens) -> String? {
+        guard tokens.byte == UInt8(ascii: "\""), let range = try? tokens.takeString() else {
+            return nil
         }
-        position = min(position + 1, bytes.count)
-        let quoted = bytes[start..<position]
-        guard hasEscapes else {
-            return String(decoding: quoted.dropFirst().dropLast(), as: UTF8.self)
+        let content = UnsafeRawBufferPointer(rebasing: tokens.bytes[range])
+        guard content.contains(UInt8(ascii: "\\")) else {
+            return String(decoding: content, as: UTF8.self)
         }
-        let value = try? JSONValue(parsing: ByteBuffer(bytes: quoted), subject: "the syntax tree")
-        return value?.stringValue ?? ""
+        return String(decoding: JSONText.unescaped(content) ?? [], as: UTF8.self)
     }
 }

@@ -30,7 +30,7 @@ struct ArrowSchemaCommand: ParsableCommand {
     }
 
     private static func json(_ schema: ArrowSchema) -> String {
-        let quoted = ArrowJSONFormatter.quoted
+        func quoted(_ text: String) -> String { JSONText.quoted(text) }
         func metadata(_ metadata: ArrowMetadata) -> String {
             let entries = metadata.entries.map { "[\(quoted($0.key)),\(quoted($0.value))]" }
             return "\"metadata\":[" + entries.joined(separator: ",") + "]"
