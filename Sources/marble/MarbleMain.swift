@@ -49,15 +49,34 @@ struct MarbleCommand: ParsableCommand {
         commandName: "marble",
         abstract: "MarbleDB: a replicated, Arrow-native database.",
         version: "marble \(MarbleVersion.current)",
-        subcommands: [
-            ServeCommand.self, DemoCommand.self, StatusCommand.self, TopCommand.self,
-            DoctorCommand.self, MembersCommand.self, BalanceCommand.self, ConfigCommand.self,
-            RecoverCommand.self,
-            BackupCommand.self, ArchiveCommand.self,
-            RestoreCommand.self, VerifyCommand.self, SQLCommand.self, ImportCommand.self,
-            ExportCommand.self, IngestCommand.self, WatchCommand.self, SQLEngineCommand.self,
-            ArrowCommand.self,
-            StoreCommand.self,
-            TokenCommand.self, PasswordCommand.self, CertificatesCommand.self, ManualCommand.self,
+        // Hidden commands are in groups too: an empty ungrouped section removes the help's last line.
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Server",
+                subcommands: [ServeCommand.self, DemoCommand.self, SQLEngineCommand.self]),
+            CommandGroup(
+                name: "Data",
+                subcommands: [
+                    SQLCommand.self, ImportCommand.self, ExportCommand.self, IngestCommand.self,
+                    WatchCommand.self, ArrowCommand.self,
+                ]),
+            CommandGroup(
+                name: "Monitoring",
+                subcommands: [StatusCommand.self, TopCommand.self, DoctorCommand.self]),
+            CommandGroup(
+                name: "Administration",
+                subcommands: [
+                    MembersCommand.self, BalanceCommand.self, ConfigCommand.self, StoreCommand.self,
+                    ManualCommand.self,
+                ]),
+            CommandGroup(
+                name: "Backup and recovery",
+                subcommands: [
+                    BackupCommand.self, ArchiveCommand.self, VerifyCommand.self,
+                    RestoreCommand.self, RecoverCommand.self,
+                ]),
+            CommandGroup(
+                name: "Security",
+                subcommands: [TokenCommand.self, PasswordCommand.self, CertificatesCommand.self]),
         ])
 }

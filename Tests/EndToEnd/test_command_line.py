@@ -373,6 +373,13 @@ def test_help_is_there(arguments):
     assert "USAGE" in done.stdout
 
 
+def test_help_groups_the_commands_by_task():
+    text = run("--help").stdout
+    groups = [line.removesuffix(" SUBCOMMANDS:") for line in text.splitlines() if line.endswith("SUBCOMMANDS:")]
+    assert groups == ["SERVER", "DATA", "MONITORING", "ADMINISTRATION", "BACKUP AND RECOVERY", "SECURITY"]
+    assert "marble help <subcommand>" in text
+
+
 def test_a_node_answers_by_the_name_localhost_over_both_address_families(start, tmp_path):
     port = free_ports(1)[0]
     process = start(*serve_flags(tmp_path / "data", f"localhost:{port}"))
