@@ -212,7 +212,7 @@ def test_a_killed_backup_goes_on_and_the_next_one_copies_what_is_new(filled, tmp
     new = directory / second / f"snapshot-{manifest(directory, second)['index']}"
     size = next(new.parent.glob(new.name + "-*")).stat().st_size
     assert size < SEALED_BYTES
-    assert re.search(r"of which [\d.]+ (bytes|kB|MB) are new$", said, re.MULTILINE)
+    assert re.search(r"of which [\d.]+ (B|KiB|MiB) are new$", said, re.MULTILINE)
     listed = marble("backup", directory, "--list").stdout.splitlines()
     assert [line.split()[0] for line in listed] == ["BACKUP", first, second]
     third, said = back_up(filled, directory, "--keep", "1")
@@ -280,7 +280,7 @@ def test_an_encrypted_backup_tells_nothing_and_is_restored_with_its_key(filled, 
     subprocess.run(["sh", "-c", command], check=True)
     back_up(filled, directory, "--key-file", key)
     _, said = back_up(filled, directory, "--key-file", key)
-    assert re.search(r"of which [\d.]+ (bytes|kB|MB) are new$", said, re.MULTILINE)
+    assert re.search(r"of which [\d.]+ (B|KiB|MiB) are new$", said, re.MULTILINE)
     for path in directory.rglob("*"):
         assert ".arrow" not in path.name
         assert path.is_dir() or b"row 1 of 1" not in path.read_bytes()

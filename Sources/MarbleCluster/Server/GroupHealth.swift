@@ -1,3 +1,4 @@
+internal import MarbleEnvironment
 internal import MarbleRaft
 
 /// Judges a group's health by what it publishes.
@@ -100,7 +101,7 @@ struct GroupHealth {
                 ? "a shard needs log entries that the leader no longer has, so this node requests them from the others; if that persists, start the nodes that are down, because nothing is rebuilt without them"
                 : "the node is catching up, wait for it")
         if let byteCount = published.fetchedByteCount {
-            reason += " (it has fetched \(byteCount) bytes of the leader's snapshot)"
+            reason += " (it has fetched \(byteText(byteCount)) of the leader's snapshot)"
         }
         return .unhealthy(reason: reason)
     }

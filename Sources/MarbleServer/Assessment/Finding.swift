@@ -1,3 +1,5 @@
+internal import MarbleEnvironment
+
 /// One statement about a node or a cluster, and what to do about it.
 package struct Finding: Codable, Sendable {
     package enum Severity: String, Codable, Sendable {

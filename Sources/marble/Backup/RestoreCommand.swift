@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import MarbleBackup
 import MarbleCluster
+import MarbleEnvironment
 import MarbleServer
 
 /// Creates the first node of a new cluster from a backup.

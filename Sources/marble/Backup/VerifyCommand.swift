@@ -1,5 +1,6 @@
 import ArgumentParser
 import MarbleBackup
+import MarbleEnvironment
 import MarbleServer
 
 /// Checks backups without restoring them.

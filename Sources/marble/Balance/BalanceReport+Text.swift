@@ -1,3 +1,4 @@
+import MarbleEnvironment
 import MarbleServer
 
 extension BalanceReport {

@@ -1,4 +1,5 @@
 import Foundation
+import MarbleEnvironment
 import MarbleFlight
 import MarbleServer
 import NIOCore

@@ -1,3 +1,4 @@
+import MarbleEnvironment
 import MarbleServer
 
 /// Checks a cluster's zones, and its timeouts and socket buffers against the measured links.

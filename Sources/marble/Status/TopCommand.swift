@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import MarbleEnvironment
 import MarbleFlight
 import MarbleJSON
 import MarbleServer

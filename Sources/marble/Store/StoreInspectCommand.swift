@@ -1,5 +1,6 @@
 import ArgumentParser
 import MarbleDB
+import MarbleEnvironment
 import MarbleJSON
 import MarbleServer
 import MarbleStore
@@ -24,17 +25,18 @@ struct StoreInspectCommand: ParsableCommand {
     }
 
     private static func text(of stored: StoredDatabase) -> String {
-        var tables = [["TABLE", "ROWS", "FILES", "FILE BYTES", "OVERWRITTEN OR DELETED"]]
-        var files = [["FILE", "LEVEL", "ROWS", "BYTES"]]
+        var tables = [["TABLE", "ROWS", "FILES", "FILE SIZE", "OVERWRITTEN OR DELETED"]]
+        var files = [["FILE", "LEVEL", "ROWS", "SIZE"]]
         for table in stored.tables {
             let rowCount = table.files.reduce(0) { $0 + $1.rowCount }
+            let byteCount = table.files.reduce(0) { $0 + $1.byteCount }
             let deadCount = table.files.reduce(rowCount) { $0 - $1.liveCount }
             tables.append([
                 table.name, String(table.rowCount), String(table.files.count),
-                String(table.files.reduce(0) { $0 + $1.byteCount }), String(deadCount),
+                byteText(byteCount), String(deadCount),
             ])
             files += table.files.map {
-                [$0.name, String($0.level), String($0.rowCount), String($0.byteCount)]
+                [$0.name, String($0.level), String($0.rowCount), byteText($0.byteCount)]
             }
         }
         var lines = ["as of entry \(stored.index)"] + TextTable(rows: tables).lines

@@ -1,4 +1,5 @@
 import ArgumentParser
+import MarbleEnvironment
 import MarbleJSON
 
 struct StoreScrubCommand: AsyncParsableCommand {
@@ -37,7 +38,8 @@ struct StoreScrubCommand: AsyncParsableCommand {
                 let bytes = pass["bytes"]?.integerValue,
                 let damaged = pass["damaged_files"]?.integerValue
             else { continue }
-            lines.append("\(name) pass: files \(files), bytes \(bytes), damaged \(damaged)")
+            lines.append(
+                "\(name) pass: files \(files), size \(byteText(bytes)), damaged \(damaged)")
             lines += (pass["damage"]?.arrayValue ?? []).compactMap(\.stringValue).map { "  " + $0 }
         }
         if let error = answer["error"]?.stringValue { lines.append("incomplete: " + error) }

@@ -58,7 +58,7 @@ struct GroupHealthTests {
         }
         #expect(health.leader == .healthy)
         #expect(reason(health.state).contains("40 of 1000"))
-        #expect(reason(health.state).contains("4096 bytes"))
+        #expect(reason(health.state).contains("4.0 KiB"))
     }
 
     @Test func `a log that can't be read says where and why`() {

@@ -10,14 +10,15 @@ export function duration(milliseconds) {
         : `${Math.floor(milliseconds / 60000)} min ${Math.floor(milliseconds / 1000) % 60} s`;
 }
 
+/** The same rule as `byteText` in MarbleEnvironment. */
 export function bytes(number) {
     const units = ["B", "KiB", "MiB", "GiB", "TiB"];
     let unit = 0;
-    while (number >= 1024 && unit < units.length - 1) {
+    while (number >= 1023.95 && unit < units.length - 1) {
         number /= 1024;
         unit++;
     }
-    return `${number < 10 && unit > 0 ? number.toFixed(1) : Math.round(number)} ${units[unit]}`;
+    return `${unit > 0 ? number.toFixed(1) : Math.round(number)} ${units[unit]}`;
 }
 
 /** Names numbered things, with runs as ranges: "node 2", "shards 0–3, 7". */
