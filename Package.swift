@@ -302,8 +302,9 @@ let package = Package(
         .executableTarget(
             name: "marble",
             dependencies: [
-                "MarbleArrow", auth, "MarbleBackup", "MarbleCluster", "MarbleDB", "MarbleFiles",
-                "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics", "MarbleSQL",
+                "MarbleArrow", auth, "MarbleBackup", "MarbleClient", "MarbleCluster", "MarbleDB",
+                "MarbleFiles", "MarbleEnvironment", "MarbleFlight", "MarbleJSON", "MarbleMetrics",
+                "MarbleSQL",
                 "MarbleIngest", "MarbleKafka", "MarblePostgres", "MarbleServer", "MarbleStore",
                 argumentParser, coreMetrics, lifecycle, locks,
                 logging, nioCore,

@@ -1,5 +1,6 @@
+internal import Foundation
 package import MarbleFlight
-internal import NIOCore
+package import NIOCore
 
 /// How a ``MarbleDatabase`` reaches the nodes: over the network, or in the same process.
 package protocol DatabaseCalls: Sendable {
@@ -31,6 +32,18 @@ extension DatabaseCalls {
     ) async throws(FlightError) -> [FlightReader<FlightData>] {
         [try await get(ticket)]
     }
+
+    /// All tables that the caller may read.
+    ///
+    /// - Throws: `FlightError`, or `DecodingError` if the response has another format.
+    package func tables() async throws -> [MarbleTable] {
+        let json: [UInt8] = try await act("tables", body: "{}")
+        return try JSONDecoder().decode(TableList.self, from: Data(json)).tables
+    }
+}
+
+private struct TableList: Decodable {
+    var tables: [MarbleTable]
 }
 
 /// Which nodes a read should go to.
@@ -60,7 +73,16 @@ extension FlightClient: DatabaseCalls {
     }
 
     package func act(_ type: String, body: String) async throws(FlightError) -> [UInt8] {
-        try await doAction(FlightAction(type: type, body: ByteBuffer(string: body))).bytes
+        Array(try await result(of: type, ByteBuffer(string: body)).readableBytesView)
+    }
+
+    /// Carries out an action, and returns its one result, which is empty if there is none.
+    package func result(
+        of type: String, _ body: ByteBuffer, timeLimit: Duration? = nil
+    ) async throws(FlightError) -> ByteBuffer {
+        let results: [FlightResult] = try await doAction(
+            FlightAction(type: type, body: body), options: FlightCallOptions(timeout: timeLimit))
+        return results.first?.body ?? ByteBuffer()
     }
 
     package func schema(of table: String) async throws(FlightError) -> ArrowSchema {

@@ -1,6 +1,5 @@
 public import Foundation
 internal import MarbleFlight
-internal import NIOCore
 
 /// The rows that one operation changed in a table at one log entry. A large write may be delivered
 /// as several changes.
@@ -112,33 +111,17 @@ extension MarbleDatabase {
         _ parameters: [any Encodable & Sendable] = [], after index: UInt64? = nil,
         including details: MarbleChange.Details = []
     ) -> MarbleChanges {
-        MarbleChanges(
-            database: self, table: table, columns: columns, condition: condition,
-            parameters: parameters, details: details, start: index)
+        var request = ChangeRequest(table: table, after: index)
+        (request.columns, request.details) = (columns, details)
+        (request.condition, request.parameters) = (condition, parameters)
+        return MarbleChanges(database: self, request: request)
     }
 }
 
 /// An unbounded asynchronous sequence of a table's changes.
 public struct MarbleChanges: AsyncSequence, Sendable {
     let database: MarbleDatabase
-    let table: String
-    let columns: [String]?
-    let condition: String?
-    let parameters: [any Encodable & Sendable]
-    let details: MarbleChange.Details
-    let start: UInt64?
-
-    private func ticket(after index: UInt64?, isResumed: Bool) -> [String: any Encodable] {
-        var ticket: [String: any Encodable] = ["changes": table]
-        ticket["columns"] = columns
-        ticket["after"] = index
-        ticket["where"] = condition
-        if !parameters.isEmpty { ticket["params"] = parameters.map(ConditionParameter.init) }
-        if details.contains(.snapshot), !isResumed { ticket["snapshot"] = true }
-        if details.contains(.previous) { ticket["previous"] = true }
-        if details.contains(.commitTime) { ticket["commit_time"] = true }
-        return ticket
-    }
+    let request: ChangeRequest
 
     /// Creates an iterator. The subscription starts when the first change is requested.
     public func makeAsyncIterator() -> AsyncIterator {
@@ -147,33 +130,14 @@ public struct MarbleChanges: AsyncSequence, Sendable {
 
     /// An iterator over the changes.
     public struct AsyncIterator: AsyncIteratorProtocol {
-        private struct Progress: Decodable {
-            var index: UInt64
-            /// The entry that gave the table other columns, with which a new subscription goes on.
-            var columnsChanged: UInt64?
-
-            private enum CodingKeys: String, CodingKey {
-                case index
-                case columnsChanged = "columns_changed"
-            }
-        }
-
         private static let pauses = (first: Duration.milliseconds(50), last: Duration.seconds(1))
         private static let patience = Duration.seconds(60)
 
         private let changes: MarbleChanges
         private var messages: FlightReader<FlightData>.AsyncIterator?
-        private var decoder = FlightBatchDecoder()
-        /// Nothing up to here is missing; nil before anything was heard.
-        private var index: UInt64?
-        /// Whether a node has reported a position, which ends a snapshot.
-        private var hasPosition: Bool = false
-        /// The rows after that entry which have been taken already: the number for each entry.
-        private var takenCounts: [UInt64: Int] = [:]
+        private var cursor: ChangeCursor
         /// What voids the rows of a snapshot that is still incomplete.
         private var snapshotReset: MarbleChange?
-        /// How many of them come once more, after a new beginning.
-        private var repeatedCount = 0
         private var ready: [MarbleChange] = []
         private var position = 0
         /// When the database could first not be reached, since it last could.
@@ -181,7 +145,7 @@ public struct MarbleChanges: AsyncSequence, Sendable {
 
         init(changes: MarbleChanges) {
             self.changes = changes
-            index = changes.start
+            cursor = ChangeCursor(changes.request)
         }
 
         /// Waits for the next change and returns it, or returns `nil` if the task is cancelled.
@@ -211,34 +175,18 @@ public struct MarbleChanges: AsyncSequence, Sendable {
             isolation actor: isolated (any Actor)?
         ) async throws(FlightError) {
             if messages == nil {
-                if let reset = snapshotReset.take() {
-                    takenCounts = [:]
-                    return ready.append(reset)
-                }
-                let ticket = changes.ticket(after: index, isResumed: hasPosition)
-                decoder = FlightBatchDecoder()
-                repeatedCount = takenCounts.values.reduce(0, +)
-                messages = try await changes.database.calls.get(
-                    FlightTicket(try JSONText.object(ticket))
-                ).makeAsyncIterator()
+                if let reset = snapshotReset.take() { return ready.append(reset) }
+                let ticket: FlightTicket = try cursor.resume()
+                messages = try await changes.database.calls.get(ticket).makeAsyncIterator()
             }
             guard let data = try await messages?.next(isolation: actor) else {
                 throw FlightError(.unavailable, "the node has ended the subscription")
             }
             failedSince = nil
-            if let batch = try decoder.decode(data), batch.rowCount > 0 {
-                let repeated = Swift.min(repeatedCount, batch.rowCount)
-                repeatedCount -= repeated
-                take(batch.slice(offset: repeated, length: batch.rowCount - repeated))
-            }
-            let bytes = Data(data.appMetadata.readableBytesView)
-            guard let progress = try? JSONDecoder().decode(Progress.self, from: bytes) else {
-                return
-            }
-            if progress.columnsChanged != nil { messages = nil }
-            let complete: UInt64 = progress.columnsChanged ?? progress.index
-            (index, hasPosition, snapshotReset) = (complete, true, nil)
-            takenCounts = takenCounts.filter { $0.key > complete }
+            let (rows, isLast) = try cursor.receive(data)
+            if let rows { take(rows) }
+            if isLast { messages = nil }
+            if cursor.index != nil { snapshotReset = nil }
         }
 
         /// Splits rows into the operations that they came by.
@@ -247,9 +195,9 @@ public struct MarbleChanges: AsyncSequence, Sendable {
             guard let indexes = columns.popLast(), let operations = columns.popLast(),
                 operations.type == .utf8, indexes.type == .uint64
             else { return }
-            let times: ArrowArray? = changes.details.contains(.commitTime) ? columns.popLast() : nil
-            let previous: ArrowArray? =
-                changes.details.contains(.previous) ? columns.popLast() : nil
+            let details: MarbleChange.Details = changes.request.details
+            let times: ArrowArray? = details.contains(.commitTime) ? columns.popLast() : nil
+            let previous: ArrowArray? = details.contains(.previous) ? columns.popLast() : nil
             let rows = batch.select(Array(columns.indices))
             let previousRows: ArrowRecordBatch? = previous.flatMap { previous in
                 try? ArrowRecordBatch(
@@ -281,7 +229,6 @@ public struct MarbleChanges: AsyncSequence, Sendable {
                         rows: rows.slice(offset: 0, length: 0))
                 }
                 ready.append(change)
-                takenCounts[change.index, default: 0] += row - first
                 first = row
             }
         }
@@ -295,7 +242,7 @@ public struct MarbleChanges: AsyncSequence, Sendable {
             let since = failedSince ?? now
             failedSince = since
             guard error.code == .unavailable, now - since < Self.patience else {
-                var failure = MarbleDatabaseError(error, table: changes.table)
+                var failure = MarbleDatabaseError(error, table: changes.request.table)
                 if error.code == .outOfRange { failure.code = .conflict }
                 throw failure
             }

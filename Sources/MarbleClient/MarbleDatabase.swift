@@ -1,4 +1,3 @@
-internal import Foundation
 public import MarbleFlight
 internal import Synchronization
 
@@ -87,10 +86,8 @@ public final class MarbleDatabase: Sendable {
 
     /// All tables, by name.
     public func tables() async throws(MarbleDatabaseError) -> [MarbleTable] {
-        struct Answer: Decodable { var tables: [MarbleTable] }
         do {
-            let json = try await calls.act("tables", body: "{}")
-            return try JSONDecoder().decode(Answer.self, from: Data(json)).tables
+            return try await calls.tables()
         } catch let error as FlightError {
             throw MarbleDatabaseError(error)
         } catch {

@@ -1,9 +1,9 @@
 import ArgumentParser
 import Foundation
 import MarbleArrow
+import MarbleClient
 import MarbleCluster
 import MarbleFlight
-import MarbleJSON
 import MarbleServer
 
 /// Prints what is written to a table.
@@ -53,16 +53,23 @@ struct WatchCommand: AsyncParsableCommand {
         }
     }
 
+    private var request: ChangeRequest {
+        var request = ChangeRequest(table: table, after: after)
+        request.condition = condition
+        if snapshot { request.details.insert(.snapshot) }
+        if previous { request.details.insert(.previous) }
+        if commitTime { request.details.insert(.commitTime) }
+        return request
+    }
+
     func run() async throws {
         let base = try access.configuration()
         var endpoints = try cluster.endpoints()
         var endpoint = try await cluster.available(base)
-        var position = ChangePosition(after: after.map(Int64.init))
+        var cursor = ChangeCursor(request)
         var isInterrupted = false
         while true {
-            let address = try Endpoint(endpoint)
-            var configuration = base
-            (configuration.host, configuration.port) = (address.host, address.port)
+            var configuration = base.connecting(to: try Endpoint(endpoint))
             configuration.setKeepalive(electionTimeout: .seconds(5))
             if let status = try? await NodeStatus.fetch(from: endpoint, base) {
                 endpoints += status.members.filter { !$0.isWitness }.map(\.endpoint)
@@ -70,14 +77,14 @@ struct WatchCommand: AsyncParsableCommand {
             }
             do {
                 try await FlightClient.with(configuration) { client in
-                    try await show(client, from: &position) {
+                    try await show(client, from: &cursor) {
                         if isInterrupted { StandardOutput.error("resumed on \(endpoint)") }
                         isInterrupted = false
                     }
                 }
             } catch let error as FlightError {
                 let message = ClientAccess.explain(error.message)
-                guard error.code == .unavailable, position.hasBegun else {
+                guard error.code == .unavailable, cursor.hasBegun else {
                     throw ServerError(.process, message, cause: error)
                 }
                 if !isInterrupted { StandardOutput.error("\(endpoint): \(message); reconnecting") }
@@ -93,85 +100,23 @@ struct WatchCommand: AsyncParsableCommand {
     ///
     /// - Parameter received: is called for each message.
     private func show(
-        _ client: FlightClient, from position: inout ChangePosition, received: () -> Void
+        _ client: FlightClient, from cursor: inout ChangeCursor, received: () -> Void
     ) async throws {
-        if let index = position.abandonSnapshot() {
+        if let index = cursor.snapshotIndex {
             let line = "{\"_operation\":\"truncate\",\"_index\":\(index)}\n"
             try StandardOutput.write(Data(line.utf8))
         }
-        let start = position.resume()
-        let ticket = JSONWriter.object { writer in
-            writer.member("changes", table)
-            if let start { writer.member("after", start) }
-            if snapshot, start == nil { writer.member("snapshot", true) }
-            if let condition { writer.member("where", condition) }
-            if previous { writer.member("previous", true) }
-            if commitTime { writer.member("commit_time", true) }
-        }
-        var decoder = FlightBatchDecoder()
+        let ticket: FlightTicket = try cursor.resume()
         var formatter: ArrowJSONFormatter?
-        for try await message in try await client.doGet(FlightTicket(ticket)) {
+        for try await message in try await client.doGet(ticket) {
             received()
-            if let batch = try decoder.decode(message), batch.rowCount > 0 {
-                let lines = formatter ?? ArrowJSONFormatter(schema: batch.schema)
+            let (rows, isLast) = try cursor.receive(message)
+            if let rows {
+                let lines = formatter ?? ArrowJSONFormatter(schema: rows.schema)
                 formatter = lines
-                try StandardOutput.write(Data(lines.lines(of: position.take(batch)).utf8))
+                try StandardOutput.write(Data(lines.lines(of: rows).utf8))
             }
-            let progress = try? JSONValue(parsing: message.appMetadata, subject: "the progress")
-            if let index = progress?["snapshot"]?.integerValue { position.beginSnapshot(at: index) }
-            if let changed = progress?["columns_changed"]?.integerValue {
-                return position.complete(through: changed)
-            }
-            if let index = progress?["index"]?.integerValue { position.complete(through: index) }
+            if isLast { return }
         }
-    }
-}
-
-/// Which changes have been printed. A stream can break within a log entry, but resumes only between entries.
-private struct ChangePosition {
-    /// Whether a node has reported a position.
-    private(set) var hasBegun = false
-    /// All rows up to this index are printed; `nil` until the node has chosen the start.
-    private var index: Int64?
-    /// The rows after `index` that are printed: the number for each log index.
-    private var printed: [Int64: Int] = [:]
-    /// How many rows the current stream will repeat.
-    private var repeatedCount = 0
-
-    /// The index of a snapshot of which only some rows are printed.
-    private var snapshotIndex: Int64?
-
-    init(after index: Int64?) { self.index = index }
-
-    mutating func beginSnapshot(at index: Int64) { (hasBegun, snapshotIndex) = (true, index) }
-
-    /// Returns the index of an incomplete snapshot. It can't be resumed, so its printed rows are void.
-    mutating func abandonSnapshot() -> Int64? {
-        if snapshotIndex != nil { printed = [:] }
-        return snapshotIndex.take()
-    }
-
-    /// Returns the index after which a new stream begins.
-    mutating func resume() -> Int64? {
-        repeatedCount = printed.values.reduce(0, +)
-        return index
-    }
-
-    /// Returns the rows of a batch that aren't printed yet.
-    mutating func take(_ batch: ArrowRecordBatch) -> ArrowRecordBatch {
-        let skippedCount = min(repeatedCount, batch.rowCount)
-        repeatedCount -= skippedCount
-        if let indices = batch.column("_index") {
-            for row in skippedCount..<batch.rowCount {
-                printed[Int64(clamping: indices.uint64(at: row)), default: 0] += 1
-            }
-        }
-        return batch.slice(offset: skippedCount, length: batch.rowCount - skippedCount)
-    }
-
-    mutating func complete(through index: Int64) {
-        (hasBegun, snapshotIndex) = (true, nil)
-        self.index = index
-        printed = printed.filter { $0.key > index }
     }
 }

@@ -62,14 +62,18 @@ struct ClientAccess: ParsableArguments {
         return configuration
     }
 
+    /// For calls to an available node of a cluster.
+    func configuration(for cluster: ClusterAddress) async throws -> FlightClientConfiguration {
+        let base: FlightClientConfiguration = try configuration()
+        return try await base.connecting(to: Endpoint(cluster.available(base), field: "--endpoint"))
+    }
+
     /// Runs `body` with a client of an available node, and gives what a call says as the command's error.
     func call<Answer: Sendable>(
         _ cluster: ClusterAddress, middleware: [FlightClientMiddlewareFactory] = [],
         _ body: (FlightClient) async throws -> Answer
     ) async throws -> Answer {
-        var configuration: FlightClientConfiguration = try configuration()
-        let address = try await Endpoint(cluster.available(configuration), field: "--endpoint")
-        (configuration.host, configuration.port) = (address.host, address.port)
+        var configuration: FlightClientConfiguration = try await configuration(for: cluster)
         configuration.middleware = middleware
         do {
             return try await FlightClient.with(configuration, body)
@@ -114,5 +118,14 @@ struct ClientAccess: ParsableArguments {
         } catch {
             throw ServerError(.configuration, error.message, cause: error)
         }
+    }
+}
+
+extension FlightClientConfiguration {
+    /// The same configuration for another node.
+    func connecting(to endpoint: Endpoint) -> FlightClientConfiguration {
+        var configuration: FlightClientConfiguration = self
+        (configuration.host, configuration.port) = (endpoint.host, endpoint.port)
+        return configuration
     }
 }

@@ -61,10 +61,7 @@ struct SourceOptions: ParsableArguments {
 
     private func node() async throws -> FlightClientConfiguration {
         do {
-            var configuration: FlightClientConfiguration = try access.configuration()
-            let address: Endpoint = try await Endpoint(
-                cluster.available(configuration), field: "--endpoint")
-            (configuration.host, configuration.port) = (address.host, address.port)
+            var configuration = try await access.configuration(for: cluster)
             (configuration.keepaliveInterval, configuration.messageByteCountMax) = (
                 .seconds(20), 1 << 30
             )

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import MarbleArrow
+import MarbleClient
 import MarbleFiles
 import MarbleFlight
 import MarbleJSON
@@ -61,11 +62,8 @@ struct ExportCommand: AsyncParsableCommand {
     private func addingPrimaryKey(
         to schema: ArrowSchema, _ client: FlightClient
     ) async throws -> ArrowSchema {
-        let results = try await client.doAction(FlightAction(type: "tables", body: "{}"))
-        guard let body = results.first?.body else { return schema }
-        let tables = try JSONValue(parsing: body, subject: "the list of tables")["tables"]
-        let table = tables?.arrayValue?.first { $0["name"]?.stringValue?.exact == source.exact }
-        let key = table?["primary_key"]?.arrayValue?.compactMap(\.stringValue) ?? []
+        let tables: [MarbleTable] = try await client.tables()
+        let key: [String] = tables.first { $0.name.exact == source.exact }?.key ?? []
         let list = key.joined(separator: ",")
         // The metadata can't name a column with a comma in its name.
         guard !key.isEmpty, ImportTable.columns(ofKey: list) == key else { return schema }

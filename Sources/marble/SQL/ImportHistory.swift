@@ -1,5 +1,6 @@
 import Foundation
 import MarbleArrow
+import MarbleClient
 import MarbleFiles
 import MarbleFlight
 import MarbleJSON
@@ -206,11 +207,9 @@ struct ImportHistory {
     /// The last sequence of a session and its log index; nil if the session has written nothing.
     private func progress(of session: String) async throws -> (sequence: Int64, index: Int64)? {
         let body = JSONWriter.object { $0.member("session", session) }
-        let results = try await client.doAction(FlightAction(type: "session", body: body))
-        let answer = try results.first.map {
-            try JSONValue(parsing: $0.body, subject: "the session")
-        }
-        guard let sequence = answer?["last_sequence"]?.integerValue else { return nil }
-        return (sequence, answer?["index"]?.integerValue ?? 0)
+        let answer = try await JSONValue(
+            parsing: client.result(of: "session", body), subject: "the session")
+        guard let sequence = answer["last_sequence"]?.integerValue else { return nil }
+        return (sequence, answer["index"]?.integerValue ?? 0)
     }
 }

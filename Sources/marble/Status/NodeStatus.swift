@@ -1,4 +1,5 @@
 import Foundation
+import MarbleClient
 import MarbleCluster
 import MarbleFlight
 import MarbleJSON
@@ -74,9 +75,9 @@ struct NodeStatus: Sendable {
         _ base: FlightClientConfiguration = FlightClientConfiguration(host: "", port: 0)
     ) async throws(ServerError) -> NodeStatus {
         let answers = try await call(endpoint, base) { client in
-            async let health = ask("health", client)
+            async let health = client.result(of: "health", ByteBuffer(), timeLimit: timeLimit)
             let began = Date()
-            let status = try await ask("status", client)
+            let status = try await client.result(of: "status", ByteBuffer(), timeLimit: timeLimit)
             return try await (status: status, began: began, ended: Date(), health: health)
         }
         let json = try? JSONValue(parsing: answers.status, subject: "the status")
@@ -101,7 +102,9 @@ struct NodeStatus: Sendable {
         _ action: String, _ body: ByteBuffer, at endpoint: String,
         _ base: FlightClientConfiguration, timeLimit: Duration? = actionTimeLimit
     ) async throws(ServerError) -> JSONValue {
-        let answer = try await call(endpoint, base) { try await ask(action, $0, body, timeLimit) }
+        let answer = try await call(endpoint, base) {
+            try await $0.result(of: action, body, timeLimit: timeLimit)
+        }
         do {
             return try JSONValue(parsing: answer, subject: "the answer to \(action)")
         } catch {
@@ -114,7 +117,9 @@ struct NodeStatus: Sendable {
         _ action: String, _ body: ByteBuffer, at endpoint: String,
         _ base: FlightClientConfiguration, timeLimit: Duration, as type: Answer.Type
     ) async throws(ServerError) -> Answer {
-        let answer = try await call(endpoint, base) { try await ask(action, $0, body, timeLimit) }
+        let answer = try await call(endpoint, base) {
+            try await $0.result(of: action, body, timeLimit: timeLimit)
+        }
         do {
             return try JSONDecoder().decode(type, from: Data(answer.readableBytesView))
         } catch {
@@ -130,10 +135,7 @@ struct NodeStatus: Sendable {
         _ body: @escaping @Sendable (FlightClient) async throws -> Answer
     ) async throws(ServerError) -> Answer {
         do {
-            let address = try Endpoint(endpoint)
-            var configuration = base
-            configuration.host = address.host
-            configuration.port = address.port
+            var configuration = base.connecting(to: try Endpoint(endpoint))
             configuration.connectTimeout = timeLimit
             return try await FlightClient.with(configuration, body)
         } catch let error as RaftError {
@@ -150,15 +152,6 @@ struct NodeStatus: Sendable {
         } catch {
             throw ServerError(.unreachable, "\(endpoint) can't be queried: \(error)", cause: error)
         }
-    }
-
-    private static func ask(
-        _ action: String, _ client: FlightClient, _ body: ByteBuffer = ByteBuffer(),
-        _ timeLimit: Duration? = timeLimit
-    ) async throws -> ByteBuffer {
-        let results = try await client.doAction(
-            FlightAction(type: action, body: body), options: FlightCallOptions(timeout: timeLimit))
-        return results.first?.body ?? ByteBuffer()
     }
 
     private init(_ text: JSONValue?, _ health: HealthReport, endpoint: String) throws(ServerError) {

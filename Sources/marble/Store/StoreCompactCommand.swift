@@ -1,4 +1,5 @@
 import ArgumentParser
+import MarbleClient
 import MarbleFlight
 import MarbleJSON
 
@@ -21,7 +22,7 @@ struct StoreCompactCommand: AsyncParsableCommand {
     func run() async throws {
         let body = JSONWriter.object { $0.member("table", table) }
         _ = try await access.call(cluster) { client in
-            try await client.doAction(FlightAction(type: "compact", body: body))
+            try await client.result(of: "compact", body)
         }
         try StandardOutput.line("started compaction of \(table)")
     }

@@ -1,0 +1,110 @@
+internal import Foundation
+package import MarbleFlight
+internal import NIOCore
+
+/// What a subscription to a table's changes requests.
+package struct ChangeRequest: Sendable {
+    let table: String
+    private let start: (any Encodable & Sendable)?
+    package var columns: [String]?
+    package var condition: String?
+    package var parameters: [any Encodable & Sendable] = []
+    package var details: MarbleChange.Details = []
+
+    /// - Parameter start: The log index after which the changes begin, or nil for new changes. The node validates it.
+    package init(table: String, after start: (some BinaryInteger & Encodable & Sendable)?) {
+        self.table = table
+        self.start = start
+    }
+
+    /// - Parameter index: The last position that a node has reported, if any.
+    fileprivate func ticket(after index: UInt64?) throws(FlightError) -> FlightTicket {
+        var ticket: [String: any Encodable] = ["changes": table]
+        ticket["columns"] = columns
+        ticket["where"] = condition
+        if let index {
+            ticket["after"] = index
+        } else if let start {
+            ticket["after"] = start
+        }
+        if !parameters.isEmpty { ticket["params"] = parameters.map(ConditionParameter.init) }
+        if details.contains(.snapshot), index == nil { ticket["snapshot"] = true }
+        if details.contains(.previous) { ticket["previous"] = true }
+        if details.contains(.commitTime) { ticket["commit_time"] = true }
+        return FlightTicket(try JSONText.object(ticket))
+    }
+}
+
+/// Tracks which changes were delivered, so that a subscription resumes without repeating or skipping rows. A stream can break
+/// within a log entry, but resumes only between entries. The cursor does no I/O.
+package struct ChangeCursor {
+    private struct Progress: Decodable {
+        var index: UInt64?
+        /// The index of the snapshot that begins.
+        var snapshot: UInt64?
+        /// The entry that changed the table's columns, after which a new stream continues.
+        var columnsChanged: UInt64?
+
+        private enum CodingKeys: String, CodingKey {
+            case index, snapshot
+            case columnsChanged = "columns_changed"
+        }
+    }
+
+    private let request: ChangeRequest
+    private var decoder = FlightBatchDecoder()
+    /// All rows up to this index are delivered; nil until a node has reported a position, which also ends a snapshot.
+    package private(set) var index: UInt64?
+    /// The index of the snapshot that the current stream has begun but not completed.
+    package private(set) var snapshotIndex: UInt64?
+    /// Whether a node has reported a position or begun a snapshot.
+    package private(set) var hasBegun: Bool = false
+    /// The number of delivered rows of each entry after `index`.
+    private var deliveredCounts: [UInt64: Int] = [:]
+    /// How many of these rows the current stream has yet to repeat.
+    private var repeatedCount: Int = 0
+
+    package init(_ request: ChangeRequest) { self.request = request }
+
+    /// Returns the ticket of the next stream. An incomplete snapshot starts again, so the caller must void its rows.
+    package mutating func resume() throws(FlightError) -> FlightTicket {
+        if request.details.contains(.snapshot), index == nil { deliveredCounts = [:] }
+        snapshotIndex = nil
+        decoder = FlightBatchDecoder()
+        repeatedCount = deliveredCounts.values.reduce(0, +)
+        return try request.ticket(after: index)
+    }
+
+    /// Returns the rows of a message that are new, and whether the stream ends because the table's columns changed.
+    package mutating func receive(
+        _ message: FlightData
+    ) throws(FlightError) -> (rows: ArrowRecordBatch?, isLast: Bool) {
+        var rows: ArrowRecordBatch?
+        if let batch = try decoder.decode(message) { rows = newRows(of: batch) }
+        let metadata = Data(message.appMetadata.readableBytesView)
+        guard let progress = try? JSONDecoder().decode(Progress.self, from: metadata) else {
+            return (rows, false)
+        }
+        if let snapshot = progress.snapshot { (hasBegun, snapshotIndex) = (true, snapshot) }
+        if let complete = progress.columnsChanged ?? progress.index {
+            (hasBegun, snapshotIndex, index) = (true, nil, complete)
+            deliveredCounts = deliveredCounts.filter { $0.key > complete }
+        }
+        return (rows, progress.columnsChanged != nil)
+    }
+
+    private mutating func newRows(of batch: ArrowRecordBatch) -> ArrowRecordBatch? {
+        let skippedCount: Int = min(repeatedCount, batch.rowCount)
+        repeatedCount -= skippedCount
+        guard skippedCount < batch.rowCount else { return nil }
+        if let indexes = batch.columns.last, indexes.type == .uint64 {
+            var first: Int = skippedCount
+            for row in skippedCount + 1...batch.rowCount
+            where row == batch.rowCount || indexes.uint64(at: row) != indexes.uint64(at: first) {
+                deliveredCounts[indexes.uint64(at: first), default: 0] += row - first
+                first = row
+            }
+        }
+        return batch.slice(offset: skippedCount, length: batch.rowCount - skippedCount)
+    }
+}
