@@ -125,6 +125,32 @@ def test_defaults_and_not_null_can_be_changed(node, table):
             sql(node, f"alter table {table} {text}")
 
 
+@KINDS
+@pytest.mark.parametrize("drop", ["drop constraint", "drop constraint if exists"])
+def test_not_null_is_dropped_by_its_listed_name(node, table, clause, drop):
+    columns = 'id int primary key, "N" int not null, serial int generated always as identity'
+    sql(node, f"create table {table} ({columns}) {clause}")
+    listed = f"select constraint_name from duckdb_constraints() where table_name = '{table}' and constraint_type = 'NOT NULL'"
+    assert sql(node, listed) == [(f"{table}_{column}_not_null",) for column in ("id", "n", "serial")]
+    sql(node, f"alter table {table} {drop} {table}_n_NOT_NULL")
+    assert sql(node, f"insert into {table} (id) values (1) returning id, n") == [(1, None)]
+    sql(node, f"alter table {table} drop constraint if exists {table}_n_not_null")
+    with pytest.raises(REFUSED, match="has no constraint"):
+        sql(node, f"alter table {table} drop constraint {table}_n_not_null")
+    for column, message in (("id", "belongs to the primary key"), ("serial", "identity column, so it must be NOT NULL")):
+        with pytest.raises(REFUSED, match=message):
+            sql(node, f"alter table {table} {drop} {table}_{column}_not_null")
+    assert sql(node, listed) == [(f"{table}_id_not_null",), (f"{table}_serial_not_null",)]
+
+
+def test_a_check_with_the_name_of_a_not_null_is_dropped_first(node, table):
+    sql(node, f"create table {table} (n int not null, constraint {table}_n_not_null check (n > 0))")
+    sql(node, f"alter table {table} drop constraint {table}_n_not_null")
+    sql(node, f"insert into {table} values (0)")
+    with pytest.raises(REFUSED, match="null"):
+        sql(node, f"insert into {table} values (null)")
+
+
 # Checks
 
 

@@ -210,8 +210,7 @@ struct CatalogListings: Sendable {
             rows[rows.count - 1].foreignKey = key
         }
         for column in columns where !column.isNullable {
-            let name: String = table.constraintName(of: [column.name], suffix: "not_null")
-            add("NOT NULL", name, [column.name], text: "NOT NULL")
+            add("NOT NULL", table.notNullName(of: column.name), [column.name], text: "NOT NULL")
         }
         return rows
     }

@@ -126,6 +126,10 @@ package struct SQLCatalog: Sendable {
             declaredPrimaryKeyName ?? constraintName(of: primaryKey, suffix: "pkey")
         }
 
+        package func notNullName(of column: String) -> String {
+            constraintName(of: [column], suffix: "not_null")
+        }
+
         /// The name of the primary key or `UNIQUE` constraint with some columns.
         func name(ofKey columns: [String]) -> String? {
             Set(columns) == Set(primaryKey)

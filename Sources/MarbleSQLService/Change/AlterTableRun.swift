@@ -60,11 +60,20 @@ struct AlterTableRun: Sendable {
         let keyNames: [String] = [
             listed.primaryKeyName, listed.declaredPrimaryKeyName ?? "\(listed.name.name)_pkey",
         ]
+        let declaredNames: [String] = listed.checks.map(\.name) + listed.unique.map(\.name)
+        let isDeclared: Bool = declaredNames.contains { $0.sqlKey == name.sqlKey }
         let isPrimary: Bool =
-            !table.primaryKey.isEmpty && keyNames.contains { $0.sqlKey == name.sqlKey }
-            && !(listed.checks.map(\.name) + listed.unique.map(\.name)).contains {
-                $0.sqlKey == name.sqlKey
-            }
+            !isDeclared && !table.primaryKey.isEmpty
+            && keyNames.contains { $0.sqlKey == name.sqlKey }
+        let required: ArrowField? = table.schema.fields.first { field in
+            (!field.nullable || table.primaryKey.contains(field.name))
+                && listed.notNullName(of: field.name).sqlKey == name.sqlKey
+        }
+        var alteration: SQLAlteration = alteration
+        if !isDeclared, !isPrimary, let required {
+            alteration.constraint = .setNullable(column: required.name, true)
+            return try await redefine(by: alteration)
+        }
         if !isCascading,
             let columns = isPrimary
                 ? table.primaryKey
@@ -80,7 +89,6 @@ struct AlterTableRun: Sendable {
             try await changes.apply(change)
             return
         }
-        var alteration: SQLAlteration = alteration
         alteration.constraint = .dropPrimaryKey
         try await rebuild(by: alteration)
     }
