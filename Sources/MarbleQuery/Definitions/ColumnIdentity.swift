@@ -5,6 +5,12 @@ package struct ColumnIdentity: Codable, Sendable, Equatable {
     package var sequence: SequenceDefinition
     /// Whether statements can't specify values.
     package var always: Bool
+    /// Whether a statement has `AS BIGINT` among the options. It isn't stored, because the column has the type.
+    package var declaresBigint: Bool = false
+
+    private enum CodingKeys: CodingKey {
+        case sequence, always
+    }
 
     package static let metadataKey: String = "marble.identity"
 

@@ -5,6 +5,8 @@ internal import MarbleQuery
 struct SequenceOptionReader {
     let tokens: SQLTokens
     var position: Int
+    /// Whether the options that were read include `AS BIGINT`.
+    var declaresBigint: Bool = false
 
     mutating func skip(_ words: String...) -> Bool { tokens.skip(words, at: &position) }
 
@@ -17,7 +19,9 @@ struct SequenceOptionReader {
         }
         position += 1
         defer { position = close + 1 }
-        return ColumnIdentity(try options(until: close), always: always)
+        var column: ColumnIdentity = ColumnIdentity(try options(until: close), always: always)
+        column.declaresBigint = declaresBigint
+        return column
     }
 
     mutating func options(until end: Int) throws(FlightError) -> SequenceDefinition {
@@ -40,9 +44,9 @@ struct SequenceOptionReader {
                 sequence.cache = try integer()
             } else if skip("CYCLE") {
                 sequence.cycles = true
-            } else if !skip("NO", "MINVALUE"), !skip("NO", "MAXVALUE"), !skip("NO", "CYCLE"),
-                !skip("AS", "BIGINT")
-            {
+            } else if skip("AS", "BIGINT") {
+                declaresBigint = true
+            } else if !skip("NO", "MINVALUE"), !skip("NO", "MAXVALUE"), !skip("NO", "CYCLE") {
                 throw .unsupported(
                     "a sequence with \(tokens.text(position..<end))",
                     "the options are START, INCREMENT, MINVALUE, MAXVALUE, CYCLE and CACHE")

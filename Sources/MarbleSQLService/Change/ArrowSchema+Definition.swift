@@ -1,7 +1,22 @@
 internal import MarbleArrow
 internal import MarbleDB
+internal import MarbleFlight
 internal import MarbleQuery
 internal import MarbleSQL
+
+extension ArrowField {
+    /// Makes it an identity column with a new counter, as a statement declares.
+    mutating func addIdentity(_ declared: ColumnIdentity) throws(FlightError) {
+        guard !declared.declaresBigint || type == .int64 else {
+            throw FlightError(
+                .invalidArgument,
+                "the identity of column \"\(name)\" has the column's type, which isn't BIGINT; remove AS BIGINT, or make the column a BIGINT"
+            )
+        }
+        identity = ColumnIdentity(declared.sequence.withNewCounter, always: declared.always)
+        nullable = false
+    }
+}
 
 extension ArrowSchema {
     /// - Parameter name: empty for the name that follows from the table and its key.
@@ -18,9 +33,7 @@ extension ArrowSchema {
         var fields: [ArrowField] = fields
         for (position, field) in fields.enumerated() {
             if let identity = declarations.identities[field.name.sqlKey] {
-                fields[position].identity = ColumnIdentity(
-                    identity.sequence.withNewCounter, always: identity.always)
-                fields[position].nullable = false
+                try fields[position].addIdentity(identity)
             }
             guard let text = declarations.generations[field.name.sqlKey] else { continue }
             let parsed: TableCheck = try await sql.host.expressions.resolving(

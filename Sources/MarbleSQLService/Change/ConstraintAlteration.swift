@@ -52,10 +52,7 @@ struct ConstraintAlteration {
         var fields: [ArrowField] = table.schema.fields
         let position: Int = try position(of: column)
         switch (change, fields[position].identity) {
-        case (.add(let identity), nil):
-            fields[position].identity = ColumnIdentity(
-                identity.sequence.withNewCounter, always: identity.always)
-            fields[position].nullable = false
+        case (.add(let identity), nil): try fields[position].addIdentity(identity)
         case (.drop(true), nil), (.drop, .some): fields[position].identity = nil
         case (.setAlways(let always), .some): fields[position].identity?.always = always
         case (.restart(let value), let identity?):
