@@ -155,9 +155,10 @@ import Testing
         let member = Self.database(disk)
         let missing = try member.missingFiles(for: SnapshotChunks(snapshot.chunks))
         #expect(!missing.isEmpty)
-        #expect(throws: (any Error).self) {
+        let early = #expect(throws: StoreError.self) {
             try member.restore(from: SnapshotChunks(snapshot.chunks), index: 1000)
         }
+        #expect(early?.message.contains("is missing") == true)
         for file in missing {
             var offset = try member.receivedByteCount(of: file)
             #expect(offset == 0)
@@ -174,8 +175,12 @@ import Testing
         try member.restore(
             from: SnapshotChunks(snapshot.chunks), index: log.database.lastApplied)
         #expect(member.stateHash() == log.database.stateHash())
-        #expect(throws: (any Error).self) {
-            try member.readFile("../../etc/passwd", at: 0, byteCountMax: 10)
+        let existing = "../tables/\(try #require(missing.first).name)"
+        for name in ["../../etc/passwd", existing] {
+            let error = #expect(throws: StoreError.self) {
+                try member.readFile(name, at: 0, byteCountMax: 10)
+            }
+            #expect(error?.message.hasPrefix("there is no table file named ../") == true)
         }
     }
 
@@ -481,7 +486,8 @@ import Testing
             .init(index: log.database.lastApplied + 1, term: 1, kind: .command, payload: write)
         ])
         #expect(restarted.failure != nil)
-        #expect(throws: (any Error).self) { try restarted.snapshot() }
+        let damage = #expect(throws: StoreError.self) { try restarted.snapshot() }
+        #expect(damage?.code == .damaged)
         // Readers of other tables learn the cause, but nothing about the damaged table.
         restarted.setPeers { true }
         let refusal = #expect(throws: DatabaseError.self) {
@@ -583,7 +589,8 @@ import Testing
         let file = try PosixFileSystem().open(path, .readWrite)
         try withUnsafeBytes(of: Int32(500_501)) { try file.write($0, at: UInt64(place.lowerBound)) }
         try log.write([Row(id: 500_500)])
-        #expect(throws: (any Error).self) { try SnapshotChunks(of: log.database) }
+        let damage = #expect(throws: StoreError.self) { try SnapshotChunks(of: log.database) }
+        #expect(damage?.code == .damaged)
         #expect(log.database.failure != nil)
     }
 
@@ -661,10 +668,12 @@ import Testing
             }
         }
         log.database.close()
-        await #expect(throws: (any Error).self) { try await snapshot.value }
+        let waiting = await #expect(throws: StoreError.self) { try await snapshot.value }
+        #expect(waiting?.message.contains("is closed") == true)
         // Rows that come late have nobody who writes them either.
         try log.write((2000..<4000).map { Row(id: Int64($0)) })
-        #expect(throws: (any Error).self) { try log.database.snapshot().write { _ in } }
+        let late = #expect(throws: StoreError.self) { try log.database.snapshot().write { _ in } }
+        #expect(late?.message.contains("is closed") == true)
         #expect(try log.rows().count == 4000)
     }
 
@@ -719,7 +728,8 @@ import Testing
         try member.receive(
             log.database.readFile(file.name, at: 0, byteCountMax: .max), of: file, at: 0)
         disk.setFault(.ioError, atOperation: disk.operationCount)
-        #expect(throws: (any Error).self) { try member.finishReceiving(file) }
+        let error = #expect(throws: StoreError.self) { try member.finishReceiving(file) }
+        #expect(error?.code == .inputOutput)
         #expect(try member.receivedByteCount(of: file) == 0)
     }
 

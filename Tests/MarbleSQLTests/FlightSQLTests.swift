@@ -45,21 +45,37 @@ import Testing
         #expect(error?.message.contains("Substrait") == true)
     }
 
-    /// Each prefix of a message, and each with a byte changed, is read or refused.
-    @Test func `damaged messages are refused`() {
+    @Test func `damaged messages are refused`() throws {
         let bytes = message("CommandGetTables") {
             $0.string(2, "%")
             $0.string(3, "a%")
             $0.element(4, "TABLE")
             $0.flag(5, true)
         }
-        for end in 0..<bytes.readableBytes {
-            _ = try? FlightSQLCommand(
-                decoding: bytes.getSlice(at: bytes.readerIndex, length: end) ?? ByteBuffer())
-            for value: UInt8 in [0, 0x7F, 0x80, 0xFF] {
-                var damaged = bytes
-                damaged.setInteger(value, at: bytes.readerIndex + end)
-                _ = try? FlightSQLCommand(decoding: damaged)
+        func refusal(of damaged: ByteBuffer) -> FlightError? {
+            do throws(FlightError) {
+                _ = try FlightSQLCommand(decoding: damaged)
+                return nil
+            } catch {
+                return error
+            }
+        }
+        let command = try FlightSQLCommand(decoding: bytes)
+        let withoutFields = message("CommandGetTables")
+        for position in 0..<bytes.readableBytes {
+            // The type's name alone is a whole message.
+            let prefix = bytes.slice(0..<position)
+            #expect(
+                refusal(of: prefix)?.code == (prefix == withoutFields ? nil : .invalidArgument),
+                "\(position) bytes")
+            // 0xFF is invalid as text, in a field's key and at the end, and too much as a length.
+            var damaged = bytes
+            damaged.setInteger(UInt8(0xFF), at: bytes.readerIndex + position)
+            #expect(refusal(of: damaged)?.code == .invalidArgument, "byte \(position)")
+            // There is no checksum, so other values may give another command.
+            for value: UInt8 in [0, 0x7F, 0x80] {
+                damaged.setInteger(value, at: bytes.readerIndex + position)
+                #expect((try? FlightSQLCommand(decoding: damaged)) != command, "byte \(position)")
             }
         }
     }

@@ -427,6 +427,7 @@ import Testing
         let messages = encoder.encode(batch)
         var random = FixedRandom(state: 7)
         let targets = Samples.types
+        var convertedCount = 0
         for _ in 0..<300 {
             var dictionaries = ArrowDictionaries()
             for message in messages {
@@ -447,11 +448,14 @@ import Testing
                         dictionaries: &dictionaries)
                     for column in damaged?.columns ?? [] {
                         let target = targets.randomElement(using: &random) ?? .null
-                        _ = try? convert(column, to: target)
+                        guard let converted = try? convert(column, to: target) else { continue }
+                        #expect(converted.type == target && converted.length == column.length)
+                        convertedCount += 1
                     }
                 }
             }
         }
+        #expect(convertedCount > 300)
     }
 
     // MARK: Batches

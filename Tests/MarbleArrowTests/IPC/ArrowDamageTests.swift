@@ -103,6 +103,7 @@ import Testing
         var random = FixedRandom(state: 4)
         let encoded = ArrowIPC.encodeRecordBatch(batch())
         let message = ArrowIPC.encodeSchema(schema)
+        var (refusedBatches, refusedSchemas) = (0, 0)
         for _ in 0..<3_000 {
             var header = encoded.header
             var damaged = message
@@ -110,9 +111,14 @@ import Testing
                 header[Int.random(in: header.indices, using: &random)] = random.interestingByte()
                 damaged[Int.random(in: damaged.indices, using: &random)] = random.interestingByte()
             }
-            _ = isRead(header, encoded.body)
-            _ = try? ArrowIPC.decodeMessage(header: ArrowBuffer(damaged))
+            if !isRead(header, encoded.body) { refusedBatches += 1 }
+            if (try? ArrowIPC.decodeMessage(header: ArrowBuffer(damaged))) == nil {
+                refusedSchemas += 1
+            }
         }
+        // Changes of padding, and those to a byte's own value, are harmless.
+        #expect((1_500..<3_000).contains(refusedBatches))
+        #expect((1_500..<3_000).contains(refusedSchemas))
     }
 
     @Test func `random bytes are no message`() {

@@ -102,19 +102,39 @@ struct RaftClusterConfigTests {
 
     @Test(
         arguments: [
-            #"{"node_endpoints": ["a:1"]}"#, #"{"cluster_id": "orders"}"#,
-            #"{"cluster_id": "", "node_endpoints": ["a:1"]}"#,
-            #"{"cluster_id": "x", "node_endpoints": ["a:1"], "election_timeout_ms": 9223372036854775807}"#,
-            #"{"cluster_id": "x", "node_endpoints": ["a:1"], "election_timeout_ms": -9223372036854775808}"#,
-            #"{"cluster_id": "x", "node_endpoints": ["a:1"], "snapshot_distance": -1}"#,
-            #"{"cluster_id": "x", "node_endpoints": ["a:1"], "enable_pre_vote": 3}"#,
-            #"{"cluster_id": "x", "node_endpoints": ["a:1"], "enable_ssl": true}"#,
-            #"{"cluster_id": "x", "node_endpoints": ["a:1"], "tls_cert_path": "c.pem"}"#,
+            (#"{"node_endpoints": ["a:1"]}"#, "cluster_id"),
+            (#"{"cluster_id": "orders"}"#, "node_endpoints"),
+            (#"{"cluster_id": "", "node_endpoints": ["a:1"]}"#, "cluster_id"),
+            (
+                #"{"cluster_id": "x", "node_endpoints": ["a:1"], "election_timeout_ms": 9223372036854775807}"#,
+                "election_timeout_ms"
+            ),
+            (
+                #"{"cluster_id": "x", "node_endpoints": ["a:1"], "election_timeout_ms": -9223372036854775808}"#,
+                "election_timeout_ms"
+            ),
+            (
+                #"{"cluster_id": "x", "node_endpoints": ["a:1"], "snapshot_distance": -1}"#,
+                "dataCorrupted"
+            ),
+            (
+                #"{"cluster_id": "x", "node_endpoints": ["a:1"], "enable_pre_vote": 3}"#,
+                "enable_pre_vote"
+            ),
+            (
+                #"{"cluster_id": "x", "node_endpoints": ["a:1"], "enable_ssl": true}"#,
+                "tls_cert_path"
+            ),
+            (
+                #"{"cluster_id": "x", "node_endpoints": ["a:1"], "tls_cert_path": "c.pem"}"#,
+                "tls_cert_path"
+            ),
         ])
-    func `a file that isn't valid is refused`(_ text: String) {
-        #expect(throws: (any Error).self) {
+    func `a file that isn't valid is refused`(_ text: String, cause: String) {
+        let error = #expect(throws: (any Error).self) {
             _ = try JSONDecoder().decode(RaftClusterConfig.self, from: Data(text.utf8))
         }
+        #expect(String(describing: error).contains(cause))
     }
 
     @Test func `a node's ID is its endpoint's place in the list`() {

@@ -183,6 +183,8 @@ import Testing
         let inner = try log.database.commands.transactionCommand(
             [write([Row(id: 1)])], unchangedSince: nil, tables: [])
         let outer = CommandEncoder.transaction([inner], rowCount: 1, condition: nil)
+        let error = #expect(throws: DatabaseError.self) { try CommandDecoder.decode(outer) }
+        #expect(error?.message.contains("not a plain write") == true)
         #expect(throws: DatabaseError.self) { try log.commit(outer) }
         // Any byte may be damaged.
         for position in 0..<inner.readableBytes {

@@ -33,8 +33,10 @@ import Testing
         ])
     }
 
-    private func run(_ text: String) {
+    /// Returns whether the text is a condition with some number of parameters.
+    @discardableResult private func run(_ text: String) -> Bool {
         let parameters: [QueryParameter] = [.text("x"), .number("1e99999")]
+        var isCondition = false
         for count in 0...2 {
             let condition = try? RowCondition(
                 text, parameters: Array(parameters.prefix(count)), schema: batch.schema)
@@ -42,12 +44,15 @@ import Testing
             #expect(condition.select(in: batch).count <= 3)
             _ = condition.keyBounds([0, 1, 4])
             _ = condition.mayMatch(batch.columns.map { ColumnStatistics(of: $0) })
+            isCondition = true
         }
+        return isCondition
     }
 
     @Test(arguments: 0..<8 as Range<UInt64>)
     func `random and changed texts give a condition or an error`(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
+        var conditionCount = 0
         for _ in 0..<2000 {
             let words = (0..<Int.random(in: 0...12, using: &random)).map { _ in
                 Self.words.randomElement(using: &random) ?? ""
@@ -64,8 +69,9 @@ import Testing
                     bytes.insert(contentsOf: word.utf8, at: position)
                 }
             }
-            run(String(decoding: bytes, as: UTF8.self))
+            if run(String(decoding: bytes, as: UTF8.self)) { conditionCount += 1 }
         }
+        #expect((20..<1000).contains(conditionCount))
     }
 
     @Test func `texts made to take long don't`() throws {
