@@ -29,11 +29,14 @@ def test_every_release_has_stored_data_and_an_upgrade_test():
     assert f"RELEASES:-{' '.join(RELEASES)}}}" in (ROOT / "Scripts/upgrade.sh").read_text()
 
 
-def test_a_version_tag_names_the_commit_of_its_release():
-    listed = subprocess.check_output(["git", "tag", "--merged", "HEAD", "--list", "[0-9]*.*.*"], cwd=ROOT, text=True).split()
-    if not listed:
-        pytest.skip("this clone has no version tags")
-    head = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True)
-    for tag in listed:
-        commit = subprocess.check_output(["git", "rev-list", "-1", tag], cwd=ROOT, text=True)
-        assert tag == (CURRENT if commit == head else RELEASES.get(commit[:7]))
+def git(*arguments):
+    return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True).strip()
+
+
+@pytest.mark.parametrize(("commit", "version"), RELEASES.items())
+def test_a_release_is_an_earlier_commit_with_its_version(commit, version):
+    if not (ROOT / ".git").exists() or git("rev-parse", "--is-shallow-repository") == "true":
+        pytest.skip("needs a clone with the whole history")
+    assert git("merge-base", commit, "HEAD") == git("rev-parse", commit)
+    source = git("show", f"{commit}:Sources/MarbleServer/MarbleVersion.swift")
+    assert re.findall(r'let current\b.* = "(.+)"', source) == [version]
