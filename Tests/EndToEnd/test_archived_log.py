@@ -53,17 +53,18 @@ def test_a_state_between_backups_is_restored_from_the_archived_log(make_cluster,
         "--cluster-id",
         "x",
     ]
-    for time in (
-        "2026-02-30T00:00:00Z",
-        "2026-12-23T23:75:10Z",
-        "2026-12-23 23:10",
-        "1999-01-01T00:00:00Z",
+    malformed = "--at requires an ISO 8601 time"
+    for time, message in (
+        ("2026-02-30T00:00:00Z", malformed),
+        ("2026-12-23T23:75:10Z", malformed),
+        ("2026-12-23 23:10", malformed),
+        ("1999-01-01T00:00:00Z", "no backup from before"),
     ):
         refused = subprocess.run(
             [*wrong, "--at", time], check=False, capture_output=True, text=True, timeout=30
         )
         assert refused.returncode != 0, time
-        assert "2026-12-23T16:03:00Z" in refused.stderr or "no backup from before" in refused.stderr
+        assert message in refused.stderr
 
     restored = make_cluster(start=False, size=1, cluster_id="restored")
     data = restored.nodes[0].data_directory

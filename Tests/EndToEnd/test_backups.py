@@ -292,6 +292,7 @@ def test_an_encrypted_backup_tells_nothing_and_is_restored_with_its_key(filled, 
     marble(*restore, "--key-file", key)
     # Files of the same name have the same rows.
     names = [path.name for path in (kept / "tables").glob("*.arrow")]
+    assert names
     assert filecmp.cmpfiles(kept / "tables", data / "tables", names, shallow=False)[0] == names
 
 

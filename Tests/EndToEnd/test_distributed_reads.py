@@ -189,6 +189,8 @@ def test_a_listing_survives_concurrent_renames(nodes):
         while not renames.done():
             assert [each.total_records for each in client.list_flights(b"moving_", TIMEOUT)] in ([500], [-1])
         renames.result()
+        listed = [(each.descriptor.path, each.total_records) for each in client.list_flights(b"moving_", TIMEOUT)]
+        assert listed == [([b"moving_20"], 500)]
     act(nodes[0], "drop_table", {"table": "moving_20"})
 
 

@@ -59,4 +59,6 @@ def test_a_leader_with_a_lease_that_stood_still_misses_no_write(make_cluster):
 def test_a_killed_leader_is_replaced_long_before_the_election_timeout(make_cluster):
     cluster = make_cluster(flags=["--election-timeout-ms", "60000", "--heartbeat-interval-ms", "100"])
     cluster.leader().kill()
-    write(cluster.leader(seconds=30), "rows", events(0, 1))
+    successor = cluster.leader(seconds=30)
+    write(successor, "rows", events(0, 1))
+    assert ids(successor) == [0]

@@ -118,7 +118,7 @@ def test_a_statement_adds_no_column(cluster, table):
     node = cluster.followers()[0]
     # DuckDB gives the column without a name another one, which the table lacks.
     create(node, table, {"id": [1], "v": [1], "": [1]}, False, add_columns="true")
-    with pytest.raises(REFUSED):
+    with pytest.raises(REFUSED, match="the table has no column"):
         sql(node, f"update {table} set v = v * 2")
     assert read(node, table).column_names == ["id", "v", ""]
 

@@ -98,8 +98,12 @@ def test_constraints_are_added_and_dropped_by_name(node):
     run(node, "insert into s.p values (1, 1, 1)", "alter table s.p add constraint small check (a < 2)")
     with pytest.raises(REFUSED, match="violates"):
         sql(node, "alter table s.p add check (a > 1)")
-    for name, row in {"small": "2, 2, 2", "ab": "3, 1, 1", "pk cascade": "1, 0, 0"}.items():
-        with pytest.raises(REFUSED):
+    for name, row, message in (
+        ("small", "2, 2, 2", 'CHECK constraint "small"'),
+        ("ab", "3, 1, 1", 'UNIQUE constraint "ab"'),
+        ("pk cascade", "1, 0, 0", r"key \(1\) .* exists already"),
+    ):
+        with pytest.raises(REFUSED, match=message):
             sql(node, f"insert into s.p values ({row})")
         run(node, f"alter table s.p drop constraint {name}", f"alter table s.p drop constraint if exists {name}", f"insert into s.p values ({row})")
     assert sql(node, "select count(*) from s.p") == [(4,)]

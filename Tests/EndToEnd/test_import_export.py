@@ -16,6 +16,7 @@ from pyarrow import flight
 from rig.client import act, connected, create_table, read, read_system, write
 from rig.cluster import Cluster
 from rig.processes import binary
+from row_changes import sql
 
 UTC = dt.UTC
 
@@ -508,13 +509,10 @@ REFUSABLE_IN_PARQUET = {"duration", "interval", "timestamp_ns"}
 
 
 def round_trip(files, rows, name):
-    """The rows after an export and an import into the same schema; None if the export is refused."""
+    """The rows after an export and an import into the same schema."""
     write(files.node, f"{files.table}_source", rows)
     code, report = files.run("export", f"{files.table}_source", name)
-    if code != 0:
-        assert "Parquet can't hold" in report
-        assert not list(files.folder.iterdir())
-        return None
+    assert code == 0, report
     create_table(files.node, files.table, rows.schema)
     files.load(name)
     return files.rows()
@@ -534,19 +532,37 @@ def test_all_types_survive_a_round_trip(files, name):
     assert [column for column in rows.column_names if column != "null" and found[column] != rows[column]] == []
 
 
+@pytest.mark.parametrize("column", [pa.array([1_001_000_000], pa.duration("ns")), pa.array([2**30], pa.duration("ms"))])
+def test_parquet_keeps_a_duration_of_whole_milliseconds(files, column):
+    rows = pa.table({"x": column})
+    assert round_trip(files, rows, "a.parquet") == rows
+
+
+def parquet_refusal(files, rows):
+    write(files.node, files.table, rows)
+    code, report = files.run("export", files.table, "a.parquet")
+    assert code == 1, report
+    assert not list(files.folder.iterdir())
+    return report
+
+
 @pytest.mark.parametrize(
-    "column",
+    ("column", "message"),
     [
-        pa.array([1_000_000_001], pa.duration("ns")),
-        pa.array([[1]], pa.list_(pa.duration("ns"))),
-        pa.array([2**40], pa.duration("ms")),
+        (pa.array([1_000_000_001], pa.duration("ns")), "not whole milliseconds, which Parquet can't hold"),
+        (pa.array([[1]], pa.list_(pa.duration("ns"))), "Parquet can't hold the values of column"),
     ],
 )
-def test_parquet_keeps_a_duration_or_refuses_it(files, column):
-    """Which of the two depends on DuckDB's version."""
-    rows = pa.table({"x": column})
-    found = round_trip(files, rows, "a.parquet")
-    assert found is None or found == rows
+def test_parquet_refuses_a_duration_that_it_would_change(files, column, message):
+    assert message in parquet_refusal(files, pa.table({"x": column}))
+
+
+def test_parquet_keeps_a_duration_of_decades_from_duckdb_2_on(files):
+    rows = pa.table({"x": pa.array([2**40], pa.duration("ms"))})
+    if sql(files.node, "select version() like 'v1.%'") == [(True,)]:
+        assert "Parquet can't hold the values of column" in parquet_refusal(files, rows)
+    else:
+        assert round_trip(files, rows, "a.parquet") == rows
 
 
 def test_a_map_with_a_repeated_key_survives_json_and_is_refused_by_parquet(files):

@@ -130,7 +130,8 @@ def test_a_stream_does_not_outlive_its_table(cluster, table, action):
             act(node, action, {"table": table})
             transfer(cluster)
             writer.write_batch(numbers(2))
-    assert all(each["rows"] == 0 for each in act(node, "tables")["tables"] if each["name"] == table)
+    left = [each["rows"] for each in act(node, "tables")["tables"] if each["name"] == table]
+    assert left == ([0] if action == "truncate_table" else [])
 
 
 def test_streams_through_other_nodes_survive_the_leaders_shutdown(make_cluster):

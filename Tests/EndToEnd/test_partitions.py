@@ -492,11 +492,10 @@ def test_widening_the_partition_column_keeps_its_rows_reachable(cluster, table):
     write(node, f"{table}_ordinary", narrow.replace_schema_metadata({"marble.primary_key": "id"}))
 
     def widen(name):
-        with contextlib.suppress(*REFUSED):
-            act(node, "alter_table", {"table": name, "schema": encoded(pa.schema([("id", pa.int64())]))})
+        act(node, "alter_table", {"table": name, "schema": encoded(pa.schema([("id", pa.int64())]))})
         return read(node, name).schema.field("id").type
 
-    assert widen(table) == widen(f"{table}_ordinary")
+    assert widen(table) == widen(f"{table}_ordinary") == pa.int64()
     assert ids(node, table, where="id = -7000") == [-7000]
     write(node, table, pa.record_batch({"id": numbers}))
     assert ids(node, table) == numbers
@@ -512,7 +511,8 @@ def test_a_stream_does_not_outlive_its_table(cluster, table, name):
             assert results.read() is not None
             act(node, name, {"table": table})
             writer.write_batch(rows(range(100)))
-    assert all(each["rows"] == 0 for each in act(node, "tables")["tables"] if each["name"] == table)
+    left = [each["rows"] for each in act(node, "tables")["tables"] if each["name"] == table]
+    assert left == ([0] if name == "truncate_table" else [])
 
 
 def test_the_change_feed_has_each_batch_at_its_index(cluster, table):

@@ -145,7 +145,9 @@ def test_every_metric_is_in_the_documentation(cluster, table):
     documented = (ROOT / "docs/reference/metrics.md").read_text()
     for node in cluster.nodes:
         text = metrics_of(node)
-        for name in re.findall(r"^# TYPE (\w+) ", text, re.MULTILINE):
+        names = re.findall(r"^# TYPE (\w+) ", text, re.MULTILINE)
+        assert "marble_info" in names
+        for name in names:
             plain = re.sub("^flight_client_(?!(re)?connect|link_)", "flight_server_", name)
             assert f"`{plain}`" in documented, name
         assert "Recorded as" not in text

@@ -195,7 +195,7 @@ def test_operations_keep_the_rows_of_a_table_in_a_schema(link, op):
         batch.create_check_constraint("light", "kg < 5")
         batch.drop_constraint("light")
     op.add_column("b", sa.Column("parent", sa.Integer, sa.ForeignKey("s.b.id")), schema="s", inline_references=True)
-    with pytest.raises(sa.exc.DBAPIError):
+    with pytest.raises(sa.exc.ProgrammingError, match="is not nullable"):
         op.add_column("b", c(nullable=False), schema="s")
     with pytest.warns(marbledb.Warning, match="comment on b.kg"):
         op.alter_column("b", "kg", comment="weight", schema="s")

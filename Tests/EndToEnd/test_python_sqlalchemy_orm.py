@@ -68,7 +68,7 @@ def test_a_server_without_identity_columns_gets_plain_keys(engine, table, monkey
     model(engine, table, key(), sa.Column("n", sa.Integer, sa.Sequence("unused")))
     sa.Table(table, sa.MetaData(), autoload_with=engine)
     assert not sa.inspect(engine).has_sequence("unused")
-    with pytest.raises(sa.exc.DBAPIError), engine.begin() as connection:
+    with pytest.raises(sa.exc.IntegrityError, match='"id" may not hold nulls'), engine.begin() as connection:
         connection.exec_driver_sql(f"insert into {table} (n) values (1)")
 
 

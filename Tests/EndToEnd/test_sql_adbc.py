@@ -101,6 +101,7 @@ def test_a_node_that_starts_knows_the_tables_of_a_statement(make_cluster):
             break
         except adbc.Error as error:
             assert "no table" not in str(error), error
+    assert read(other, "late", where="name = 'x'")["id"].to_pylist() == [1]
 
 
 def test_long_rows_come_in_messages_that_clients_take(cluster, cursor, table):
@@ -170,7 +171,7 @@ def test_parameters_of_each_type_come_back_as_they_were(cursor):
 def test_a_prepared_statement_takes_other_values_and_types_each_time(cursor, words):
     statement = f"select id from {words} where id = ? or word = ? order by id"
     schema = cursor.adbc_prepare(statement)
-    assert schema is None or len(schema) == 2
+    assert schema.types == [pa.int64(), pa.utf8()]
     for parameters, expected in [
         ((1, "b"), [1, 2]),
         ((1.0, None), [1]),
@@ -543,7 +544,7 @@ def test_the_schema_of_a_table_has_its_types_and_which_columns_hold_nulls(cluste
     with connect(cluster.nodes[1]) as connection:
         schema = connection.adbc_get_table_schema(name)
         assert schema.remove_metadata().equals(EVENTS)
-        with pytest.raises(adbc.Error):
+        with pytest.raises(adbc.Error, match="NOT_FOUND"):
             connection.adbc_get_table_schema(f"{table} missing")
 
 

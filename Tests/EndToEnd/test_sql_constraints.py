@@ -120,8 +120,13 @@ def test_defaults_and_not_null_can_be_changed(node, table):
     sql(node, f"insert into {table} (id) values (3)")
     assert sql(node, f"select id, a, n, k from {table} order by id") == [(1, 0, 6, 9), (2, 0, None, 9), (3, None, None, 9)]
     assert sql(node, f"select count(distinct u) from {table}") == [(3,)]
-    for text in ("alter k set default a", "alter id drop not null", "alter nothing drop default", "add z int not null"):
-        with pytest.raises(REFUSED):
+    for text, message in (
+        ("alter k set default a", "cannot contain column names"),
+        ("alter id drop not null", "belongs to the primary key"),
+        ("alter nothing drop default", 'no column "nothing"'),
+        ("add z int not null", "is not nullable"),
+    ):
+        with pytest.raises(REFUSED, match=message):
             sql(node, f"alter table {table} {text}")
 
 

@@ -185,21 +185,21 @@ def test_a_common_table_expression_does_not_hide_the_changed_table(node, items, 
 
 
 @pytest.mark.parametrize(
-    "text",
+    ("text", "message"),
     [
-        "create table {0}_new as select * from missing",
-        "create or replace table {0} as select missing from {0}",
-        "alter table {0}_other rename to {0}",
-        "alter table {0} drop column id",
-        "create table {0}_new (id bigint[] primary key)",
+        ("create table {0}_new as select * from missing", "missing does not exist"),
+        ("create or replace table {0} as select missing from {0}", '"missing" not found'),
+        ("alter table {0}_other rename to {0}", "exists already"),
+        ("alter table {0} drop column id", "belongs to the primary key"),
+        ("create table {0}_new (id bigint[] primary key)", "Invalid type for index key"),
     ],
     ids=["table", "column", "rename", "key", "key type"],
 )
-def test_rejected_ddl_does_not_commit(node, items, text):
+def test_rejected_ddl_does_not_commit(node, items, text, message):
     sql(node, f"create table {items}_other (id bigint)")
     [(name,)] = sql(node, "begin")
     sql(node, f"delete from {items} where id = 1", name)
-    with pytest.raises(REFUSED):
+    with pytest.raises(REFUSED, match=message):
         sql(node, text.format(items), name)
     sql(node, "rollback", name)
     assert len(rows(node, items)) == 2
@@ -207,7 +207,7 @@ def test_rejected_ddl_does_not_commit(node, items, text):
 
 def test_a_serializable_transaction_depends_on_the_key_that_refused_its_insert(node, items):
     [(name,)] = sql(node, "begin isolation level serializable")
-    with pytest.raises(REFUSED):
+    with pytest.raises(REFUSED, match="exists already"):
         sql(node, f"insert into {items} values (1, 0)", name)
     sql(node, f"delete from {items} where id = 1")
     sql(node, f"insert into {items} values (3, 30)", name)

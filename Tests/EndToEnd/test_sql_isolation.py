@@ -307,7 +307,7 @@ def test_rows_with_a_decimal_of_more_than_38_digits_are_changed(node, table):
     "text", ["create table deep (a int" + "[]" * 100 + ")", "select " + "[" * 100 + "1" + "]" * 100]
 )
 def test_a_type_that_is_nested_too_deeply_is_the_client_s_mistake(node, text):
-    with pytest.raises((pa.ArrowInvalid, pa.ArrowNotImplementedError)):
+    with pytest.raises(pa.ArrowInvalid, match="nested more than 64 deep"):
         sql(node, text)
 
 
@@ -367,8 +367,8 @@ def test_ddl_that_does_nothing_leaves_the_transaction_open(node, accounts):
         "alter table {0} add column if not exists balance int",
     ):
         sql(node, text.format(accounts), within=transaction)
-    for text in ("create table {0} (a int)", "create table {0}_new (a nonsense)"):
-        with pytest.raises(REFUSED):
+    for text, message in (("create table {0} (a int)", "exists already"), ("create table {0}_new (a nonsense)", "nonsense does not exist")):
+        with pytest.raises(REFUSED, match=message):
             sql(node, text.format(accounts), within=transaction)
     sql(node, "rollback", within=transaction)
     assert balances(node, accounts) == [100] * 10

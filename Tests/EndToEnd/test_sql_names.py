@@ -379,7 +379,7 @@ def test_a_session_with_cookies_has_its_own_schema_and_tables(node, s):
         assert execute(first, "select n from own where id = ?", 2) == [(20,)]
         with pytest.raises(adbc.Error, match="does not exist"):
             execute(second, "from own")
-        with pytest.raises(adbc.Error):
+        with pytest.raises(adbc.Error, match="invalid value"):
             second.adbc_current_db_schema = "nowhere"
         [stored] = [name for name in logged(node, "publish_table") if name.endswith(".own")]
     wait_until(lambda: stored.split(".")[2] in logged(node, "drop_object"), 30, "the session's tables are dropped")

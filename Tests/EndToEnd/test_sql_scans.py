@@ -463,6 +463,9 @@ def test_explain_writes_nothing(single, any_node, evens, name):
         ((_, plan),), ((_, analysis),) = (sql(any_node, f"{each} {statement}", **within) for each in ("explain", "explain analyze"))
         assert plan and "Rows examined" not in plan
         assert "Rows examined" in analysis or "No table was scanned" in analysis
+        # Whether an autocommitted DELETE of all rows scans depends on DuckDB's version.
+        if within or name != "DELETE of all rows":
+            assert ("Rows examined" in analysis) == (name not in {"INSERT", "INSERT OR REPLACE", "CREATE OR REPLACE TABLE AS"})
         assert sql(any_node, f"{SUM} {evens}", **within) == before[0]
     commit(any_node, transaction, conflicts=False)
     assert state() == before

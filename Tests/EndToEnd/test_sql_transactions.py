@@ -248,8 +248,12 @@ def test_a_table_gets_other_columns(cluster, accounts):
     schema = read(node, f"{accounts}_new").schema
     assert schema.names == ["id", "amount", "note"] and schema.field("amount").type == pa.int64()
     statement(node, f"insert into {accounts}_new values (0, 1, 'x') on conflict do nothing")
-    for text in ("drop column id", "add column x int not null", "alter note type int"):
-        with pytest.raises(REFUSED):
+    for text, message in (
+        ("drop column id", "belongs to the primary key"),
+        ("add column x int not null", "is not nullable"),
+        ("alter note type int", "Could not convert string 'none'"),
+    ):
+        with pytest.raises(REFUSED, match=message):
             statement(node, f"alter table {accounts}_new {text}")
 
 
@@ -274,7 +278,7 @@ def test_sql_goes_on_after_a_fault_of_the_engine(cluster, table):
     node = cluster.nodes[0]
     smallest = pa.py_buffer((-(2**127)).to_bytes(16, "little", signed=True))
     write(node, table, pa.table({"i": pa.Array.from_buffers(pa.decimal128(38, 0), 1, [None, smallest])}))
-    with pytest.raises(REFUSED):
+    with pytest.raises(REFUSED, match="Negation of HUGEINT is out of range"):
         statement(node, f"select i::varchar from {table}")
     assert statement(node, "select 1") == [(1,)]
 

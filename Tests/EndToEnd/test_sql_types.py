@@ -233,8 +233,13 @@ def test_alter_type_uses_the_casts_of_duckdb(node, table, clause):
     ):
         sql(node, f"alter table {table} {action}")
     wanted = [(OTHER, "32", None, 2), (KEY, "21", {"b": 1, "level": "mid"}, 1)]
-    for action in ("alter n type date", "alter n type int using null", "alter c type text", "alter id type int using 1"):
-        with pytest.raises(REFUSED):
+    for action, message in (
+        ("alter n type date", "Conversion Error"),
+        ("alter n type int using null", "may not hold nulls"),
+        ("alter c type text", "a constraint or an index depends on it"),
+        ("alter id type int using 1", "belongs to the primary key"),
+    ):
+        with pytest.raises(REFUSED, match=message):
             sql(node, f"alter table {table} {action}")
     sql(node, f"alter table {table} alter s set default {{'b': 1}}")
     with pytest.raises(REFUSED, match="DEFAULT"):

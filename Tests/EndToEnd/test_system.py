@@ -106,8 +106,8 @@ def test_the_members_are_a_table(cluster):
 
 def test_the_raft_action_refuses_what_is_no_message(cluster):
     before = status_of(cluster.nodes[0])["groups"][0]["term"]
-    for body in (b"", b"\x00" * 100, b"\xff" * 100_000):
-        with connected(cluster.nodes[0]) as client, pytest.raises(REFUSED):
+    for body, message in ((b"", "must identify its sender"), (b"\x00" * 100, "malformed"), (b"\xff" * 100_000, "malformed")):
+        with connected(cluster.nodes[0]) as client, pytest.raises(pa.ArrowInvalid, match=message):
             list(client.do_action(flight.Action("raft.message", body), TIMEOUT))
     assert status_of(cluster.nodes[0])["groups"][0]["term"] == before
 

@@ -207,7 +207,8 @@ def test_metadata_that_makes_no_sense_is_refused_with_what_is_wrong(
 @pytest.mark.parametrize("parts", [[], [""], ["a", "b"], ["system", "log"]])
 def test_a_put_to_what_is_no_table_is_refused(cluster, parts):
     descriptor = flight.FlightDescriptor.for_path(*parts)
-    with connected(cluster.nodes[0]) as client, pytest.raises(REFUSED):
+    message = "can't be a table's name" if parts == [""] else "a path of one name"
+    with connected(cluster.nodes[0]) as client, pytest.raises(pa.ArrowInvalid, match=message):
         writer, _ = client.do_put(descriptor, EVENTS, TIMEOUT)
         try:
             writer.write_batch(events(0, 1))
